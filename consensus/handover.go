@@ -89,6 +89,21 @@ func (n *Node) askToLead(to Server) error {
 	}}, &raft.TimeoutNowResponse{})
 }
 
+// Campaign has a voter that knows no leader ask for an election now, instead of after a heartbeat timeout. It skips the pre-vote, so it would depose a leader
+// that this node has not heard from yet: it is for whoever knows that there is none, having started all voters. It does not wait for the result.
+func (n *Node) Campaign() {
+	if self, ok := n.server(n.cfg.NodeID); !ok || !self.Voter || n.unusable() != nil {
+		return
+	}
+	if _, leader := n.raft.LeaderWithID(); leader != "" || n.raft.State() != raft.Follower {
+		return
+	}
+	n.trans.enqueue(raft.RPC{
+		Command:  &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}},
+		RespChan: make(chan raft.RPCResponse, 1),
+	})
+}
+
 // until returns when ok, or d later. An error says that ctx or the node ended first.
 func (n *Node) until(ctx context.Context, d time.Duration, ok func() bool) error {
 	timer := time.NewTimer(d)

@@ -35,6 +35,7 @@ type transport struct {
 	inbox     chan raft.RPC
 	inboxOnce sync.Once
 	progress  progress
+	repeats   repeats
 	// further is the last candidate that was judged by its log alone.
 	further atomic.Pointer[string]
 }
@@ -162,11 +163,22 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 	if err := t.alive(); err != nil {
 		return err
 	}
-	err := t.rawTransport.AppendEntries(id, t.target(id, addr), args, resp)
-	if err == nil {
-		t.progress.see(string(id), args, resp)
+	notice, isNotice := noticeOf(args)
+	if isNotice && !t.n.yielding.Load() { // a hand-over wants to know who answers now
+		if answer, ok := t.repeats.recall(id, notice, min(t.n.cfg.Heartbeat/10, maxQuiet)); ok {
+			*resp = answer
+			return nil
+		}
 	}
-	return err
+	sent := time.Now()
+	if err := t.rawTransport.AppendEntries(id, t.target(id, addr), args, resp); err != nil {
+		return err
+	}
+	t.progress.see(string(id), args, resp)
+	if isNotice && resp.Success {
+		t.repeats.remember(id, confirmed{notice, *resp, sent})
+	}
+	return nil
 }
 
 func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
