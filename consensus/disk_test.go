@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft-wal/fs"
@@ -19,7 +18,7 @@ import (
 // A leader whose disk is nearly full refuses proposals before the disk is full, answers reads, and goes on when there is
 // room again, without a restart.
 func TestRaft08NearlyFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var free atomic.Uint64
 		free.Store(50 << 30)
 		c := newCluster(t, 3, nil, func(cfg *Config) {
@@ -140,37 +139,39 @@ func (f *fillFile) WriteAt(p []byte, off int64) (int, error) {
 
 // A write that finds no room stops the node, gives the ballast up, and costs nothing that was acknowledged.
 func TestNoSpaceStopsAndGivesBallastUp(t *testing.T) {
-	disks := make(map[string]*fillFS)
-	c := newCluster(t, 3, nil, func(cfg *Config) {
-		d := &fillFS{VFS: fs.New()}
-		disks[cfg.NodeID] = d
-		cfg.files, cfg.Ballast = d, 1<<20
-		cfg.space = func() (uint64, uint64, error) { return 50 << 30, 100 << 30, nil }
+	inVirtualTime(t, func(t *testing.T) {
+		disks := make(map[string]*fillFS)
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			d := &fillFS{VFS: fs.New()}
+			disks[cfg.NodeID] = d
+			cfg.files, cfg.Ballast = d, 1<<20
+			cfg.space = func() (uint64, uint64, error) { return 50 << 30, 100 << 30, nil }
+		})
+		l := c.leader()
+		c.propose(l, "before")
+		path := filepath.Join(l.dir, ballastFile)
+		if _, err := os.Stat(path); err != nil {
+			t.Fatalf("ballast: %v", err)
+		}
+		disks[l.id].armed.Store(true)
+		if _, _, err := l.node.Propose(t.Context(), []byte("during")); !errors.Is(err, ErrAmbiguous) || !errors.Is(err, ErrDiskFull) {
+			t.Errorf("propose: got %v, want ErrAmbiguous for ErrDiskFull", err)
+		}
+		if f := c.fatal(l); f.code != ExitStorage || !errors.Is(f.err, ErrDiskFull) || !errors.Is(f.err, syscall.ENOSPC) {
+			t.Errorf("fatal: got %d %v, want %d ErrDiskFull", f.code, f.err, ExitStorage)
+		}
+		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("ballast: got %v, want none", err)
+		}
+		last := c.propose(c.leader(l.id), "after")
+		c.stop(l.id)
+		disks[l.id].armed.Store(false)
+		c.start(l.id)
+		c.agree(last)
+		if _, err := os.Stat(path); err != nil {
+			t.Errorf("ballast after restart with room: %v", err)
+		}
 	})
-	l := c.leader()
-	c.propose(l, "before")
-	path := filepath.Join(l.dir, ballastFile)
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("ballast: %v", err)
-	}
-	disks[l.id].armed.Store(true)
-	if _, _, err := l.node.Propose(t.Context(), []byte("during")); !errors.Is(err, ErrAmbiguous) || !errors.Is(err, ErrDiskFull) {
-		t.Errorf("propose: got %v, want ErrAmbiguous for ErrDiskFull", err)
-	}
-	if f := c.fatal(l); f.code != ExitStorage || !errors.Is(f.err, ErrDiskFull) || !errors.Is(f.err, syscall.ENOSPC) {
-		t.Errorf("fatal: got %d %v, want %d ErrDiskFull", f.code, f.err, ExitStorage)
-	}
-	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("ballast: got %v, want none", err)
-	}
-	last := c.propose(c.leader(l.id), "after")
-	c.stop(l.id)
-	disks[l.id].armed.Store(false)
-	c.start(l.id)
-	c.agree(last)
-	if _, err := os.Stat(path); err != nil {
-		t.Errorf("ballast after restart with room: %v", err)
-	}
 }
 
 // smallDisk mounts an ext4 file system of size bytes.

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 // Whoever writes while the leadership is handed over learns what became of it: it is committed, or was not proposed.
 func TestHandOverLeavesNothingUnsure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, func(cfg *Config) {
 			cfg.Network.Fate = func(MemCall) MemFate { return MemFate{Delay: time.Millisecond, ReplyDelay: time.Millisecond} }
 		})
@@ -42,7 +41,7 @@ func TestHandOverLeavesNothingUnsure(t *testing.T) {
 
 // A leader that cannot hand over says so in time and takes proposals again.
 func TestHandOverToNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil, nil)
 		defer c.stopAll()
 		l := c.leader()

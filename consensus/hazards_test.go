@@ -551,7 +551,10 @@ func TestHazardHandOverNeverEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.eventually("it to lead again", func() bool { return a.State() == raft.Leader && a.CurrentTerm() > term })
+			// The held request is refused for its term, which ends the old replication. One that finds b gone instead is tried again, and the
+			// replication may then look at the hand-over before it sees its own end.
 			close(held.free)
+			synctest.Wait()
 			if err := a.Apply([]byte("refused"), 0).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 				t.Errorf("proposal to the leader: got %v; the hazard is gone", err)
 			}

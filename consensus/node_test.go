@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,18 @@ func TestMain(m *testing.M) {
 		// And TestHazardHandOverNeverEnds that neither does what waits in these.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"))
+}
+
+// inVirtualTime runs a test on a clock that stands while anything computes, so that no timer of Raft depends on the machine. Which goroutines may
+// stay behind is for TestMain to say: those that wait for the library after a fatal error do.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	defer func() {
+		if p := recover(); p != nil && !strings.Contains(fmt.Sprint(p), "blocked goroutines remain") {
+			panic(p)
+		}
+	}()
+	synctest.Test(t, test)
 }
 
 // memSM is a state machine in memory that outlives its node, as a database on disk would.
@@ -141,11 +154,17 @@ func newCluster(t testing.TB, n int, pki *testPKI, edit func(*Config)) *cluster 
 	return c
 }
 
+// patient is for clusters that cannot run in virtual time, because of a socket or a pipe: a busy machine must not cost them their leader.
+func patient(cfg *Config) {
+	const d = 1500 * time.Millisecond
+	cfg.Heartbeat, cfg.Election, cfg.LeaderLease = d, d, d
+}
+
 // prepare makes a member that start can start.
 func (c *cluster) prepare(id string, edit func(*Config)) *member {
 	c.t.Helper()
 	m := &member{id: id, dir: c.t.TempDir(), sm: &memSM{}}
-	m.cfg = Config{NodeID: id, DataDir: m.dir, StateMachine: m.sm, Network: c.net, Logger: logger(), Ballast: -1,
+	m.cfg = Config{NodeID: id, DataDir: m.dir, StateMachine: m.sm, Network: c.net, Logger: logger(), Ballast: -1, SegmentBytes: 4 << 20,
 		Heartbeat: 400 * time.Millisecond, Election: 400 * time.Millisecond, LeaderLease: 400 * time.Millisecond}
 	if c.net == nil {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -155,6 +174,7 @@ func (c *cluster) prepare(id string, edit func(*Config)) *member {
 		m.cfg.Listener, m.cfg.BindAddr = l, l.Addr().String()
 		m.cfg.ServerTLS, m.cfg.ClientTLS = c.pki.config(c.t, id)
 		m.cfg.PeerID = peerID
+		patient(&m.cfg)
 	}
 	if edit != nil {
 		edit(&m.cfg)
@@ -593,19 +613,21 @@ func TestVoteForWhoBecameMemberMeanwhile(t *testing.T) {
 }
 
 func TestRemovedLeaderStops(t *testing.T) {
-	c := newCluster(t, 3, nil, nil)
-	l := c.leader()
-	if err := l.node.Remove(t.Context(), l.id); err != nil && !errors.Is(err, ErrAmbiguous) {
-		t.Fatalf("remove self: %v", err)
-	}
-	if f := c.fatal(l); f.code != ExitRemoved {
-		t.Errorf("fatal: got %d %v, want %d", f.code, f.err, ExitRemoved)
-	}
-	c.leader(l.id)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		l := c.leader()
+		if err := l.node.Remove(t.Context(), l.id); err != nil && !errors.Is(err, ErrAmbiguous) {
+			t.Fatalf("remove self: %v", err)
+		}
+		if f := c.fatal(l); f.code != ExitRemoved {
+			t.Errorf("fatal: got %d %v, want %d", f.code, f.err, ExitRemoved)
+		}
+		c.leader(l.id)
+	})
 }
 
 func TestRemovedFollowerStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -652,7 +674,7 @@ func TestStateMachineErrorStops(t *testing.T) {
 var errPanics = errors.New("panics")
 
 func TestAmbiguousAndReadsUnderPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -694,7 +716,7 @@ func TestAmbiguousAndReadsUnderPartition(t *testing.T) {
 
 // Many rounds of partition: nothing acknowledged is lost, nothing is there twice. Time is virtual.
 func TestPartitionsInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, nil)
 		defer c.stopAll()
 		acked := make(map[string]bool)
@@ -734,83 +756,87 @@ func TestPartitionsInVirtualTime(t *testing.T) {
 }
 
 func TestSubscribe(t *testing.T) {
-	c := newCluster(t, 3, nil, nil)
-	l := c.leader()
-	ch, stop, err := l.node.Subscribe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stop()
-	if err := l.node.TransferLeadership(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for got := range ch {
-		if got.Leader.ID != "" && got.Leader.ID != l.id && !got.Leading {
-			return
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		l := c.leader()
+		ch, stop, err := l.node.Subscribe()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		defer stop()
+		if err := l.node.TransferLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for got := range ch {
+			if got.Leader.ID != "" && got.Leader.ID != l.id && !got.Leading {
+				return
+			}
+		}
+	})
 }
 
 // Linearizability in its simplest form: a read that begins after a write was acknowledged sees it, on every node.
 func TestReadIndexSeesAcknowledgedWrites(t *testing.T) {
-	c := newCluster(t, 3, nil, nil)
-	l := c.leader()
-	at := func() *member { // whoever leads, or led
-		for _, m := range c.members {
-			if m.node.Leading() {
-				return m
-			}
-		}
-		return l
-	}
-	var acked, reads atomic.Int64
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for i := int64(1); i <= 300; i++ {
-			var b [8]byte
-			binary.BigEndian.PutUint64(b[:], uint64(i))
-			// A starved machine may lose its leader underway: a write without an answer makes no promise.
-			if _, _, err := at().node.Propose(t.Context(), b[:]); err == nil {
-				acked.Add(1)
-			}
-		}
-	}()
-	var wg sync.WaitGroup
-	for _, m := range c.members {
-		for range 4 {
-			wg.Go(func() {
-				for {
-					select {
-					case <-done:
-						return
-					default:
-					}
-					want := acked.Load()
-					index, err := at().node.ReadIndex(t.Context())
-					if err != nil {
-						continue
-					}
-					reads.Add(1)
-					if err := m.node.WaitApplied(t.Context(), index); err != nil {
-						t.Errorf("wait: %v", err)
-						return
-					}
-					if got := int64(len(m.sm.data())); got < want {
-						t.Errorf("read on %s: got %d writes, want at least %d", m.id, got, want)
-						return
-					}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		l := c.leader()
+		at := func() *member { // whoever leads, or led
+			for _, m := range c.members {
+				if m.node.Leading() {
+					return m
 				}
-			})
+			}
+			return l
 		}
-	}
-	wg.Wait()
-	if acked.Load() == 0 || reads.Load() == 0 {
-		t.Errorf("got %d writes acknowledged and %d reads, want some of both", acked.Load(), reads.Load())
-	}
-	if len(l.node.waiters.list) != 0 || l.node.reads.count != 0 {
-		t.Errorf("left over: got %d waiters, %d reads", len(l.node.waiters.list), l.node.reads.count)
-	}
+		var acked, reads atomic.Int64
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := int64(1); i <= 300; i++ {
+				var b [8]byte
+				binary.BigEndian.PutUint64(b[:], uint64(i))
+				// A starved machine may lose its leader underway: a write without an answer makes no promise.
+				if _, _, err := at().node.Propose(t.Context(), b[:]); err == nil {
+					acked.Add(1)
+				}
+			}
+		}()
+		var wg sync.WaitGroup
+		for _, m := range c.members {
+			for range 4 {
+				wg.Go(func() {
+					for {
+						select {
+						case <-done:
+							return
+						default:
+						}
+						want := acked.Load()
+						index, err := at().node.ReadIndex(t.Context())
+						if err != nil {
+							continue
+						}
+						reads.Add(1)
+						if err := m.node.WaitApplied(t.Context(), index); err != nil {
+							t.Errorf("wait: %v", err)
+							return
+						}
+						if got := int64(len(m.sm.data())); got < want {
+							t.Errorf("read on %s: got %d writes, want at least %d", m.id, got, want)
+							return
+						}
+					}
+				})
+			}
+		}
+		wg.Wait()
+		if acked.Load() == 0 || reads.Load() == 0 {
+			t.Errorf("got %d writes acknowledged and %d reads, want some of both", acked.Load(), reads.Load())
+		}
+		if len(l.node.waiters.list) != 0 || l.node.reads.count != 0 {
+			t.Errorf("left over: got %d waiters, %d reads", len(l.node.waiters.list), l.node.reads.count)
+		}
+	})
 }
 
 func TestTornTail(t *testing.T) {
@@ -942,7 +968,7 @@ func (d *deafTransport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress
 // The leader can send and hears nothing: it gives up, another leads within 10 s and keeps its term for as long as this lasts, and
 // nothing acknowledged is lost.
 func TestRaft15LeaderHearsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var deaf atomic.Pointer[string]
 		c := newCluster(t, 3, nil, func(cfg *Config) {
 			cfg.Heartbeat, cfg.Election, cfg.LeaderLease = time.Second, time.Second, time.Second

@@ -52,49 +52,51 @@ func commands(t *testing.T, o *OfflineLog) (out []string) {
 // One of three is left. Its log goes on with it alone: everything in it is applied, the command that was appended last of all, and it
 // leads in a term in which no lost leader can have been.
 func TestOfflineLogGoesOn(t *testing.T) {
-	c := newCluster(t, 3, nil, nil)
-	l := c.leader()
-	for i := range 12 {
-		c.propose(l, fmt.Sprintf("command %d", i))
-	}
-	c.stopAll()
-	o := openOffline(t, l)
-	last, term := bounds(t, o)
-	before := commands(t, o)
-	if len(before) != 12 || before[11] != "command 11" {
-		t.Fatalf("commands: got %v, want twelve", before)
-	}
-	current, err := o.wal.GetUint64(keyCurrentTerm)
-	if err != nil {
-		t.Fatal(err)
-	}
-	self := []Server{{ID: l.id, Addr: c.addrOf(l), Voter: true}}
-	for _, after := range []uint64{last - 1, last + 1, 0} {
-		if err := o.Continue(after, self, []byte("gone on")); err == nil {
-			t.Errorf("after entry %d of %d: got no error", after, last)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		l := c.leader()
+		for i := range 12 {
+			c.propose(l, fmt.Sprintf("command %d", i))
 		}
-	}
-	if got, _ := bounds(t, o); got != last {
-		t.Fatalf("refused: got a log up to %d, want %d", got, last)
-	}
-	if err := o.Continue(last, self, []byte("gone on")); err != nil {
-		t.Fatal(err)
-	}
-	if got, gotTerm := bounds(t, o); got != last+2 || gotTerm <= max(term, current) {
-		t.Errorf("got a log up to %d of term %d, want %d of a term beyond %d", got, gotTerm, last+2, max(term, current))
-	}
-	if err := o.Close(); err != nil {
-		t.Fatal(err)
-	}
-	c.start(l.id)
-	index := c.propose(c.leader(), "and on")
-	got := c.agree(index)
-	if want := append(slices.Clone(before), "gone on", "and on"); !slices.Equal(got, want) {
-		t.Errorf("applied: got %v, want %v", got, want)
-	}
-	if st := l.node.State(); len(st.Servers) != 1 || st.Servers[0].ID != l.id {
-		t.Errorf("configuration: got %v, want %s alone", st.Servers, l.id)
-	}
+		c.stopAll()
+		o := openOffline(t, l)
+		last, term := bounds(t, o)
+		before := commands(t, o)
+		if len(before) != 12 || before[11] != "command 11" {
+			t.Fatalf("commands: got %v, want twelve", before)
+		}
+		current, err := o.wal.GetUint64(keyCurrentTerm)
+		if err != nil {
+			t.Fatal(err)
+		}
+		self := []Server{{ID: l.id, Addr: c.addrOf(l), Voter: true}}
+		for _, after := range []uint64{last - 1, last + 1, 0} {
+			if err := o.Continue(after, self, []byte("gone on")); err == nil {
+				t.Errorf("after entry %d of %d: got no error", after, last)
+			}
+		}
+		if got, _ := bounds(t, o); got != last {
+			t.Fatalf("refused: got a log up to %d, want %d", got, last)
+		}
+		if err := o.Continue(last, self, []byte("gone on")); err != nil {
+			t.Fatal(err)
+		}
+		if got, gotTerm := bounds(t, o); got != last+2 || gotTerm <= max(term, current) {
+			t.Errorf("got a log up to %d of term %d, want %d of a term beyond %d", got, gotTerm, last+2, max(term, current))
+		}
+		if err := o.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.start(l.id)
+		index := c.propose(c.leader(), "and on")
+		got := c.agree(index)
+		if want := append(slices.Clone(before), "gone on", "and on"); !slices.Equal(got, want) {
+			t.Errorf("applied: got %v, want %v", got, want)
+		}
+		if st := l.node.State(); len(st.Servers) != 1 || st.Servers[0].ID != l.id {
+			t.Errorf("configuration: got %v, want %s alone", st.Servers, l.id)
+		}
+	})
 }
 
 // A log whose last write was torn ends before it, as at a start of the node, and goes on from there: what was torn never comes back.
@@ -222,22 +224,24 @@ func TestOfflineLogRefuses(t *testing.T) {
 
 // A log that begins by hand is one that a node starts with, and no other member's word is needed.
 func TestOfflineLogBegins(t *testing.T) {
-	c := newCluster(t, 0, nil, nil)
-	m := c.prepare("a", nil)
-	o, err := OpenOffline(m.dir, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if first, last, term, err := o.Bounds(); err != nil || first != 0 || last != 0 || term != 0 {
-		t.Errorf("empty: got %d to %d of term %d, %v", first, last, term, err)
-	}
-	if err := errors.Join(o.Continue(0, []Server{{ID: "a", Addr: "a", Voter: true}}, []byte("first of all")), o.Close()); err != nil {
-		t.Fatal(err)
-	}
-	c.start("a")
-	if got, want := c.agree(c.propose(c.leader(), "second")), []string{"first of all", "second"}; !slices.Equal(got, want) {
-		t.Errorf("applied: got %v, want %v", got, want)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil, nil)
+		m := c.prepare("a", nil)
+		o, err := OpenOffline(m.dir, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first, last, term, err := o.Bounds(); err != nil || first != 0 || last != 0 || term != 0 {
+			t.Errorf("empty: got %d to %d of term %d, %v", first, last, term, err)
+		}
+		if err := errors.Join(o.Continue(0, []Server{{ID: "a", Addr: "a", Voter: true}}, []byte("first of all")), o.Close()); err != nil {
+			t.Fatal(err)
+		}
+		c.start("a")
+		if got, want := c.agree(c.propose(c.leader(), "second")), []string{"first of all", "second"}; !slices.Equal(got, want) {
+			t.Errorf("applied: got %v, want %v", got, want)
+		}
+	})
 }
 
 // Entries come with their kinds, and the caller's error ends the reading.

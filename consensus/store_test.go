@@ -50,52 +50,54 @@ func (f *faultyFile) Sync() error {
 }
 
 func TestFsyncErrorStopsLeader(t *testing.T) {
-	disks := make(map[string]*faultyFS)
-	c := newCluster(t, 3, nil, func(cfg *Config) {
-		d := &faultyFS{VFS: fs.New()}
-		disks[cfg.NodeID] = d
-		cfg.files = d
-	})
-	l := c.leader()
-	c.propose(l, "before")
-	disks[l.id].armed.Store(true)
-	_, _, err := l.node.Propose(t.Context(), []byte("during"))
-	if !errors.Is(err, ErrAmbiguous) || !errors.Is(err, syscall.EIO) {
-		t.Errorf("propose: got %v, want ErrAmbiguous with EIO", err)
-	}
-	if f := c.fatal(l); f.code != ExitStorage || !errors.Is(f.err, syscall.EIO) {
-		t.Errorf("fatal: got %d %v, want %d EIO", f.code, f.err, ExitStorage)
-	}
-	syncs := disks[l.id].syncs.Load()
-	l2 := c.leader(l.id)
-	last := c.propose(l2, "after")
-	for id, m := range c.members {
-		if id != l.id {
-			if err := m.node.WaitApplied(t.Context(), last); err != nil {
-				t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		disks := make(map[string]*faultyFS)
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			d := &faultyFS{VFS: fs.New()}
+			disks[cfg.NodeID] = d
+			cfg.files = d
+		})
+		l := c.leader()
+		c.propose(l, "before")
+		disks[l.id].armed.Store(true)
+		_, _, err := l.node.Propose(t.Context(), []byte("during"))
+		if !errors.Is(err, ErrAmbiguous) || !errors.Is(err, syscall.EIO) {
+			t.Errorf("propose: got %v, want ErrAmbiguous with EIO", err)
+		}
+		if f := c.fatal(l); f.code != ExitStorage || !errors.Is(f.err, syscall.EIO) {
+			t.Errorf("fatal: got %d %v, want %d EIO", f.code, f.err, ExitStorage)
+		}
+		syncs := disks[l.id].syncs.Load()
+		l2 := c.leader(l.id)
+		last := c.propose(l2, "after")
+		for id, m := range c.members {
+			if id != l.id {
+				if err := m.node.WaitApplied(t.Context(), last); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	// The failed node wrote nothing, acknowledged nothing, applied nothing, and asked to exit only once.
-	if _, _, err := l.node.Propose(t.Context(), []byte("x")); !errors.Is(err, ErrClosed) {
-		t.Errorf("propose on the failed node: got %v, want ErrClosed", err)
-	}
-	if _, err := l.node.ReadIndex(t.Context()); !errors.Is(err, ErrClosed) {
-		t.Errorf("read on the failed node: got %v, want ErrClosed", err)
-	}
-	if got := disks[l.id].syncs.Load(); got != syncs {
-		t.Errorf("syncs after the failure: got %d, want 0", got-syncs)
-	}
-	if got := l.node.State(); got.AppliedIndex >= last || l.node.Leading() {
-		t.Errorf("failed node: got applied %d, leading %v", got.AppliedIndex, l.node.Leading())
-	}
-	if len(l.fatals) != 0 {
-		t.Errorf("fatal was called %d more times, want once", len(l.fatals))
-	}
-	// It comes back with what is on disk, and agrees.
-	c.stop(l.id)
-	c.start(l.id)
-	c.agree(last)
+		// The failed node wrote nothing, acknowledged nothing, applied nothing, and asked to exit only once.
+		if _, _, err := l.node.Propose(t.Context(), []byte("x")); !errors.Is(err, ErrClosed) {
+			t.Errorf("propose on the failed node: got %v, want ErrClosed", err)
+		}
+		if _, err := l.node.ReadIndex(t.Context()); !errors.Is(err, ErrClosed) {
+			t.Errorf("read on the failed node: got %v, want ErrClosed", err)
+		}
+		if got := disks[l.id].syncs.Load(); got != syncs {
+			t.Errorf("syncs after the failure: got %d, want 0", got-syncs)
+		}
+		if got := l.node.State(); got.AppliedIndex >= last || l.node.Leading() {
+			t.Errorf("failed node: got applied %d, leading %v", got.AppliedIndex, l.node.Leading())
+		}
+		if len(l.fatals) != 0 {
+			t.Errorf("fatal was called %d more times, want once", len(l.fatals))
+		}
+		// It comes back with what is on disk, and agrees.
+		c.stop(l.id)
+		c.start(l.id)
+		c.agree(last)
+	})
 }
 
 // The error comes once; the next fsync on the same file would report success, for pages that are gone.
@@ -164,7 +166,7 @@ func stuckCluster(t *testing.T, pki *testPKI, edit func(*Config)) (*cluster, map
 // The leader's disk hangs: the leadership moves after 2 s, the old node exits after 5 s, and what its disk completes later counts for
 // nothing.
 func TestRaft06HungDiskOfLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c, stores := stuckCluster(t, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -216,7 +218,7 @@ func TestRaft06HungDiskOfLeader(t *testing.T) {
 
 // A disk that hangs for three seconds costs the leadership, not the node.
 func TestSlowDiskOfLeaderMovesLeadershipOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c, stores := stuckCluster(t, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -250,7 +252,7 @@ func TestSlowDiskOfLeaderMovesLeadershipOnly(t *testing.T) {
 
 // A follower's hanging disk has ten seconds, and nobody else's leadership suffers.
 func TestHungDiskOfFollowerStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c, stores := stuckCluster(t, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -485,7 +487,7 @@ func (h *holdTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 // A leader whose followers answered before it was cut off cannot serve a linearizable read from those answers, though
 // the library's VerifyLeader says it leads.
 func TestRaft05ReadIgnoresOldAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var hold atomic.Bool
 		var held atomic.Int32
 		free := make(chan struct{})
@@ -541,7 +543,10 @@ func TestFault23BlockedLogSink(t *testing.T) {
 		t.Fatal(err)
 	}
 	sink := slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})
-	c := newCluster(t, 3, nil, func(cfg *Config) { cfg.Logger = slog.New(sink) })
+	c := newCluster(t, 3, nil, func(cfg *Config) {
+		cfg.Logger = slog.New(sink)
+		patient(cfg)
+	})
 	l := c.leader()
 	for range 2 * maxLogQueue {
 		l.node.log.Info("noise")

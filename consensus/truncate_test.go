@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -182,6 +181,7 @@ func (c *cluster) fill(m *member, past uint64) {
 				c.t.Fatalf("propose: %v", err)
 			}
 		}
+		time.Sleep(m.cfg.TruncateInterval) // proposals take no virtual time
 		if m.node.State().FirstIndex > past {
 			return
 		}
@@ -214,114 +214,118 @@ func (c *cluster) transfer(m, from *member, sms map[string]*keepSM) {
 // A log that is cut at its beginning serves restarts and members that are not too far behind; one that is takes over another's
 // state, and then gets the rest, whoever leads.
 func TestTruncationAndTransfer(t *testing.T) {
-	c, sms := truncatingCluster(t, 3, nil)
-	l := c.leader()
-	c.propose(l, "first")
-	var slow string
-	for id := range c.members {
-		if id != l.id {
-			slow = id
+	inVirtualTime(t, func(t *testing.T) {
+		c, sms := truncatingCluster(t, 3, nil)
+		l := c.leader()
+		c.propose(l, "first")
+		var slow string
+		for id := range c.members {
+			if id != l.id {
+				slow = id
+			}
 		}
-	}
-	c.stop(slow)
-	last, err := LogEnd(c.members[slow].dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.fill(l, last+100)
+		c.stop(slow)
+		last, err := LogEnd(c.members[slow].dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.fill(l, last+100)
 
-	// Truncated logs start again.
-	for id, m := range c.members {
-		if id != slow {
-			c.eventually("truncation on "+id, func() bool { return m.node.State().FirstIndex > 1 })
-			c.stop(id)
-			c.start(id)
+		// Truncated logs start again.
+		for id, m := range c.members {
+			if id != slow {
+				c.eventually("truncation on "+id, func() bool { return m.node.State().FirstIndex > 1 })
+				c.stop(id)
+				c.start(id)
+			}
 		}
-	}
-	l = c.leader()
-	s := c.start(slow)
-	c.eventually("the leader to notice", func() bool { return l.node.needsState(slow) || !l.node.Leading() })
-	if got := s.node.State().LastIndex; got > last {
-		t.Fatalf("the slow member has got entries up to %d, which the leader has not", got)
-	}
-	c.stop(slow)
-	c.transfer(s, l, sms)
-	c.start(slow)
-	index := c.propose(l, "after the transfer")
-	c.agree(index)
-	c.eventually("the leader to know", func() bool { return !l.node.needsState(slow) })
+		l = c.leader()
+		s := c.start(slow)
+		c.eventually("the leader to notice", func() bool { return l.node.needsState(slow) || !l.node.Leading() })
+		if got := s.node.State().LastIndex; got > last {
+			t.Fatalf("the slow member has got entries up to %d, which the leader has not", got)
+		}
+		c.stop(slow)
+		c.transfer(s, l, sms)
+		c.start(slow)
+		index := c.propose(l, "after the transfer")
+		c.agree(index)
+		c.eventually("the leader to know", func() bool { return !l.node.needsState(slow) })
 
-	// It can lead, and its own log then begins behind the state.
-	c.eventually("transfer of leadership", func() bool {
-		lead := c.leader()
-		if lead.id == slow {
-			return true
-		}
-		_ = lead.node.TransferLeadership(t.Context())
-		return false
+		// It can lead, and its own log then begins behind the state.
+		c.eventually("transfer of leadership", func() bool {
+			lead := c.leader()
+			if lead.id == slow {
+				return true
+			}
+			_ = lead.node.TransferLeadership(t.Context())
+			return false
+		})
+		c.fill(s, 0)
+		c.agree(c.propose(s, "by the member that was behind"))
+		c.stop(slow)
+		c.start(slow)
+		c.agree(c.propose(c.leader(), "after its restart"))
 	})
-	c.fill(s, 0)
-	c.agree(c.propose(s, "by the member that was behind"))
-	c.stop(slow)
-	c.start(slow)
-	c.agree(c.propose(c.leader(), "after its restart"))
 }
 
 // Raft 11: a member with entries that were never committed, beyond where the others' logs begin. Installing a snapshot there ends
 // in a livelock of the library (TestHazardInstallSnapshotLivelock); taking over state clears the log.
 func TestRaft11StaleEndBeyondTruncation(t *testing.T) {
-	start := time.Now()
-	c, sms := truncatingCluster(t, 3, nil)
-	l := c.leader()
-	c.propose(l, "first")
-	old := l
-	// The old leader takes proposals that it cannot commit.
-	c.net.Isolate(old.id, true)
-	for i := range 1000 {
-		old.node.ProposeAsync(fmt.Appendf(nil, "stale %d", i))
-	}
-	c.eventually("stale entries in its log", func() bool { return old.node.State().LastIndex > 900 })
-	c.stop(old.id)
-	stale, err := LogEnd(old.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l = c.leader(old.id)
-	for i := range 2 * maxAppendEntries {
-		c.propose(l, fmt.Sprint("small ", i)) // the library's cache holds as many, truncated or not
-	}
-	c.fill(l, 5+maxAppendEntries)
-	if first := l.node.State().FirstIndex; first >= stale {
-		t.Fatalf("the log begins at %d, behind the stale end %d: nothing is shown", first, stale)
-	}
-	for l.sm.AppliedIndex() < stale {
-		c.propose(l, "more")
-	}
-	c.net.Isolate(old.id, false)
-	c.start(old.id)
-	c.eventually("the leader to notice", func() bool { return l.node.needsState(old.id) })
-	c.stop(old.id)
-	// State that ends before what this node has acknowledged is not taken.
-	at, _ := sms[l.id].position()
-	at.Index = stale - 1
-	if err := PrepareLog(old.dir, filepath.Join(t.TempDir(), "raft"), at); !errors.Is(err, ErrHasState) {
-		t.Errorf("state before the log's end: got %v, want %v", err, ErrHasState)
-	}
-	c.transfer(old, l, sms)
-	c.start(old.id)
-	got := c.agree(c.propose(l, "last"))
-	for _, d := range got {
-		if strings.HasPrefix(d, "stale") {
-			t.Errorf("%q was applied", d)
+	inVirtualTime(t, func(t *testing.T) {
+		start := time.Now()
+		c, sms := truncatingCluster(t, 3, nil)
+		l := c.leader()
+		c.propose(l, "first")
+		old := l
+		// The old leader takes proposals that it cannot commit.
+		c.net.Isolate(old.id, true)
+		for i := range 1000 {
+			old.node.ProposeAsync(fmt.Appendf(nil, "stale %d", i))
 		}
-	}
-	t.Logf("caught up %v after the start of the test", time.Since(start).Round(time.Millisecond))
+		c.eventually("stale entries in its log", func() bool { return old.node.State().LastIndex > 900 })
+		c.stop(old.id)
+		stale, err := LogEnd(old.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l = c.leader(old.id)
+		for i := range 2 * maxAppendEntries {
+			c.propose(l, fmt.Sprint("small ", i)) // the library's cache holds as many, truncated or not
+		}
+		c.fill(l, 5+maxAppendEntries)
+		if first := l.node.State().FirstIndex; first >= stale {
+			t.Fatalf("the log begins at %d, behind the stale end %d: nothing is shown", first, stale)
+		}
+		for l.sm.AppliedIndex() < stale {
+			c.propose(l, "more")
+		}
+		c.net.Isolate(old.id, false)
+		c.start(old.id)
+		c.eventually("the leader to notice", func() bool { return l.node.needsState(old.id) })
+		c.stop(old.id)
+		// State that ends before what this node has acknowledged is not taken.
+		at, _ := sms[l.id].position()
+		at.Index = stale - 1
+		if err := PrepareLog(old.dir, filepath.Join(t.TempDir(), "raft"), at); !errors.Is(err, ErrHasState) {
+			t.Errorf("state before the log's end: got %v, want %v", err, ErrHasState)
+		}
+		c.transfer(old, l, sms)
+		c.start(old.id)
+		got := c.agree(c.propose(l, "last"))
+		for _, d := range got {
+			if strings.HasPrefix(d, "stale") {
+				t.Errorf("%q was applied", d)
+			}
+		}
+		t.Logf("caught up %v after the start of the test", time.Since(start).Round(time.Millisecond))
+	})
 }
 
 // A member that confirms an entry and takes none after it would be told to go on behind it for ever. The leader says so three times; then
 // the member needs state. One that takes something in between is not meant.
 func TestLivelockIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, nil)
 		defer c.stopAll()
 		l := c.leader()
@@ -453,54 +457,56 @@ func TestPrepareLogKeepsVote(t *testing.T) {
 
 // Fault 8: the last file of the log, or the whole directory, is gone. The node does not start with what is left as if it were all.
 func TestFault08LostFiles(t *testing.T) {
-	c, _ := truncatingCluster(t, 3, nil)
-	l := c.leader()
-	c.propose(l, "first")
-	c.fill(l, 10)
-	index := c.propose(l, "last")
-	c.agree(index)
-	var id string
-	for id = range c.members {
-		if id != l.id {
-			break
+	inVirtualTime(t, func(t *testing.T) {
+		c, _ := truncatingCluster(t, 3, nil)
+		l := c.leader()
+		c.propose(l, "first")
+		c.fill(l, 10)
+		index := c.propose(l, "last")
+		c.agree(index)
+		var id string
+		for id = range c.members {
+			if id != l.id {
+				break
+			}
 		}
-	}
-	m := c.members[id]
-	c.stop(id)
-	dir := filepath.Join(m.dir, LogDir)
-	files, err := segmentFiles(dir)
-	if err != nil || len(files) < 2 {
-		t.Fatalf("%d files of the log, %v", len(files), err)
-	}
-	end, err := LogEnd(m.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The last one with entries, and an empty one behind it.
-	for i := len(files) - 1; i >= 0; i-- {
-		names, err := filepath.Glob(filepath.Join(dir, fmt.Sprintf("%020d-*.wal", files[i].base)))
-		if err != nil || len(names) != 1 {
-			t.Fatal(names, err)
+		m := c.members[id]
+		c.stop(id)
+		dir := filepath.Join(m.dir, LogDir)
+		files, err := segmentFiles(dir)
+		if err != nil || len(files) < 2 {
+			t.Fatalf("%d files of the log, %v", len(files), err)
 		}
-		if err := os.Remove(names[0]); err != nil {
+		end, err := LogEnd(m.dir)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if files[i].base <= end {
-			break
+		// The last one with entries, and an empty one behind it.
+		for i := len(files) - 1; i >= 0; i-- {
+			names, err := filepath.Glob(filepath.Join(dir, fmt.Sprintf("%020d-*.wal", files[i].base)))
+			if err != nil || len(names) != 1 {
+				t.Fatal(names, err)
+			}
+			if err := os.Remove(names[0]); err != nil {
+				t.Fatal(err)
+			}
+			if files[i].base <= end {
+				break
+			}
 		}
-	}
-	if err := c.tryStart(id); err == nil {
-		t.Error("it starts without the last file of its log")
-	} else {
-		t.Logf("without the last file: %v", err)
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.tryStart(id); !errors.Is(err, ErrNoState) {
-		t.Errorf("without a log: got %v, want %v", err, ErrNoState)
-	}
-	c.propose(c.leader(), "the others go on")
+		if err := c.tryStart(id); err == nil {
+			t.Error("it starts without the last file of its log")
+		} else {
+			t.Logf("without the last file: %v", err)
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.tryStart(id); !errors.Is(err, ErrNoState) {
+			t.Errorf("without a log: got %v, want %v", err, ErrNoState)
+		}
+		c.propose(c.leader(), "the others go on")
+	})
 }
 
 // Fault 7, the part of the log's own metadata (flips in the log itself: TestRaft09…, in state: ledger TestRaft10…, on the way: ledger/transfer

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,6 +32,10 @@ func value(t testing.TB, c prometheus.Metric) float64 {
 }
 
 func often(cfg *Config) { cfg.checkpointEvery, cfg.verifyInterval = 8, time.Nanosecond }
+
+// breathe, in virtual time, lets every node store and verify what was proposed. A follower that lags gets many entries in one batch, and a verifier
+// that is busy leaves checkpoints to the scrub.
+func breathe() { time.Sleep(time.Millisecond) }
 
 // flip inverts one bit of text in the log of a node that is stopped.
 func flip(t testing.TB, m *member, text string) {
@@ -66,50 +69,53 @@ func flip(t testing.TB, m *member, text string) {
 // One bit of a follower's log changes while it is stopped: it notices after its start, says which entries, stops and stays stopped; the
 // others go on, and a new node under its id takes its place.
 func TestRaft09BitFlipInLog(t *testing.T) {
-	c := newCluster(t, 3, nil, often)
-	l := c.leader()
-	var last uint64
-	for i := range 100 {
-		last = c.propose(l, fmt.Sprintf("command <%04d>", i))
-	}
-	c.agree(last)
-	var bad *member
-	for _, m := range c.members {
-		if m != l {
-			bad = m
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, often)
+		l := c.leader()
+		var last uint64
+		for i := range 100 {
+			last = c.propose(l, fmt.Sprintf("command <%04d>", i))
+			breathe()
 		}
-	}
-	c.stop(bad.id)
-	flip(t, bad, "command <0042>")
-	c.start(bad.id)
-	f := c.fatal(bad)
-	var e *Evidence
-	if f.code != ExitStorage || !errors.Is(f.err, ErrCorrupt) || !errors.As(f.err, &e) {
-		t.Fatalf("fatal: got %d %v, want %d with evidence", f.code, f.err, ExitStorage)
-	}
-	if e.Node != bad.id || e.End-e.First > 9 || e.Expected == e.Read || e.Found == "" {
-		t.Errorf("evidence: got %+v", e)
-	}
-	c.stop(bad.id)
-	if err := c.tryStart(bad.id); !errors.Is(err, ErrQuarantined) || !strings.Contains(err.Error(), quarantineFile) {
-		t.Errorf("start again: got %v, want ErrQuarantined and the place of the evidence", err)
-	}
-	l = c.leader(bad.id)
-	c.propose(l, "meanwhile")
-	// Its disk is replaced.
-	if err := l.node.Remove(t.Context(), bad.id); err != nil {
-		t.Fatal(err)
-	}
-	delete(c.members, bad.id)
-	fresh := c.prepare(bad.id, often)
-	fresh.cfg.Join = true
-	c.start(bad.id)
-	if err := l.node.AddNonvoter(t.Context(), bad.id, c.addrOf(fresh)); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.agree(c.propose(l, "after")); len(got) != 102 {
-		t.Errorf("got %d commands, want 102", len(got))
-	}
+		c.agree(last)
+		var bad *member
+		for _, m := range c.members {
+			if m != l {
+				bad = m
+			}
+		}
+		c.stop(bad.id)
+		flip(t, bad, "command <0042>")
+		c.start(bad.id)
+		f := c.fatal(bad)
+		var e *Evidence
+		if f.code != ExitStorage || !errors.Is(f.err, ErrCorrupt) || !errors.As(f.err, &e) {
+			t.Fatalf("fatal: got %d %v, want %d with evidence", f.code, f.err, ExitStorage)
+		}
+		if e.Node != bad.id || e.End-e.First > 9 || e.Expected == e.Read || e.Found == "" {
+			t.Errorf("evidence: got %+v", e)
+		}
+		c.stop(bad.id)
+		if err := c.tryStart(bad.id); !errors.Is(err, ErrQuarantined) || !strings.Contains(err.Error(), quarantineFile) {
+			t.Errorf("start again: got %v, want ErrQuarantined and the place of the evidence", err)
+		}
+		l = c.leader(bad.id)
+		c.propose(l, "meanwhile")
+		// Its disk is replaced.
+		if err := l.node.Remove(t.Context(), bad.id); err != nil {
+			t.Fatal(err)
+		}
+		delete(c.members, bad.id)
+		fresh := c.prepare(bad.id, often)
+		fresh.cfg.Join = true
+		c.start(bad.id)
+		if err := l.node.AddNonvoter(t.Context(), bad.id, c.addrOf(fresh)); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.agree(c.propose(l, "after")); len(got) != 102 {
+			t.Errorf("got %d commands, want 102", len(got))
+		}
+	})
 }
 
 // What would be replayed is verified before it is.
@@ -155,29 +161,35 @@ func TestBitFlipAfterLastCheckpointIsNotReplayed(t *testing.T) {
 
 // A leader whose disk rots while it runs gives no member, however far behind, anything else than was written: it stops instead.
 func TestRotIsNotSent(t *testing.T) {
-	c := newCluster(t, 3, nil, nil)
-	l := c.leader()
-	for i := range 2 * maxAppendEntries { // more than the library has in memory
-		c.propose(l, fmt.Sprintf("command <%04d>", i))
-	}
-	flip(t, l, "command <0020>")
-	d := c.prepare("d", nil)
-	d.cfg.Join = true
-	c.start("d")
-	// Whether it hears of the result before it stops does not matter.
-	_ = l.node.AddNonvoter(t.Context(), "d", c.addrOf(d))
-	var e *Evidence
-	if f := c.fatal(l); f.code != ExitStorage || !errors.As(f.err, &e) || e.End != e.First+1 {
-		t.Errorf("leader: got %d %v, want %d with evidence about one entry", f.code, f.err, ExitStorage)
-	}
-	next := c.leader(l.id)
-	last := c.propose(next, "after")
-	if err := d.node.WaitApplied(t.Context(), last); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := d.sm.data(), next.sm.data(); !slices.Equal(got, want) {
-		t.Errorf("new member: got %d commands that are not those %d of the others", len(got), len(want))
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		l := c.leader()
+		for i := range 2 * maxAppendEntries { // more than the library has in memory
+			c.propose(l, fmt.Sprintf("command <%04d>", i))
+		}
+		flip(t, l, "command <0020>")
+		d := c.prepare("d", nil)
+		d.cfg.Join = true
+		c.start("d")
+		// Whether it hears of the result before it stops does not matter.
+		_ = l.node.AddNonvoter(t.Context(), "d", c.addrOf(d))
+		var e *Evidence
+		if f := c.fatal(l); f.code != ExitStorage || !errors.As(f.err, &e) || e.End != e.First+1 {
+			t.Errorf("leader: got %d %v, want %d with evidence about one entry", f.code, f.err, ExitStorage)
+		}
+		next := c.leader(l.id)
+		// The leader may have stopped before another voter had the change.
+		if err := next.node.AddNonvoter(t.Context(), "d", c.addrOf(d)); err != nil {
+			t.Fatal(err)
+		}
+		last := c.propose(next, "after")
+		if err := d.node.WaitApplied(t.Context(), last); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := d.sm.data(), next.sm.data(); !slices.Equal(got, want) {
+			t.Errorf("new member: got %d commands that are not those %d of the others", len(got), len(want))
+		}
+	})
 }
 
 // rotStore reads one entry otherwise than it was written.
@@ -198,36 +210,39 @@ func (r *rotStore) GetLog(index uint64, l *raft.Log) error {
 func TestRotIsNoticedAtTheNextCheckpoint(t *testing.T) {
 	for _, where := range []string{"leader", "follower"} {
 		t.Run(where, func(t *testing.T) {
-			stores := make(map[string]*rotStore)
-			c := newCluster(t, 3, nil, func(cfg *Config) {
-				often(cfg)
-				s := &rotStore{}
-				stores[cfg.NodeID] = s
-				cfg.wrapStore = func(inner storage) storage { s.storage = inner; return s }
+			inVirtualTime(t, func(t *testing.T) {
+				stores := make(map[string]*rotStore)
+				c := newCluster(t, 3, nil, func(cfg *Config) {
+					often(cfg)
+					s := &rotStore{}
+					stores[cfg.NodeID] = s
+					cfg.wrapStore = func(inner storage) storage { s.storage = inner; return s }
+				})
+				l := c.leader()
+				victim := l
+				for _, m := range c.members {
+					if where == "follower" && m != l {
+						victim = m
+					}
+				}
+				rotten := "rotten"
+				stores[victim.id].text.Store(&rotten)
+				for i := range 20 {
+					_, _, err := l.node.Propose(t.Context(), []byte(fmt.Sprintf("c%d", i)))
+					if i == 3 && err == nil {
+						_, _, err = l.node.Propose(t.Context(), []byte(rotten))
+					}
+					breathe()
+					if err != nil && victim != l {
+						t.Fatal(err)
+					}
+				}
+				var e *Evidence
+				if f := c.fatal(victim); f.code != ExitStorage || !errors.As(f.err, &e) {
+					t.Fatalf("fatal: got %d %v, want %d with evidence", f.code, f.err, ExitStorage)
+				}
+				c.propose(c.leader(victim.id), "after")
 			})
-			l := c.leader()
-			victim := l
-			for _, m := range c.members {
-				if where == "follower" && m != l {
-					victim = m
-				}
-			}
-			rotten := "rotten"
-			stores[victim.id].text.Store(&rotten)
-			for i := range 20 {
-				_, _, err := l.node.Propose(t.Context(), []byte(fmt.Sprintf("c%d", i)))
-				if i == 3 && err == nil {
-					_, _, err = l.node.Propose(t.Context(), []byte(rotten))
-				}
-				if err != nil && victim != l {
-					t.Fatal(err)
-				}
-			}
-			var e *Evidence
-			if f := c.fatal(victim); f.code != ExitStorage || !errors.As(f.err, &e) {
-				t.Fatalf("fatal: got %d %v, want %d with evidence", f.code, f.err, ExitStorage)
-			}
-			c.propose(c.leader(victim.id), "after")
 		})
 	}
 }
@@ -318,145 +333,154 @@ func (f *sickWritable) ReadAt(b []byte, off int64) (int, error) {
 // does not, the node stops, without a quarantine, and starts again when the disk does. What is read otherwise than it was written is damage at
 // once (TestRaft09BitFlipInLog).
 func TestReadErrorIsNoDamage(t *testing.T) {
-	disks := map[string]*sickFS{}
-	c := newCluster(t, 3, nil, func(cfg *Config) {
-		often(cfg)
-		cfg.verifyInterval = time.Hour // the scrub reads it first
-		disks[cfg.NodeID] = &sickFS{VFS: fs.New(), text: "command <0042>"}
-		cfg.files = disks[cfg.NodeID]
-	})
-	l := c.leader()
-	var last uint64
-	for i := range 100 {
-		last = c.propose(l, fmt.Sprintf("command <%04d>", i))
-	}
-	c.agree(last)
-	l = c.leader()
-	disks[l.id].fails.Store(readTries - 1)
-	if err := l.node.scrub(t.Context()); err != nil {
-		t.Fatalf("scrub of a disk that gives the entry in the end: %v", err)
-	}
-	if got := value(t, l.node.metrics.readErrors); got != readTries-1 {
-		t.Errorf("got %v read errors, want %d", got, readTries-1)
-	}
-	if got := c.leader(l.id); got == l {
-		t.Error("a leader on a disk that fails goes on to lead")
-	}
-	if got := value(t, l.node.metrics.verifyFailed.WithLabelValues("rest")); got != 0 || len(l.fatals) != 0 {
-		t.Errorf("got %v ranges that differ and %d fatal errors, want none", got, len(l.fatals))
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		disks := map[string]*sickFS{}
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			often(cfg)
+			cfg.verifyInterval = time.Hour // the scrub reads it first
+			disks[cfg.NodeID] = &sickFS{VFS: fs.New(), text: "command <0042>"}
+			cfg.files = disks[cfg.NodeID]
+		})
+		l := c.leader()
+		var last uint64
+		for i := range 100 {
+			last = c.propose(l, fmt.Sprintf("command <%04d>", i))
+			breathe()
+		}
+		c.agree(last)
+		l = c.leader()
+		disks[l.id].fails.Store(readTries - 1)
+		if err := l.node.scrub(t.Context()); err != nil {
+			t.Fatalf("scrub of a disk that gives the entry in the end: %v", err)
+		}
+		if got := value(t, l.node.metrics.readErrors); got != readTries-1 {
+			t.Errorf("got %v read errors, want %d", got, readTries-1)
+		}
+		if got := c.leader(l.id); got == l {
+			t.Error("a leader on a disk that fails goes on to lead")
+		}
+		if got := value(t, l.node.metrics.verifyFailed.WithLabelValues("rest")); got != 0 || len(l.fatals) != 0 {
+			t.Errorf("got %v ranges that differ and %d fatal errors, want none", got, len(l.fatals))
+		}
 
-	disks[l.id].fails.Store(1000)
-	var read *ReadError
-	if err := l.node.scrub(t.Context()); !errors.As(err, &read) || !errors.Is(err, syscall.EIO) {
-		t.Fatalf("scrub of a disk that never gives the entry: got %v, want a ReadError", err)
-	}
-	if f := c.fatal(l); f.code != ExitStorage || !errors.As(f.err, &read) || errors.Is(f.err, ErrCorrupt) {
-		t.Errorf("fatal: got %d %v, want %d for a read error", f.code, f.err, ExitStorage)
-	}
-	c.stop(l.id)
-	if _, err := os.Stat(filepath.Join(l.dir, walDir, quarantineFile)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("quarantine: got %v, want none", err)
-	}
-	// What is to be replayed is read at a start, too.
-	l.sm.rollBack(0)
-	if err := c.tryStart(l.id); !errors.As(err, &read) || errors.Is(err, ErrQuarantined) {
-		t.Errorf("start on that disk: got %v, want a ReadError", err)
-	}
-	disks[l.id].fails.Store(0)
-	c.start(l.id)
-	if got := c.agree(c.propose(c.leader(), "after")); len(got) != 101 {
-		t.Errorf("got %d commands, want 101", len(got))
-	}
+		disks[l.id].fails.Store(1000)
+		var read *ReadError
+		if err := l.node.scrub(t.Context()); !errors.As(err, &read) || !errors.Is(err, syscall.EIO) {
+			t.Fatalf("scrub of a disk that never gives the entry: got %v, want a ReadError", err)
+		}
+		if f := c.fatal(l); f.code != ExitStorage || !errors.As(f.err, &read) || errors.Is(f.err, ErrCorrupt) {
+			t.Errorf("fatal: got %d %v, want %d for a read error", f.code, f.err, ExitStorage)
+		}
+		c.stop(l.id)
+		if _, err := os.Stat(filepath.Join(l.dir, walDir, quarantineFile)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("quarantine: got %v, want none", err)
+		}
+		// What is to be replayed is read at a start, too.
+		l.sm.rollBack(0)
+		if err := c.tryStart(l.id); !errors.As(err, &read) || errors.Is(err, ErrQuarantined) {
+			t.Errorf("start on that disk: got %v, want a ReadError", err)
+		}
+		disks[l.id].fails.Store(0)
+		c.start(l.id)
+		if got := c.agree(c.propose(c.leader(), "after")); len(got) != 101 {
+			t.Errorf("got %d commands, want 101", len(got))
+		}
+	})
 }
 
 // What arrives otherwise than the leader wrote it is reported and is no fault of this disk: scrubs do not stop the node for it.
 func TestDamageInFlightIsReported(t *testing.T) {
-	c := newCluster(t, 3, nil, func(cfg *Config) {
-		often(cfg)
-		cfg.wrapTransport = func(inner rawTransport) rawTransport { return &alterTransport{inner, "b", "sent"} }
-	})
-	l := c.leader()
-	if l.id == "b" {
-		if err := l.node.TransferLeadership(t.Context()); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			often(cfg)
+			cfg.wrapTransport = func(inner rawTransport) rawTransport { return &alterTransport{inner, "b", "sent"} }
+		})
+		l := c.leader()
+		if l.id == "b" {
+			if err := l.node.TransferLeadership(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			l = c.leader("b")
+		}
+		b := c.members["b"]
+		var last uint64
+		for i := range 40 {
+			data := fmt.Sprintf("c%d", i)
+			if i == 20 {
+				data = "sent"
+			}
+			last = c.propose(l, data)
+			breathe()
+		}
+		if err := b.node.WaitApplied(t.Context(), last); err != nil {
 			t.Fatal(err)
 		}
-		l = c.leader("b")
-	}
-	b := c.members["b"]
-	var last uint64
-	for i := range 40 {
-		data := fmt.Sprintf("c%d", i)
-		if i == 20 {
-			data = "sent"
+		c.eventually("report", func() bool { return value(t, b.node.metrics.verifyFailed.WithLabelValues("flight")) == 1 })
+		if err := b.node.scrub(t.Context()); err != nil {
+			t.Errorf("scrub: got %v, want success", err)
 		}
-		last = c.propose(l, data)
-	}
-	if err := b.node.WaitApplied(t.Context(), last); err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("report", func() bool { return value(t, b.node.metrics.verifyFailed.WithLabelValues("flight")) == 1 })
-	if err := b.node.scrub(t.Context()); err != nil {
-		t.Errorf("scrub: got %v, want success", err)
-	}
-	for id, m := range c.members {
-		if len(m.fatals) != 0 {
-			t.Errorf("%s stopped: %v", id, (<-m.fatals).err)
+		for id, m := range c.members {
+			if len(m.fatals) != 0 {
+				t.Errorf("%s stopped: %v", id, (<-m.fatals).err)
+			}
 		}
-	}
+	})
 }
 
 // It is no fault of this disk after a restart either, be it scrubbed or replayed; what the disk changes in such a range later is.
 func TestDamageInFlightIsRemembered(t *testing.T) {
-	c := newCluster(t, 3, nil, func(cfg *Config) {
-		often(cfg)
-		cfg.wrapTransport = func(inner rawTransport) rawTransport { return &alterTransport{inner, "b", "sent"} }
-	})
-	l := c.leader()
-	if l.id == "b" {
-		if err := l.node.TransferLeadership(t.Context()); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			often(cfg)
+			cfg.wrapTransport = func(inner rawTransport) rawTransport { return &alterTransport{inner, "b", "sent"} }
+		})
+		l := c.leader()
+		if l.id == "b" {
+			if err := l.node.TransferLeadership(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			l = c.leader("b")
 		}
-		l = c.leader("b")
-	}
-	b := c.members["b"]
-	var last uint64
-	for i := range 40 {
-		data := fmt.Sprintf("command <%04d>", i)
-		if i == 20 {
-			data = "sent"
+		b := c.members["b"]
+		var last uint64
+		for i := range 40 {
+			data := fmt.Sprintf("command <%04d>", i)
+			if i == 20 {
+				data = "sent"
+			}
+			last = c.propose(l, data)
+			breathe()
 		}
-		last = c.propose(l, data)
-	}
-	if err := b.node.WaitApplied(t.Context(), last); err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("report", func() bool { return value(t, b.node.metrics.verifyFailed.WithLabelValues("flight")) == 1 })
-	for _, replayed := range []bool{false, true} {
-		c.stop("b")
-		if replayed {
-			b.sm.rollBack(0)
-		}
-		if err := c.tryStart("b"); err != nil {
-			t.Fatalf("start, replayed %t: %v", replayed, err)
-		}
-		b = c.members["b"]
 		if err := b.node.WaitApplied(t.Context(), last); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.node.scrub(t.Context()); err != nil {
-			t.Errorf("scrub after a start, replayed %t: got %v, want success", replayed, err)
+		c.eventually("report", func() bool { return value(t, b.node.metrics.verifyFailed.WithLabelValues("flight")) == 1 })
+		for _, replayed := range []bool{false, true} {
+			c.stop("b")
+			if replayed {
+				b.sm.rollBack(0)
+			}
+			if err := c.tryStart("b"); err != nil {
+				t.Fatalf("start, replayed %t: %v", replayed, err)
+			}
+			b = c.members["b"]
+			if err := b.node.WaitApplied(t.Context(), last); err != nil {
+				t.Fatal(err)
+			}
+			if err := b.node.scrub(t.Context()); err != nil {
+				t.Errorf("scrub after a start, replayed %t: got %v, want success", replayed, err)
+			}
+			if len(b.fatals) != 0 {
+				t.Fatalf("after a start, replayed %t: stopped: %v", replayed, (<-b.fatals).err)
+			}
 		}
-		if len(b.fatals) != 0 {
-			t.Fatalf("after a start, replayed %t: stopped: %v", replayed, (<-b.fatals).err)
+		c.stop("b")
+		flip(t, b, "altered")
+		b.sm.rollBack(0)
+		if err := c.tryStart("b"); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("start after a bit of that range has changed: got %v, want ErrCorrupt", err)
 		}
-	}
-	c.stop("b")
-	flip(t, b, "altered")
-	b.sm.rollBack(0)
-	if err := c.tryStart("b"); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("start after a bit of that range has changed: got %v, want ErrCorrupt", err)
-	}
+	})
 }
 
 // What is remembered of flights is bounded, makes room as the log is truncated, and a file that cannot be read is an error.
@@ -500,7 +524,7 @@ func (s *startsAt) FirstIndex() (uint64, error) { return s.first, nil }
 // Checkpoints, ticks and truncated ends in every mixture: nobody raises a false alarm, all logs are the same to the byte, and
 // no state machine sees a difference.
 func TestCheckpointsUnderPartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, func(cfg *Config) { cfg.checkpointEvery, cfg.verifyInterval = 7, time.Nanosecond })
 		defer c.stopAll()
 		serial := 0
@@ -574,7 +598,7 @@ func TestCheckpointsUnderPartitions(t *testing.T) {
 }
 
 func TestCheckpointsAreDue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var c checkpoints
 		var got []int
 		due := func(i, size int) {
