@@ -112,7 +112,7 @@ func closed(v View) bool {
 	}
 	_, gone := v.Get(store.TableRetention, []byte{retainClosed})
 	if ok && s.still {
-		s.closed = &gone
+		s.closed = new(gone)
 	}
 	return gone
 }

@@ -113,6 +113,7 @@ func (a *apply) events(c *Command) ([]EventResult, error) {
 	results := make([]EventResult, 0, max(len(c.Envelopes), len(c.Verdicts)))
 	addenda := c.Addenda
 	envelopes := a.open(slot, c.Envelopes)
+	var in incoming
 	for i := range envelopes {
 		env := &envelopes[i]
 		if env.Envelope == nil {
@@ -125,7 +126,7 @@ func (a *apply) events(c *Command) ([]EventResult, error) {
 				results = append(results, EventResult{State: Invalid, Err: ErrWrongLog})
 				continue
 			}
-			in := incoming{env: env, k: k, least: least}
+			in = incoming{env: env, k: k, least: least}
 			if n < len(c.Verdicts) {
 				in.verdict = &c.Verdicts[n]
 			}
@@ -148,10 +149,19 @@ func (a *apply) events(c *Command) ([]EventResult, error) {
 	return results, nil
 }
 
-// open decodes the envelopes of a command and looks up the request rows of all their events at once.
+// opened is the memory in which the events of a command are decoded, and then those of the next.
+type opened struct {
+	events   []nhi.Event
+	requests []byte   // their request keys, one after the other
+	keys     [][]byte // the same, one by one
+}
+
+// open decodes the envelopes of a command and looks up the request rows of all their events at once. The events are valid until the next call.
 func (a *apply) open(slot uint32, raws [][]byte) []envelope {
 	out := make([]envelope, len(raws))
-	var keys [][]byte
+	o := &a.opened
+	clear(o.events) // they hold on to their command
+	o.events, o.requests, o.keys = o.events[:0], o.requests[:0], o.keys[:0]
 	for i, raw := range raws {
 		e, err := nhi.DecodeEnvelope(raw)
 		if err != nil {
@@ -162,13 +172,18 @@ func (a *apply) open(slot uint32, raws [][]byte) []envelope {
 		env.Envelope, env.digests, env.events = e, make([]nhi.Digest, len(e.Payloads)), make([]*nhi.Event, len(e.Payloads))
 		for k, p := range e.Payloads {
 			env.digests[k] = nhi.PayloadDigest(p)
-			if ev, err := nhi.DecodeEvent(p); err == nil {
-				env.events[k] = ev
-				keys = append(keys, store.RequestKey(nil, slot, ev.Agent, ev.ID))
+			var ev nhi.Event
+			if ev.Decode(p) != nil {
+				continue
 			}
+			o.events = append(o.events, ev)
+			env.events[k] = &o.events[len(o.events)-1]
+			start := len(o.requests)
+			o.requests = store.RequestKey(o.requests, slot, ev.Agent, ev.ID)
+			o.keys = append(o.keys, o.requests[start:])
 		}
 	}
-	a.x.Prefetch(keys)
+	a.x.PrefetchRequests(o.keys)
 	return out
 }
 
@@ -310,8 +325,13 @@ func (a *apply) again(ts *tenantState, in *incoming, ev *nhi.Event, rkey, row []
 			return EventResult{}, err
 		}
 	}
-	a.x.Set(rkey, r.encode())
+	a.setRequest(rkey, &r)
 	return res, nil
+}
+
+func (a *apply) setRequest(key []byte, r *request) {
+	a.row = r.append(a.row[:0])
+	a.x.Set(key, a.row)
 }
 
 // decide says what becomes of an event of a known signer; stale means that it must be decided again.
@@ -405,7 +425,7 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 		intent: ev.Intent(ev.PayloadDigest), index: leaf.Index, leaf: hash, time: at.Time, quality: at.Quality, outcome: d.Outcome,
 		detail: d.Detail,
 	}
-	a.x.Set(rkey, r.encode())
+	a.setRequest(rkey, &r)
 	if accepted {
 		if err := a.follow(ts, in, &d, leaf.Index); err != nil {
 			return EventResult{}, fmt.Errorf("kind %q: %w", ev.Kind, err)

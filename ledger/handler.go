@@ -165,7 +165,7 @@ type Handler interface {
 	Name() string
 	// Tables are those its decisions may write.
 	Tables() []Table
-	// Decide decides about an event of one of the handler's kinds.
+	// Decide decides about an event of one of the handler's kinds. The next event takes ev's memory: only the decision's writes may point into it.
 	Decide(v View, ev *Event, at Stamp) Decision
 	// Expire is called for a timer that has come due. The timer is gone already; Outcome, Detail, Quantities, Lease and
 	// Reverses of the Decision are ignored.

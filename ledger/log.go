@@ -107,6 +107,7 @@ type Log struct {
 	broken  error       // guarded by mu; the FatalError that ended this Log
 	closed  bool        // guarded by mu
 	hashed  []byte      // guarded by mu; buffer of the rows that the state hash covers
+	opened  opened      // scratch of Apply
 
 	applied atomic.Uint64
 	synced  atomic.Uint64

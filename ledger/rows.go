@@ -70,8 +70,7 @@ type request struct {
 
 const requestSize = 1 + 32 + 8 + 32 + 8 + 3 + 4
 
-func (r *request) encode() []byte {
-	b := make([]byte, 0, requestSize+len(r.detail))
+func (r *request) append(b []byte) []byte {
 	b = append(b, rowVersion)
 	b = append(b, r.intent[:]...)
 	b = binary.BigEndian.AppendUint64(b, r.index)

@@ -2,6 +2,7 @@ package meter
 
 import (
 	"math"
+	"sync"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -38,9 +39,26 @@ type charges struct {
 func (c *charges) kept(start int) []byte { return c.arena[start:len(c.arena):len(c.arena)] }
 
 func (m *Meter) charges(v ledger.View, at ledger.Stamp) *charges {
-	c := &charges{m: m, v: v, at: at.Time}
+	c := spareCharges.Get().(*charges)
+	c.m, c.v, c.at = m, v, at.Time
 	c.key, c.counters = c.keyBuf[:0], c.counterBuf[:0]
 	return c
+}
+
+// spareCharges are blank, but for the room in their arenas.
+var spareCharges = sync.Pool{New: func() any { return new(charges) }}
+
+// recycle lets a later decision use c, which is some KiB: worth it for what every event does. The writes stay valid, since the
+// arena goes on behind them.
+func (c *charges) recycle() {
+	const least, fresh = 1 << 10, 16 << 10
+	room := c.arena[len(c.arena):]
+	if cap(room) < least {
+		room = make([]byte, 0, fresh)
+	}
+	*c = charges{}
+	c.arena = room
+	spareCharges.Put(c)
 }
 
 // open finds the levels that a spend at account under chain, which may be nil, is charged to. A closed account takes facts only.

@@ -43,6 +43,7 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 		return r.Decision()
 	}
 	c := m.charges(v, at)
+	defer c.recycle()
 	if r := c.open(account, ev.Chain, happened); r != nil {
 		return r.Decision()
 	}

@@ -146,7 +146,7 @@ func (e *Envelope) decode() ([]*Event, []Digest, error) {
 	digests := make([]Digest, len(e.Payloads))
 	for i, p := range e.Payloads {
 		ev := &slab[i]
-		if err := decodeEvent(ev, p); err != nil {
+		if err := ev.Decode(p); err != nil {
 			return nil, nil, fmt.Errorf("payload %d: %w", i, err)
 		}
 		if ev.LedgerID != slab[0].LedgerID || ev.Tenant != slab[0].Tenant {

@@ -197,13 +197,16 @@ func (e *Event) append(b []byte) []byte {
 // afterwards. Errors are *InvalidError; broken encodings wrap a *canon.Error.
 func DecodeEvent(payload []byte) (*Event, error) {
 	e := new(Event)
-	if err := decodeEvent(e, payload); err != nil {
+	if err := e.Decode(payload); err != nil {
 		return nil, err
 	}
 	return e, nil
 }
 
-func decodeEvent(e *Event, payload []byte) error {
+// Decode is DecodeEvent into an event that is there, of which nothing stays. After
+// an error e is of no use.
+func (e *Event) Decode(payload []byte) error {
+	*e = Event{}
 	if len(payload) > MaxPayloadBytes {
 		return badEvent("", ErrTooLarge)
 	}

@@ -180,7 +180,10 @@ func (e *Edge) SubmitHere(ctx context.Context, tenant nhi.ID, subs []Submission)
 // together makes one answer of those to the envelopes of a call. An error of one envelope must not take away what became of
 // the others: they are committed, and their receipts are not given twice. So it is the call's only if no envelope has results.
 func (e *Edge) together(subs []Submission, out [][]Result, errs []error) ([]Result, error) {
-	var results []Result
+	if len(subs) == 1 {
+		return out[0], errs[0]
+	}
+	results := make([]Result, 0, len(subs))
 	first, some := error(nil), false
 	for i, err := range errs {
 		if err == nil {

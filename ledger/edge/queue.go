@@ -264,8 +264,7 @@ func (e *Edge) finish(items []*item, results []ledger.EventResult, err error) {
 // receipts makes one receipt per event that has a leaf, and the one signature over all of them, which they leave out.
 func (e *Edge) receipts(tenant nhi.ID, results []ledger.EventResult) (receipts [][]byte, signature []byte, err error) {
 	out := make([][]byte, len(results))
-	var bodies []verify.Receipt
-	var at []int
+	bodies, at := make([]verify.Receipt, 0, len(results)), make([]int, 0, len(results))
 	for i, r := range results {
 		if r.State != ledger.Sequenced && r.State != ledger.Duplicate {
 			continue

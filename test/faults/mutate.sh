@@ -77,7 +77,7 @@ mutation apply-iterates-a-map ./meter 'TestOnTheLedger|TestLeaseOnTheLedger' led
 	$'	for i := range d.Writes {\n		w := &d.Writes[i]\n		a.x.Key' \
 	$'	all := make(map[int]bool)\n	for i := range d.Writes {\n		all[i] = true\n	}\n	for i := range all {\n		w := &d.Writes[i]\n		a.x.Key'
 mutation id-row-is-lost ./ledger TestTlog23SameRequestIsAnsweredOnce ledger/events.go \
-	$'		detail: d.Detail,\n	}\n	a.x.Set(rkey, r.encode())\n' $'		detail: d.Detail,\n	}\n	_ = r\n'
+	$'		detail: d.Detail,\n	}\n	a.setRequest(rkey, &r)\n' $'		detail: d.Detail,\n	}\n	_ = r\n'
 mutation stale-verdict-counts ./ledger 'TestVerdictOfOtherEpochsIsStale|TestEpochsThatAnEarlierEventOfTheCommandRaises' ledger/events.go \
 	'verdict.Outcome == VerdictNone || verdict.Epochs != v.epochs' 'verdict.Outcome == VerdictNone'
 mutation handler-writes-anywhere ./ledger TestHandlerThatExceedsWhatItDeclaredStopsTheNode ledger/events.go \

@@ -110,8 +110,9 @@ func outcomeOf(r *edge.Result) verify.OutcomeCode {
 // results writes what became of events, without the signatures of their receipts.
 func results(in []edge.Result) []*cretov1.Result {
 	out := make([]*cretov1.Result, len(in))
-	for i, r := range in {
-		outcome := outcomeOf(&r)
+	for i := range in {
+		r := &in[i]
+		outcome := outcomeOf(r)
 		p := &cretov1.Result{
 			State: states[r.State], Index: r.Index, TimeNs: r.Time, Outcome: outcome.String(), OutcomeCode: uint32(outcome),
 			Detail: r.Detail, Receipt: r.Receipt, Reason: r.Reason,

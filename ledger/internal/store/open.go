@@ -34,7 +34,7 @@ func Open(o Options) (*pebble.DB, error) {
 // are not there.
 func (o *Options) pebble() *pebble.Options {
 	p := &pebble.Options{
-		FS:                          o.FS,
+		FS:                          bufferedFS{o.FS},
 		Cache:                       pebble.NewCache(o.CacheBytes),
 		DisableWAL:                  true,
 		ReadOnly:                    o.ReadOnly,

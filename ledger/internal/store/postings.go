@@ -46,12 +46,14 @@ type Posting struct {
 // Postings collects where the leaves of one command can be found: one row per list and command, so that a row is written
 // once and never changed.
 type Postings struct {
-	lists map[Posting]*list
-	free  []*list
-	keys  []Posting
+	lists  map[Posting]*list
+	free   []*list
+	keys   []Posting
+	recent [ByKey + 1]*list // by dimension: the leaves of a batch mostly have the terms of the one before
 }
 
 type list struct {
+	of          Posting
 	first, last uint64
 	deltas      []byte
 }
@@ -62,14 +64,18 @@ func (p *Postings) Add(slot uint32, dim Dimension, t Term, index uint64) {
 		p.lists = make(map[Posting]*list)
 	}
 	k := Posting{slot, dim, t}
-	l := p.lists[k]
+	l := p.recent[dim]
+	if l == nil || l.of != k {
+		l = p.lists[k]
+		p.recent[dim] = l
+	}
 	if l == nil {
 		if n := len(p.free); n > 0 {
 			l, p.free = p.free[n-1], p.free[:n-1]
 		} else {
 			l = new(list)
 		}
-		l.first, l.last, l.deltas = index, index, l.deltas[:0]
+		l.of, l.first, l.last, l.deltas = k, index, index, l.deltas[:0]
 		p.lists[k] = l
 		p.keys = append(p.keys, k)
 		return
@@ -89,6 +95,7 @@ func (p *Postings) Write(x *Txn) {
 		p.free = append(p.free, l)
 	}
 	p.keys = p.keys[:0]
+	clear(p.recent[:])
 }
 
 // PostingPrefix appends what the keys of a list begin with to dst.

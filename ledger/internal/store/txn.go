@@ -63,12 +63,14 @@ type Txn struct {
 
 // overlay holds the rows of one table that this Apply has read or written.
 type overlay struct {
-	rows  map[string]row
+	rows  map[string]*row
 	order []string // keys of written rows, sorted
 	fresh []string // keys of written rows that are not in order yet
+	spare []row    // for the next rows
 }
 
 type row struct {
+	key     string
 	value   []byte
 	absent  bool
 	written bool
@@ -99,7 +101,7 @@ func (t *Txn) Close() error {
 func (t *Txn) table(tb byte) *overlay {
 	o := t.overlay[tb]
 	if o == nil {
-		o = &overlay{rows: make(map[string]row)}
+		o = &overlay{rows: make(map[string]*row)}
 		t.overlay[tb] = o
 	}
 	return o
@@ -118,25 +120,25 @@ func (t *Txn) Get(raw []byte) ([]byte, bool) {
 	}
 	if !t.points.SeekPrefixGE(raw) {
 		Must(t.points.Error())
-		o.rows[string(raw)] = row{absent: true}
+		o.add(raw)
 		return nil, false
 	}
 	v, err := t.points.ValueAndErr()
 	Must(err)
-	v = bytes.Clone(v)
-	o.rows[string(raw)] = row{value: v}
-	return v, true
+	r := o.add(raw)
+	r.value, r.absent = bytes.Clone(v), false
+	return r.value, true
 }
 
-// Set writes a row that may be read back and enters the state hash. It keeps value.
+// Set writes a row that may be read back and enters the state hash. It keeps neither raw nor value.
 func (t *Txn) Set(raw, value []byte) {
-	t.table(raw[0]).put(raw, row{value: value, written: true})
+	t.table(raw[0]).put(raw, bytes.Clone(value), false)
 	t.feed(1, raw, value)
 }
 
 // Del deletes a row that may be read back; it enters the state hash.
 func (t *Txn) Del(raw []byte) {
-	t.table(raw[0]).put(raw, row{absent: true, written: true})
+	t.table(raw[0]).put(raw, nil, true)
 	t.feed(2, raw, nil)
 }
 
@@ -204,10 +206,11 @@ func (t *Txn) collect(all *pebble.Batch) (err error) {
 		}
 		for _, k := range o.sorted() {
 			r := o.rows[k]
+			t.Key = append(t.Key[:0], k...)
 			if r.absent {
-				err = all.Delete([]byte(k), nil)
+				err = all.Delete(t.Key, nil)
 			} else {
-				err = all.Set([]byte(k), r.value, nil)
+				err = all.Set(t.Key, r.value, nil)
 			}
 			if err != nil {
 				return err
@@ -217,23 +220,68 @@ func (t *Txn) collect(all *pebble.Batch) (err error) {
 	return nil
 }
 
-// Prefetch looks up rows before they are asked for one by one: in order, each lookup begins where the last one ended.
-func (t *Txn) Prefetch(keys [][]byte) {
+// A run is at least minRun request keys that agree in their first runPrefix bytes: table, slot, signer, and four bytes of the id, which in a
+// UUIDv7 are the same for a minute. Random ids make no runs.
+const (
+	minRun    = 8
+	runPrefix = RowPrefix + len(nhi.ID{}) + 4
+)
+
+// PrefetchRequests looks up the rows of request keys before they are asked for one by one: in order, each lookup begins where the last one ended. Ids that
+// ascend lie behind all that their signer has used, so one look shows that a whole run of them is new.
+func (t *Txn) PrefetchRequests(keys [][]byte) {
 	slices.SortFunc(keys, bytes.Compare)
-	for _, k := range keys {
-		t.Get(k)
+	o := t.table(TableRequests)
+	if len(o.rows) == 0 {
+		o.rows = make(map[string]*row, len(keys))
+	}
+	for len(keys) > 0 {
+		n := 1
+		for n < len(keys) && bytes.HasPrefix(keys[n], keys[0][:runPrefix]) {
+			n++
+		}
+		unused := n >= minRun && !t.storesAny(keys[0], keys[n-1])
+		for _, k := range keys[:n] {
+			if !unused {
+				t.Get(k)
+			} else if o.rows[string(k)] == nil {
+				o.add(k)
+			}
+		}
+		keys = keys[n:]
 	}
 }
 
-func (o *overlay) put(raw []byte, r row) {
-	old, ok := o.rows[string(raw)]
-	if ok && old.written {
-		o.rows[string(raw)] = r
-		return
+// storesAny says whether the store, without the overlay, has a row from the first to the last key of a run.
+func (t *Txn) storesAny(first, last []byte) bool {
+	it, release := t.Iterator(first[:runPrefix])
+	defer release()
+	found := it.SeekGE(first) && bytes.Compare(it.Key(), last) <= 0
+	Must(it.Error())
+	return found
+}
+
+// add notes that there is no row under a key that the overlay does not know yet.
+func (o *overlay) add(raw []byte) *row {
+	if len(o.spare) == 0 {
+		o.spare = make([]row, min(len(o.rows)+1, 64))
 	}
-	k := string(raw)
-	o.rows[k] = r
-	o.fresh = append(o.fresh, k)
+	r := &o.spare[0]
+	o.spare = o.spare[1:]
+	r.key, r.absent = string(raw), true
+	o.rows[r.key] = r
+	return r
+}
+
+func (o *overlay) put(raw, value []byte, absent bool) {
+	r := o.rows[string(raw)]
+	if r == nil {
+		r = o.add(raw)
+	}
+	if !r.written {
+		o.fresh = append(o.fresh, r.key)
+	}
+	r.value, r.absent, r.written = value, absent, true
 }
 
 // sorted returns the keys of all written rows in order.
@@ -288,7 +336,7 @@ func (t *Txn) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte)
 	it, release := t.Iterator(prefix)
 	defer release()
 	var keys []string
-	var rows map[string]row
+	var rows map[string]*row
 	if o := t.overlay[prefix[0]]; o != nil {
 		keys, rows = within(o.sorted(), prefix), o.rows
 	}
@@ -329,7 +377,7 @@ func within(keys []string, prefix []byte) []string {
 	return keys[lo : lo+n]
 }
 
-func scanForward(it *pebble.Iterator, keys []string, rows map[string]row, from []byte, fn func(raw, value []byte) bool) {
+func scanForward(it *pebble.Iterator, keys []string, rows map[string]*row, from []byte, fn func(raw, value []byte) bool) {
 	valid := false
 	if from == nil {
 		valid = it.First()
@@ -359,7 +407,7 @@ func scanForward(it *pebble.Iterator, keys []string, rows map[string]row, from [
 	}
 }
 
-func scanReverse(it *pebble.Iterator, keys []string, rows map[string]row, prefix, from []byte, fn func(raw, value []byte) bool) {
+func scanReverse(it *pebble.Iterator, keys []string, rows map[string]*row, prefix, from []byte, fn func(raw, value []byte) bool) {
 	valid := false
 	if from == nil {
 		valid = it.Last()
