@@ -83,7 +83,7 @@ func Start(ctx context.Context, opt Options) (_ *Cluster, err error) {
 		opt.Logf = func(string, ...any) {}
 	}
 	if opt.Raft == (datadir.RaftConfig{}) {
-		opt.Raft = datadir.RaftConfig{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, LeaderLease: 250 * time.Millisecond}
+		opt.Raft = datadir.RaftConfig{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, LeaderLease: 500 * time.Millisecond}
 	}
 	c := &Cluster{opt: opt}
 	defer func() {

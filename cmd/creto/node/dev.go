@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -41,8 +42,12 @@ const DefaultDevPort = 7400
 // DevPrefix begins the names of directories that development clusters make in the system's temporary one, and delete at their end.
 const DevPrefix = "creto-dev-"
 
-// Raft's timers of a development cluster: its network is one machine's loopback.
-var devRaft = datadir.RaftConfig{Heartbeat: 700 * time.Millisecond, Election: 700 * time.Millisecond, LeaderLease: 700 * time.Millisecond}
+// Raft's timers of a development cluster: its nodes are one process, so one that is silent waits for a processor, and another leader would not help.
+// The first election does not wait for them (campaign).
+var devRaft = datadir.RaftConfig{Heartbeat: 3 * time.Second, Election: 3 * time.Second, LeaderLease: 3 * time.Second}
+
+// devLogFileBytes is the size of the files of a development cluster's Raft logs. Each is reserved whole, and a temporary directory may lie in memory.
+const devLogFileBytes = 8 << 20
 
 // DevConfig says how to start a development cluster.
 type DevConfig struct {
@@ -53,7 +58,7 @@ type DevConfig struct {
 	Logger  *slog.Logger          // default: nothing is logged
 	Clock   *timekeeper.TestClock // shared by the nodes; default: a new one
 	Version string
-	Raft    datadir.RaftConfig // default: short timers
+	Raft    datadir.RaftConfig // default: patient timers
 	Witness datadir.WitnessConfig
 
 	clocks     []timekeeper.Clock                         // of each node, instead of Clock
@@ -144,6 +149,7 @@ func (d *Dev) start(ctx context.Context) error {
 			return errors.Join(err, closeAll(listeners[i:]))
 		}
 	}
+	d.campaign()
 	for _, n := range d.running() {
 		select {
 		case <-d.of(n).Ready():
@@ -157,6 +163,13 @@ func (d *Dev) start(ctx context.Context) error {
 		return err
 	}
 	return d.writeTrust()
+}
+
+// campaign has the node with the longest log ask for the first election. A node that is alone does so by itself.
+func (d *Dev) campaign() {
+	if servers := d.Servers(); len(servers) > 1 {
+		slices.MaxFunc(servers, func(a, b *Server) int { return cmp.Compare(a.raft.State().LastIndex, b.raft.State().LastIndex) }).raft.Campaign()
+	}
 }
 
 // listen opens the listeners of all nodes, before their addresses go into the genesis.
@@ -286,6 +299,7 @@ func (d *Dev) startNode(ctx context.Context, i int, listeners []Listeners) error
 		}
 	}
 	cfg.Raft, cfg.PlainAPI = d.cfg.Raft, true
+	cfg.RaftLog.FileBytes = cmp.Or(cfg.RaftLog.FileBytes, devLogFileBytes)
 	if d.cfg.Witness != (datadir.WitnessConfig{}) {
 		cfg.Witness = d.cfg.Witness
 	}

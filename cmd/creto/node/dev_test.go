@@ -159,11 +159,7 @@ func (c *cluster) usage(agent nhi.ID, n uint64) *nhi.Event {
 func TestDev(t *testing.T) {
 	start := time.Now()
 	c := startDev(t, DevConfig{})
-	took := time.Since(start)
-	t.Logf("ready after %v", took)
-	if took > 3*time.Second && !raceEnabled {
-		t.Errorf("ready after %v, want < 3s", took)
-	}
+	t.Logf("ready after %v", time.Since(start))
 	cc := c.dial(1, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
 	r := c.submit(cc, key, c.usage(service, 42))

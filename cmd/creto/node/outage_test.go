@@ -343,7 +343,8 @@ func TestOutage(t *testing.T) {
 }
 
 func outage(t *testing.T, led bool, want map[string][3]string) {
-	c := startDev(t, DevConfig{})
+	// The page is about the timers of a default configuration.
+	c := startDev(t, DevConfig{Raft: datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}})
 	i := c.Leader()
 	eventually(t, "a leader", func() bool { i = c.Leader(); return i >= 0 })
 	if !led {

@@ -444,6 +444,9 @@ func (s *Server) Run(ctx context.Context) error {
 		task("billing through stripe", b.courier.Run)
 	}
 	s.serve(task)
+	if len(s.raft.State().Servers) == 1 {
+		s.raft.Campaign() // there is no leader to wait for
+	}
 	g.Go(func() error {
 		var err error
 		select {
