@@ -6,17 +6,33 @@ SHELL      := /bin/bash
 .DEFAULT_GOAL := build
 MAKEFLAGS  += --no-print-directory
 
-# One set of flags for all that is not -race: vet, staticcheck, fuzzing and the binary then share
+# Half of a first `make test` is compiling (CONTRIBUTING.md has the figures). So the compiler writes no tables for debuggers, which the linker would drop,
+# takes one processor for a package, and collects no garbage below 512 MiB. None of that changes an instruction.
+COMPILE := -dwarf=false -c=1 -d=gcstart=512
+# What only tests and tools link takes longer to inline than to run.
+AUXILIARY := honnef.co modernc.org zombiezen.com go.opentelemetry.io/otel/semconv github.com/bufbuild github.com/stripe github.com/twmb/franz-go/pkg/kfake
+# $(call gcflags,PREFIXES,FLAGS) gives the compiler more flags for the packages below the prefixes.
+gcflags = $(foreach p,$1,'-gcflags=$p/...=$(COMPILE) $2')
+
+# One set of flags for all that is not -race: vet, staticcheck, fuzzing, the binary and what tests build then share
 # one build cache, which is minutes on two cores.
 export CGO_ENABLED := 0
-export GOFLAGS     := $(strip $(filter-out -trimpath,$(GOFLAGS)) -trimpath)
+ifeq ($(findstring $(COMPILE),$(GOFLAGS)),)
+export GOFLAGS := $(strip $(GOFLAGS) -trimpath '-gcflags=all=$(COMPILE)' $(call gcflags,$(AUXILIARY),-l))
+endif
 # Memory is there, processors are few.
-vet staticcheck race clockless: export GOGC := 400
+build vet staticcheck race clockless: export GOGC := 400
 
-PLAINLY   = $(GO) test -shuffle=on -vet=off -timeout 15m
-# The arithmetic of ML-DSA shares nothing between goroutines; watched, it would be most of what tests do.
-RACEFLAGS = -race -gcflags=github.com/cloudflare/circl/...=-race=false
-RACE      = CGO_ENABLED=1 $(PLAINLY) $(RACEFLAGS)
+PLAINLY = $(GO) test -shuffle=on -vet=off -timeout 15m
+# The arithmetic of signatures shares nothing between goroutines; watched, it would be most of what tests do.
+ARITHMETIC := github.com/cloudflare/circl github.com/oasisprotocol filippo.io/edwards25519 filippo.io/mldsa \
+	$(addprefix crypto/internal/fips140/,edwards25519 nistec mlkem bigmod sha3)
+# Large, and hardly run by tests.
+COLD := cel.dev buf.build codeberg.org go.opentelemetry.io go.yaml.in golang.org/x/text github.com/twmb github.com/gogo github.com/antlr4-go github.com/getsentry \
+	github.com/klauspost github.com/prometheus github.com/grpc-ecosystem github.com/cockroachdb/errors github.com/creto-systems/creto/proto github.com/creto-systems/creto/cmd
+# -race needs cgo, with which Pebble would take a zstd in C instead of the one that is shipped, and with which PKCS#11 can be tested.
+RACEFLAGS = -race -tags=pebblegozstd,pkcs11 $(call gcflags,$(ARITHMETIC),-race=false) $(call gcflags,$(COLD),-l)
+RACE      = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(PLAINLY) $(RACEFLAGS)
 
 GO        ?= go
 FUZZTIME  ?= 60s
@@ -25,18 +41,20 @@ BENCHTIME ?= 60s
 DRILLS    ?= all
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 
-# What gates a change, in the order in which a mistake is found soonest.
-PHASES := fmt vet staticcheck generate-check arch race cluster clockless pkcs11 witness wasm readme
+# What gates a change. Tests of clusters wait a third of their time; what does not mind how long it takes runs meanwhile.
+FIRST     := fmt build arch
+THEN      := race cluster witness readme clockless
+MEANWHILE := vet staticcheck generate-check platforms pkcs11 python wasm
 
 .PHONY: build test check fmt vet staticcheck arch race cluster clockless sim witness fuzz fuzz-seeds soak drills bench demo \
-	vuln generate generate-check cross pkcs11 wasm python readme clients clean help
+	vuln generate generate-check cross platforms pkcs11 wasm python readme clients clean help
 
 # Without tables for debuggers, which take the linker longer than all the rest. Stack traces and profiles have their names all the same.
 build: ## build bin/creto, static and reproducible (the default target)
 	$(GO) build -ldflags=-w -o bin/creto ./cmd/creto
 
 test: ## everything that gates a change, phase by phase with durations; what CI runs
-	@GO="$(GO)" tools/phases.sh $(PHASES)
+	@GO="$(GO)" tools/phases.sh "$(FIRST)" "$(THEN)" "$(MEANWHILE)"
 
 check: fmt vet arch ## the fast subset: formatting, vet, import rule, unit tests without -race
 	$(GO) test -vet=off $$($(GO) list ./... | grep -v '/creto/test/')
@@ -47,17 +65,20 @@ fmt: ## list files that gofmt would change, and fail if there are any
 
 vet: ## go vet on every package
 	$(GO) vet ./...
+	$(GO) vet -C test/witness ./...
 
+# `go tool` takes no flags for the compiler, and would compile the standard library once more.
 staticcheck: ## staticcheck in the version that go.mod pins
-	$(GO) tool staticcheck ./...
+	@$(GO) build -o bin/tools/ honnef.co/go/tools/cmd/staticcheck
+	bin/tools/staticcheck ./...
 
 arch: ## the import rule, package comments and DESIGN.md files (test/arch)
 	$(GO) test -vet=off ./test/arch
 
 # What is about volume or arithmetic, not about goroutines, takes ten times as long under -race and shows no more: the tests named here, and
 # the packages that drive a built program from outside, run in the phase `cluster`. A name that is missing here only costs time.
-PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Outage|PublishedClients|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits)
-PROGRAM := ^./(cmd/creto|cmd/verifypage|test/.*)$$
+PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|PushbackOverGRPC|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
+PROGRAM := ^./(cmd/creto|cmd/verifypage|ledger/verify/wasm|test/.*)$$
 NODE    := ./cmd/creto/node
 PACKAGES = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's,^$(CURDIR),.,'
 
@@ -82,15 +103,15 @@ cluster: build $(CLIENTS) ## clusters of the built program, floods and arithmeti
 	@tools/beside.sh bin/test-programs.log \
 		"tools/shards.sh 2 ./test/cluster ." \
 		"tools/shards.sh 2 ./test/ops ." \
-		"$(PLAINLY) -p 1 $$($(PACKAGES) | grep -E '$(PROGRAM)' | grep -vE '^./(cmd/creto|test/(sim|cluster|ops))$$' | tr '\n' ' ')"
+		"$(PLAINLY) -p 1 $$($(PACKAGES) | grep -E '$(PROGRAM)' | grep -vE '^./(cmd/creto|test/(sim|cluster|ops|arch|platforms))$$' | tr '\n' ' ')"
 	@plain=$$(grep -rlE --include=*_test.go 'func $(PLAIN)' . | xargs dirname | sort -u | grep -vE -e '$(PROGRAM)' -e '^$(NODE)$$' | tr '\n' ' '); \
 	tools/beside.sh bin/test-cluster.log \
 		"tools/shards.sh 2 $(NODE) '^$(PLAIN)'" \
 		"$(PLAINLY) -parallel 4 ./cmd/creto" \
 		"$(PLAINLY) -p 1 -run '^$(PLAIN)' $$plain"
 
-clockless: build ## sim, fuzz-seeds and python side by side: none of them minds how long anything takes
-	@tools/beside.sh bin/clockless.log "$(MAKE) sim" "$(MAKE) fuzz-seeds" "$(MAKE) python"
+clockless: ## sim and fuzz-seeds side by side: neither minds how long anything takes
+	@tools/beside.sh bin/clockless.log "$(MAKE) sim" "$(MAKE) fuzz-seeds"
 
 sim: ## the simulator: a cluster in virtual time under faults, and planted bugs that it must find (make soak runs more seeds)
 	@mkdir -p bin
@@ -98,7 +119,7 @@ sim: ## the simulator: a cluster in virtual time under faults, and planted bugs 
 	@cat bin/sim.txt
 
 witness: ## a real witness, litewitness, cosigns a real cluster's spine (test/witness, a module of its own)
-	cd test/witness && $(GO) vet ./... && $(GO) test -count=1 -timeout 10m ./...
+	$(GO) test -C test/witness -vet=off -count=1 -timeout 10m ./...
 
 fuzz: ## fuzz every target of every package for FUZZTIME each (60s)
 	@GUIDED=1 FUZZTIME=$(FUZZTIME) test/fuzz.sh
@@ -132,6 +153,9 @@ generate: ## write the Go of proto/creto/v1 beside its sources
 generate-check: ## fail if the generated Go is not what its sources say
 	@tools/generate.sh --check
 
+platforms: ## type-check cmd/creto for linux, darwin and windows on amd64 and arm64
+	$(GO) test -vet=off -timeout 0 ./test/platforms
+
 # Whether it compiles and links is the question; without inlining the answer takes half as long. `make test` type-checks the same (test/platforms).
 cross: ## build cmd/creto for linux, darwin and windows on amd64 and arm64, without cgo (before a release: 12 minutes on an empty cache)
 	@host=$$($(GO) env GOHOSTOS)/$$($(GO) env GOHOSTARCH); \
@@ -141,10 +165,9 @@ cross: ## build cmd/creto for linux, darwin and windows on amd64 and arm64, with
 		GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build $$flags -o /dev/null ./cmd/creto; \
 	done
 
-pkcs11: ## hold the key-encryption key in a token against SoftHSM (cgo; with the flags of `race`, whose build it shares)
-	CGO_ENABLED=1 $(GO) vet $(RACEFLAGS) -tags pkcs11 ./ledger/pkcs11
-	$(RACE) -tags pkcs11 ./ledger/pkcs11
-	$(RACE) -tags pkcs11 -run 'PKCS11' $(NODE)
+pkcs11: ## what `race`, which tests PKCS#11 against SoftHSM, leaves of it: vet with its build tag, and the tests of a binary without
+	@CGO_ENABLED=1 $(GO) vet $(RACEFLAGS) ./ledger/pkcs11
+	$(PLAINLY) ./ledger/pkcs11
 
 clients: $(CLIENTS) ## usage through the clients that OpenMeter and Lago publish, and schemathesis on the API (asks PyPI, takes minutes)
 	python3 -m venv bin/clients/python

@@ -9,6 +9,7 @@ mkdir -p bin/tools
 go -C tools mod download github.com/bufbuild/protovalidate
 validate=$(go -C tools list -m -f '{{.Dir}}' github.com/bufbuild/protovalidate)/proto/protovalidate
 go build -C tools -o ../bin/tools/protos ./protos
+go build -o bin/tools/ $(go list tool | grep /protoc-gen-)
 
 if [[ ${1:-} == --check ]]; then
 	exec bin/tools/protos -check proto "$validate"

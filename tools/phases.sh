@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# phases.sh TARGET…: runs make targets in order, says how long each took and how much processor time, stops at
-# the first that fails, and closes with the package results of the test run.
+# phases.sh "FIRST…" "THEN…" "MEANWHILE…": runs three lists of make targets, each in its order, and says how long each target took and how much processor
+# time. The third runs beside the second at the lowest priority, on what tests leave of the processors while they wait. No target begins after one
+# has failed. It closes with the package results of the test run.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,44 +19,40 @@ fi
 
 mkdir -p bin
 rm -f bin/test*.log
-began=$SECONDS
-summary=()
+summary=bin/phases.txt
+: >$summary
 
-# Sets `used` to the processor seconds of children that have ended, and of theirs. A subshell would count its own.
-count() {
-	times >bin/times
-	used=$(awk 'NR == 2 { gsub(/[ms]/, " "); print int($1 * 60 + $2 + $3 * 60 + $4) }' bin/times)
+# run TARGETS [COMMAND…]: makes the targets, through COMMAND if there is one.
+run() {
+	local targets=$1 target result times wall user system TIMEFORMAT='%0R %0U %0S'
+	shift
+	for target in $targets; do
+		! grep -q FAILED $summary || return
+		printf '\n== %s\n' "$target"
+		result=ok
+		{ times=$({ time "$@" "${MAKE:-make}" --no-print-directory "$target" >&3 2>&3 3>&-; } 2>&1) || result=FAILED; } 3>&1
+		read -r wall user system <<<"$times"
+		printf '%-16s %-6s %4d s, %4d s of processor time\n' "$target" $result "$wall" $((user + system)) | tee -a $summary
+	done
 }
 
-finish() {
-	if compgen -G 'bin/test*.log' >/dev/null; then
-		echo
-		echo "== go test, by package"
-		grep -hE '^(ok|FAIL|---|panic:|-test.shuffle)' bin/test*.log | grep -v -e '^-test.shuffle' -e '^--- PASS'
-	fi
-	echo
-	echo "== phases"
-	printf '%s\n' "${summary[@]}"
-}
+run "$1"
+(
+	trap - INT # ctrl-C ends this one too
+	run "$3" nice -n 19 >bin/meanwhile.log
+) &
+run "$2"
+wait
+cat bin/meanwhile.log
 
-for target; do
-	echo
-	echo "== $target"
-	start=$SECONDS
-	count
-	before=$used
-	"${MAKE:-make}" --no-print-directory "$target"
-	code=$?
-	took=$((SECONDS - start))
-	count
-	if ((code != 0)); then
-		summary+=("$(printf '%-16s FAILED after %4d s' "$target" "$took")")
-		finish
-		echo "make test: failed in $target after $((SECONDS - began)) s"
-		exit "$code"
-	fi
-	echo "-- $target: ok, $took s"
-	summary+=("$(printf '%-16s ok     %4d s, %4d s of processor time' "$target" "$took" $((used - before)))")
-done
-finish
-echo "make test: ok in $((SECONDS - began)) s"
+if compgen -G 'bin/test*.log' >/dev/null; then
+	printf '\n== go test, by package\n'
+	grep -hE '^(ok|FAIL|--- FAIL|panic:)' bin/test*.log
+fi
+printf '\n== phases\n'
+cat $summary
+if (($(grep -c ' ok ' $summary) != $(wc -w <<<"$*"))); then
+	echo "make test: failed after $SECONDS s"
+	exit 1
+fi
+echo "make test: ok in $SECONDS s"

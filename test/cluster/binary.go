@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 // Binary returns the creto binary that CRETO_BIN names, or builds one in dir.
@@ -55,7 +56,36 @@ func ReleaseBinary(dir, tag string) (string, error) {
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", src).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("unpack %s: %w\n%s", tag, err, out)
 	}
+	if err := shareModules(root, src); err != nil {
+		return "", fmt.Errorf("prepare %s: %w", tag, err)
+	}
 	return build(src, filepath.Join(dir, "creto-"+tag), "")
+}
+
+// shareModules has the module in src use root's versions of some modules that Pebble and gRPC import. In other versions they have both compiled
+// a second time, which takes longer than all tests of upgrades. Stores, Raft, gRPC and signatures stay in the versions of the release.
+func shareModules(root, src string) error {
+	list := exec.Command("go", "list", "-m", "-f", "-require={{.Path}}@{{.Version}}",
+		"github.com/klauspost/compress", "golang.org/x/exp", "google.golang.org/genproto/googleapis/rpc", "google.golang.org/genproto/googleapis/api")
+	list.Dir = root
+	versions, err := list.Output()
+	if err != nil {
+		return fmt.Errorf("list modules: %w", err)
+	}
+	edit := exec.Command("go", append([]string{"mod", "edit"}, strings.Fields(string(versions))...)...)
+	edit.Dir = src
+	if out, err := edit.CombinedOutput(); err != nil {
+		return fmt.Errorf("require modules: %w\n%s", err, out)
+	}
+	var sums []byte
+	for _, dir := range []string{root, src} {
+		b, err := os.ReadFile(filepath.Join(dir, "go.sum"))
+		if err != nil {
+			return err
+		}
+		sums = append(sums, b...)
+	}
+	return os.WriteFile(filepath.Join(src, "go.sum"), sums, 0o600)
 }
 
 // build builds the creto of the module in root, as `make build` does. set says what else the linker is told.

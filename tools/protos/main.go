@@ -132,13 +132,13 @@ func request(ctx context.Context, sources, includes []string) (*pluginpb.CodeGen
 	return req, nil
 }
 
-// generate runs a plugin, which is given a request and prints a response.
+// generate runs a plugin that tools/generate.sh has built, which is given a request and prints a response.
 func generate(ctx context.Context, plugin string, req *pluginpb.CodeGeneratorRequest) (*pluginpb.CodeGeneratorResponse, error) {
 	b, err := proto.Marshal(req)
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, "go", "tool", plugin)
+	cmd := exec.CommandContext(ctx, filepath.Join("bin", "tools", plugin))
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(b), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -31,7 +31,7 @@ func startMock(t *testing.T) (url string) {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "build", "-C", filepath.Join(root, "tools"), "-o", binary, "github.com/stripe/stripe-mock")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath") // as everything is built that is not watched for races
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as everything is built that is not watched for races
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build stripe-mock: %v\n%s", err, out)
 	}
