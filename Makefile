@@ -44,7 +44,7 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 # What gates a change. Tests of clusters wait a third of their time; what does not mind how long it takes runs meanwhile.
 FIRST     := fmt build arch
 THEN      := race cluster witness readme clockless
-MEANWHILE := vet staticcheck generate-check platforms pkcs11 python wasm
+MEANWHILE := vet python platforms generate-check pkcs11 wasm staticcheck
 
 .PHONY: build test check fmt vet staticcheck arch race cluster clockless sim witness fuzz fuzz-seeds soak drills bench demo \
 	vuln generate generate-check cross platforms pkcs11 wasm python readme clients clean help
