@@ -164,6 +164,9 @@ func verifyBackup(in io.Reader, t *verify.Trust, o verify.Options) (*verify.Repo
 		return fail("ledger", verify.ClassTrust, verify.ExitUntrusted, "use the trust file of that ledger", fmt.Errorf("it is of ledger %x, the trust file of %x", b.LedgerID[:8], t.LedgerID[:8]))
 	}
 	ok("ledger", "it is of ledger %x", b.LedgerID[:8])
+	if o.Expect != (verify.Expect{}) {
+		return fail("asked", verify.ClassMismatch, verify.ExitInclusion, "ask for an event proof or a completeness file", errors.New("the file is a backup of a whole ledger"))
+	}
 	id, err := b.Key()
 	if err != nil {
 		return fail("signature", verify.ClassMalformed, verify.ExitMalformed, "use another copy", err)

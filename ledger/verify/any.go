@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 )
 
 // VerifyAny verifies a file of any kind, which it tells by the first bytes, against a trust file. It reads a completeness
@@ -67,6 +68,9 @@ func VerifyCheckpoint(note []byte, t *Trust, o Options) (*Report, error) {
 	if err != nil {
 		return r.failed(err)
 	}
+	if err := o.Expect.ofNote(e.Checkpoint.Origin, nil); err != nil {
+		return r.failed(r.fail(StepAsked, ClassMismatch, ExitInclusion, err))
+	}
 	if err := r.checkNoteAge(e); err != nil {
 		return r.failed(err)
 	}
@@ -99,8 +103,8 @@ func VerifyTLogProof(text []byte, t *Trust, o Options) (*Report, error) {
 	if err != nil {
 		return r.failed(err)
 	}
-	if o.Expect.Index != nil && *o.Expect.Index != p.Index {
-		return r.failed(r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the proof is about index %d, not %d", p.Index, *o.Expect.Index)))
+	if err := o.Expect.ofNote(e.Checkpoint.Origin, &p.Index); err != nil {
+		return r.failed(r.fail(StepAsked, ClassMismatch, ExitInclusion, err))
 	}
 	if err := VerifyInclusion(p.Index, e.Checkpoint.Size, LeafHash(o.Leaf), p.Path, e.Checkpoint.Root); err != nil {
 		return r.failed(r.fail(StepTenantTree, ClassTampering, ExitInclusion, err))
@@ -115,4 +119,24 @@ func VerifyTLogProof(text []byte, t *Trust, o Options) (*Report, error) {
 	}
 	r.doesNotProve("who signed what the entry reports")
 	return r.finish(), nil
+}
+
+var (
+	errNoPeriod = errors.New("the file is not about a period: that takes a completeness file")
+	errNoLeaf   = errors.New("the file is not about one leaf: that takes an event proof")
+)
+
+// ofNote says why a checkpoint of the log origin, with the proof of one of its leaves unless index is nil, is not what was asked for.
+func (x Expect) ofNote(origin string, index *uint64) error {
+	switch {
+	case x.Tenant != nil && !strings.HasSuffix(origin, TenantOrigin("", *x.Tenant)):
+		return fmt.Errorf("the file is about %s, not %s", origin, logOf(*x.Tenant))
+	case x.period():
+		return errNoPeriod
+	case x.Index != nil && index == nil:
+		return errNoLeaf
+	case x.Index != nil && *x.Index != *index:
+		return fmt.Errorf("the proof is about index %d, not %d", *index, *x.Index)
+	}
+	return nil
 }

@@ -323,6 +323,8 @@ func (c *completeness) checkHeads() error {
 	switch {
 	case x.Tenant != nil && *x.Tenant != h.Tenant:
 		return c.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the file is about %s, not %s", logOf(h.Tenant), logOf(*x.Tenant)))
+	case x.Index != nil:
+		return c.fail(StepAsked, ClassMismatch, ExitInclusion, errNoLeaf)
 	case x.Cell != nil && *x.Cell != h.Cell:
 		return c.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the file is about cell %d, not %d", h.Cell, *x.Cell))
 	case x.From != nil && !x.From.Equal(time.Unix(0, h.From)), x.To != nil && !x.To.Equal(time.Unix(0, h.To)): // UnixNano of far times is that of near ones

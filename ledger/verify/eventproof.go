@@ -128,6 +128,8 @@ func (r *run) checkAsked(p *parsedEvent) error {
 		return r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the proof is about %s, not %s", logOf(p.Tenant), logOf(*x.Tenant)))
 	case x.Index != nil && *x.Index != p.Index:
 		return r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the proof is about index %d, not %d", p.Index, *x.Index))
+	case x.period():
+		return r.fail(StepAsked, ClassMismatch, ExitInclusion, errNoPeriod)
 	case x.Cell != nil && *x.Cell != p.leaf.Cell:
 		return r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the proof is about cell %d, not %d", p.leaf.Cell, *x.Cell))
 	}

@@ -171,6 +171,9 @@ func (r *run) receipt(file []byte) error {
 	if x.Tenant != nil && *x.Tenant != body.Tenant || x.Index != nil && *x.Index != body.Index {
 		return r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the receipt is about leaf %d of %s", body.Index, logOf(body.Tenant)))
 	}
+	if x.period() {
+		return r.fail(StepAsked, ClassMismatch, ExitInclusion, errNoPeriod)
+	}
 	r.ok(StepAsked, "leaf %d of %s", body.Index, logOf(body.Tenant))
 	if err := r.checkReceiptKey(p); err != nil {
 		return err

@@ -163,7 +163,8 @@ type Options struct {
 	Content func(e *nhi.Event, key *nhi.PublicKey) (checked string, err error)
 }
 
-// Expect names what the caller asked for; a proof of something else is a failure of class ClassMismatch.
+// Expect names what the caller asked for; a proof of something else is a failure of class ClassMismatch. So is a file of a kind
+// that cannot answer it: whoever hands over the file chooses the kind.
 type Expect struct {
 	Tenant *nhi.ID
 	Index  *uint64
@@ -171,6 +172,8 @@ type Expect struct {
 	From   *time.Time // of a completeness file
 	To     *time.Time
 }
+
+func (x Expect) period() bool { return x.From != nil || x.To != nil }
 
 // run collects the steps of one verification.
 type run struct {

@@ -37,6 +37,9 @@ def parse_consistency(body: bytes) -> ConsistencyProof:
 def check_consistency(report: Report, proof: ConsistencyProof, trust: Trust, asked) -> None:
     """Steps asked, checkpoint (twice), consistency and age. Raises StepError."""
     one, two = proof.earlier, proof.later
+    asked.no_tenant()
+    asked.no_index()
+    asked.no_period()
     report.passed("asked", f"{one.origin} at sizes {one.size} and {two.size}")
     check_checkpoint(report, trust, one)
     later = check_checkpoint(report, trust, two)
@@ -68,6 +71,9 @@ def check_note(report: Report, note: Note, trust: Trust, asked) -> None:
     """Steps checkpoint and age of a checkpoint file. Raises StepError."""
     checkpoint = _checkpoint(note)
     endorsement = check_checkpoint(report, trust, checkpoint)
+    asked.check_origin(checkpoint.origin)
+    asked.no_index()
+    asked.no_period()
     check_age(report, _time(endorsement), asked)
     report.as_of = _as_of(endorsement)
     report.statement.append(f"{vouched(trust)}: {checkpoint.origin} had {checkpoint.size} leaves and root {checkpoint.root.hex()}")
@@ -81,6 +87,9 @@ def check_tlog_proof(report: Report, proof: TlogProof, note: Note, trust: Trust,
     """Steps checkpoint, tenant tree and age of a bare tlog-proof, whose entry the caller gives. Raises StepError."""
     entry, checkpoint = asked.entry, _checkpoint(note)
     endorsement = check_checkpoint(report, trust, checkpoint)
+    asked.check_origin(checkpoint.origin)
+    asked.check_index(proof.index)
+    asked.no_period()
     if not merkle.included(merkle.leaf_hash(entry), proof.index, checkpoint.size, proof.path, checkpoint.root):
         raise tampered("tenant tree", f"the path does not lead from the entry at {proof.index} to the root at size {checkpoint.size}")
     report.passed("tenant tree", f"the entry is leaf {proof.index} of {checkpoint.origin} at size {checkpoint.size}")

@@ -220,6 +220,7 @@ def check(report: Report, header: Header, file: BinaryIO, trust: Trust, asked) -
 
 def _check_asked(report: Report, header: Header, asked) -> None:
     asked.check_tenant(header.tenant)
+    asked.no_index()
     asked.check_period(header.begin, header.end)
     report.passed("asked", f"tenant {id_text(header.tenant)}, from {time_text(header.begin)} until before {time_text(header.end)}")
 

@@ -143,6 +143,7 @@ def _check_asked(report: Report, proof: EventProof, asked) -> None:
         raise tampered("asked", "leaf and head are of two logs")
     asked.check_tenant(proof.tenant)
     asked.check_index(proof.index)
+    asked.no_period()
     report.passed("asked", f"leaf {proof.index} of tenant {id_text(proof.tenant)}")
 
 

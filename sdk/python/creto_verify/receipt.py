@@ -94,6 +94,7 @@ def check(report: Report, receipt: Receipt, trust: Trust, asked) -> None:
     """Steps asked, receipt and payload. Raises StepError."""
     asked.check_tenant(receipt.tenant)
     asked.check_index(receipt.index)
+    asked.no_period()
     report.passed("asked", f"leaf {receipt.index} of tenant {id_text(receipt.tenant)}")
     _check_signature(report, receipt, trust)
     _check_leaf(report, receipt)

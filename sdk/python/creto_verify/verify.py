@@ -61,6 +61,22 @@ class Asked:
         if self.end is not None and self.end != end:
             raise self._other("the file ends at another time")
 
+    def check_origin(self, origin: str) -> None:
+        if self.tenant is not None and not origin.endswith(f"/t/{id_text(self.tenant)}" if any(self.tenant) else "/system"):
+            raise self._other(f"the file is about {origin}, not tenant {id_text(self.tenant)}")
+
+    def no_tenant(self) -> None:
+        if self.tenant is not None:
+            raise self._other("the file is not about one tenant")
+
+    def no_index(self) -> None:
+        if self.index is not None:
+            raise self._other("the file is not about one leaf: that takes an event proof")
+
+    def no_period(self) -> None:
+        if self.begin is not None or self.end is not None:
+            raise self._other("the file is not about a period: that takes a completeness file")
+
     @staticmethod
     def _other(detail: str) -> StepError:
         return StepError("asked", EXIT_INCLUSION, NOT_ASKED, detail)

@@ -13,7 +13,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from creto_verify import Trust, TrustError, load_trust, verify_file
+from creto_verify import Trust, TrustError, cbor, load_trust, verify_file
+from creto_verify.prooffile import TLOG_PROOF_MAGIC, parse_container
+from creto_verify.text import id_text
 from tests import mutate
 from tests.paths import TESTDATA, binary, vectors
 
@@ -75,6 +77,31 @@ class Differential(unittest.TestCase):
 
     def test_vectors(self):
         self.compare((f["name"], bytes.fromhex(f["bytes"])) for f in self.v["files"])
+
+    def test_no_kind_passes_for_what_was_not_asked(self):
+        """Whoever hands over a file chooses its kind: a public checkpoint must not pass for the proof of a leaf or of a period."""
+        names = ("event signed alone", "receipt", "complete from the first leaf", "second epoch extends the first", "audit of both epochs")
+        files = {name: self.file(name) for name in names}
+        files["checkpoint"] = self.v["checkpoint"].encode()
+        fields = list(cbor.decode(parse_container(self.file("event signed alone")).body).values())
+        at = next(i for i, f in enumerate(fields) if isinstance(f, bytes) and f.startswith(TLOG_PROOF_MAGIC))
+        entry, files["tlog-proof"] = fields[at - 1], fields[at]  # the spine's leaf and its proof
+        (self.folder / "entry").write_bytes(entry)
+        for name, data in files.items():
+            path = self.folder / name
+            path.write_bytes(data)
+            for flags, asked in (
+                ([], {}),
+                (["--index", "777"], {"index": 777}),
+                (["--tenant", id_text(b"x" * 16)], {"tenant": b"x" * 16}),
+                (["--from", "1970-01-01T00:00:05Z"], {"begin": 5 * 10**9}),
+                (["--to", "1970-01-01T00:00:05Z"], {"end": 5 * 10**9}),
+            ):
+                with self.subTest(name, flags=flags):
+                    command = [self.program, "verify", path, "--trust", self.trust_path, "--leaf", self.folder / "entry", *flags]
+                    theirs = subprocess.run(command, capture_output=True, check=False).returncode
+                    ours = answer(verify_file(path, self.trust, entry=entry, **asked).to_json()).get("exit_code", 0)
+                    self.assertEqual((theirs, ours), (11, 11) if flags else (0, 0))
 
     def test_event(self):
         for name in ("event signed alone", "event of a batch", "event of a batch, erased", "system leaf"):
