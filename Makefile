@@ -77,7 +77,7 @@ arch: ## the import rule, package comments and DESIGN.md files (test/arch)
 
 # What is about volume or arithmetic, not about goroutines, takes ten times as long under -race and shows no more: the tests named here, and
 # the packages that drive a built program from outside, run in the phase `cluster`. A name that is missing here only costs time.
-PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|PushbackOverGRPC|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
+PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
 PROGRAM := ^./(cmd/creto|cmd/verifypage|ledger/verify/wasm|test/.*)$$
 NODE    := ./cmd/creto/node
 PACKAGES = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's,^$(CURDIR),.,'

@@ -17,6 +17,12 @@ if [[ -z ${TMPDIR-} && $(df --output=avail -m "$memory" 2>/dev/null | tail -n 1)
 	if "$scratch/runs" 2>/dev/null; then export TMPDIR=$scratch; fi
 fi
 
+missing=$(tools/missing.sh)
+if [[ -n $missing ]]; then
+	echo "make test: some tests need programs that are not here. On Debian 12:"
+	echo "  sudo apt-get install -y --no-install-recommends $missing"
+fi
+
 mkdir -p bin
 rm -f bin/test*.log
 summary=bin/phases.txt

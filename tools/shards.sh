@@ -14,7 +14,10 @@ if ! go test -c -vet=off -ldflags=-w "$@" -o "$binary" "$package"; then
 	exit 1
 fi
 cd "$dir" || exit 1
-names=$("$binary" -test.list . | grep -E '^(Test|Fuzz|Example)' | grep -E -- "$run" | grep -vE -- "$skip")
+if ! names=$("$binary" -test.list . | grep -E '^(Test|Fuzz|Example)' | grep -E -- "$run" | grep -vE -- "$skip"); then
+	echo "FAIL	$package [does not start, or has no such tests]"
+	exit 1
+fi
 pids=()
 for ((i = 0; i < n; i++)); do
 	mine=$(awk -v n="$n" -v i="$i" 'NR % n == i' <<<"$names" | paste -sd '|')

@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# missing.sh: prints the Debian packages that `make test` uses and this machine lacks, on one line.
+set -euo pipefail
+
+missing=()
+need() { # command, package
+	command -v "$1" >/dev/null 2>&1 || missing+=("$2")
+}
+PATH=$PATH:/usr/sbin:/sbin
+need git git
+need make make
+need gcc gcc
+need bwrap bubblewrap
+need runc runc
+need ip iproute2
+need nft nftables
+need python3 python3
+need node nodejs
+need npm npm
+need chromium chromium
+need promtool prometheus
+need prometheus prometheus
+need systemd-analyze systemd
+need unshare util-linux
+need nsenter util-linux
+need pivot_root util-linux
+need softhsm2-util softhsm2
+need openssl openssl
+need curl curl
+[[ -e /lib/systemd/systemd ]] || missing+=(systemd)
+[[ -e /usr/include/stdlib.h ]] || missing+=(libc6-dev)
+[[ -e /etc/ssl/certs/ca-certificates.crt ]] || missing+=(ca-certificates)
+
+printf '%s\n' "${missing[@]-}" | sort -u | xargs
