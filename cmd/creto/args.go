@@ -74,6 +74,9 @@ func parseQuantities(args []string) ([]verify.Quantity, error) {
 func parseTime(what, s string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339Nano, "2006-01-02"} {
 		if t, err := time.Parse(layout, s); err == nil {
+			if !time.Unix(0, t.UnixNano()).Equal(t) {
+				return time.Time{}, usageError(fmt.Errorf("%s %q is beyond what a ledger counts", what, s), "its times lie between 1970 and April 2262")
+			}
 			return t, nil
 		}
 	}

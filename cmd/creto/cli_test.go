@@ -406,3 +406,17 @@ func TestCommandLine(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func FuzzParseChains(f *testing.F) {
+	f.Add([]byte("- name: payments\n  hold: 1m\n  steps:\n  - {approve: 2, timeout: 1h}\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		chains, _ := parseChains(b)
+		for _, c := range chains {
+			for _, s := range c.Steps {
+				if s.Deny == 0 {
+					t.Fatalf("chain %q has a step that is denied without a vote", c.Name)
+				}
+			}
+		}
+	})
+}

@@ -125,7 +125,7 @@ func (o *loadOptions) check(c *cobra.Command) error {
 		}
 	}
 	switch {
-	case o.events < 0 || o.rate < 0 || o.events == 0 && c.Flags().Changed("events"):
+	case o.events < 0 || !(o.rate >= 0) || o.events == 0 && c.Flags().Changed("events"):
 		return usageError(errors.New("--events is positive, and --rate not negative"))
 	case o.batch < 1 || o.batch > nhi.MaxBatch:
 		return usageError(fmt.Errorf("--batch is 1 to %d", nhi.MaxBatch))

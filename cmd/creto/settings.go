@@ -281,6 +281,9 @@ func readReady(path string) (*node.ReadyFile, error) {
 	if err := json.Unmarshal(b, r); err != nil {
 		return nil, fmt.Errorf("read ready file %s: %w", path, err)
 	}
+	if len(r.GRPC) == 0 {
+		return nil, fmt.Errorf("read ready file %s: it names no node", path)
+	}
 	return r, nil
 }
 

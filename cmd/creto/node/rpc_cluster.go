@@ -162,6 +162,9 @@ func poll(ctx context.Context, ok func() bool) error {
 	return nil
 }
 
+// lastTestTime leaves room for deadlines before nanoseconds since 1970 overflow, in 2262.
+var lastTestTime = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // SetClock moves the clock of a test ledger, as far as it is this process's.
 func (c *clusterService) SetClock(_ context.Context, req *cretov1.SetClockRequest) (*cretov1.SetClockResponse, error) {
 	clock, ok := c.s.clock.(*timekeeper.TestClock)
@@ -170,6 +173,9 @@ func (c *clusterService) SetClock(_ context.Context, req *cretov1.SetClockReques
 	}
 	if req.GetAdvanceNs() < 0 || req.GetFreeze() && req.GetThaw() {
 		return nil, refuse(KindInvalid, "a clock goes forward, and is frozen or thawed, not both")
+	}
+	if req.GetAdvanceNs() > lastTestTime.UnixNano()-clock.Now().UnixNano() && req.GetAdvanceNs() > 0 {
+		return nil, refuse(KindInvalid, "a clock is not moved beyond the year 2200")
 	}
 	if req.GetFreeze() {
 		clock.Freeze()

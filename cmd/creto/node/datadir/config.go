@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -437,7 +438,7 @@ func (c *Config) Validate() error {
 		case a == "" && required:
 			bad("%s is missing", name)
 		case a != "":
-			if _, _, err := net.SplitHostPort(a); err != nil {
+			if !isAddress(a) {
 				bad("%s %q is not host:port", name, a)
 			}
 		}
@@ -577,6 +578,15 @@ func (c *Config) Path(name string) string {
 		return name
 	}
 	return filepath.Join(c.DataDir, name)
+}
+
+// isAddress says whether address is host:port with the number of a port.
+func isAddress(address string) bool {
+	_, port, err := net.SplitHostPort(address)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	return err == nil
 }
 
 func isLoopback(address string) bool {

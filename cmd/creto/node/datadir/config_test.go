@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -108,5 +109,27 @@ func TestLeapConfig(t *testing.T) {
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "time.leap") {
 		t.Errorf("time.leap repeat: got %v, want it refused", err)
+	}
+}
+
+// An address in a genesis stays for ever.
+func TestInitRefusesWhatIsNoPort(t *testing.T) {
+	for _, address := range []string{"127.0.0.1:65536", "127.0.0.1:abc", "127.0.0.1:", "127.0.0.1:-1"} {
+		_, err := Init(InitConfig{Dir: t.TempDir(), Cluster: "c", Plain: true, Nodes: []InitNode{{Peer: address, GRPC: "127.0.0.1:1"}}})
+		if err == nil || !strings.Contains(err.Error(), "is not host:port") {
+			t.Errorf("%s: got %v, want it refused", address, err)
+		}
+	}
+}
+
+func TestLogIsJSONOnRequest(t *testing.T) {
+	var out strings.Builder
+	(&Config{Log: LogConfig{Format: "json"}}).NewLogger(&out).Info("ready", "term", 2)
+	var got struct {
+		Msg  string
+		Term int
+	}
+	if err := json.Unmarshal([]byte(out.String()), &got); err != nil || got.Msg != "ready" || got.Term != 2 {
+		t.Errorf("got %q, %v, want the record as JSON", out.String(), err)
 	}
 }

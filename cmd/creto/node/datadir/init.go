@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -113,7 +112,7 @@ func (c *InitConfig) validate() error {
 	seen := make(map[string]bool)
 	for i, n := range c.Nodes {
 		for _, a := range []string{n.Peer, n.GRPC} {
-			if _, _, err := net.SplitHostPort(a); err != nil {
+			if !isAddress(a) {
 				errs = append(errs, fmt.Errorf("address %q of node %d is not host:port", a, i+1))
 			} else if seen[a] {
 				errs = append(errs, fmt.Errorf("address %q is used twice", a))
