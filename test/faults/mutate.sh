@@ -53,7 +53,7 @@ mutation() {
 	if ! go build "$package" >"$scratch/out" 2>&1; then
 		echo "BROKEN   $name: does not compile: $(head -3 "$scratch/out" | tr '\n' ' ')"
 		survived=$((survived + 1))
-	elif go test -count=1 -timeout 90s -run "^($test)\$" "$package" >"$scratch/out" 2>&1; then
+	elif go test -vet=off -failfast -count=1 -timeout 90s -run "^($test)\$" "$package" >"$scratch/out" 2>&1; then
 		echo "SURVIVED $name: $test of $package still passes"
 		survived=$((survived + 1))
 	else
@@ -78,6 +78,10 @@ mutation apply-iterates-a-map ./meter 'TestOnTheLedger|TestLeaseOnTheLedger' led
 	$'	all := make(map[int]bool)\n	for i := range d.Writes {\n		all[i] = true\n	}\n	for i := range all {\n		w := &d.Writes[i]\n		a.x.Key'
 mutation id-row-is-lost ./ledger TestTlog23SameRequestIsAnsweredOnce ledger/events.go \
 	$'		detail: d.Detail,\n	}\n	a.setRequest(rkey, &r)\n' $'		detail: d.Detail,\n	}\n	_ = r\n'
+mutation runs-of-ids-are-new ./ledger/internal/store TestPrefetchChangesNoAnswer ledger/internal/store/txn.go \
+	'n >= minRun && !t.storesAny(keys[0], keys[n-1])' 'n >= minRun'
+mutation repeats-never-end ./consensus TestIdleLeaderRepeatsLittle consensus/repeats.go \
+	'c.notice == n && time.Since(c.sent) < quiet' 'c.notice == n'
 mutation stale-verdict-counts ./ledger 'TestVerdictOfOtherEpochsIsStale|TestEpochsThatAnEarlierEventOfTheCommandRaises' ledger/events.go \
 	'verdict.Outcome == VerdictNone || verdict.Epochs != v.epochs' 'verdict.Outcome == VerdictNone'
 mutation handler-writes-anywhere ./ledger TestHandlerThatExceedsWhatItDeclaredStopsTheNode ledger/events.go \

@@ -17,7 +17,7 @@ type bufferedFS struct{ vfs.FS }
 
 func (fs bufferedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
-	if err != nil || f.Fd() == vfs.InvalidFd || !strings.HasSuffix(name, ".sst") && !strings.HasSuffix(name, ".blob") {
+	if err != nil || !strings.HasSuffix(name, ".sst") && !strings.HasSuffix(name, ".blob") {
 		return f, err
 	}
 	return &bufferedFile{f, bufio.NewWriterSize(f, writeBytes)}, nil
