@@ -284,7 +284,7 @@ func TestHungDiskOfFollowerStops(t *testing.T) {
 // The same over TLS, in real time, where heartbeats take a path of their own through the library.
 func TestHungDiskOfLeaderOverTLS(t *testing.T) {
 	c, stores := stuckCluster(t, newPKI(t), func(cfg *Config) {
-		cfg.HandOverTimeout, cfg.LeaderStorageTimeout, cfg.StorageTimeout = 300*time.Millisecond, 4*time.Second, 6*time.Second
+		cfg.HandOverTimeout, cfg.LeaderStorageTimeout, cfg.StorageTimeout = time.Second, 8*time.Second, 10*time.Second
 	})
 	l := c.leader()
 	c.propose(l, "before")

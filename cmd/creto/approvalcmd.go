@@ -376,7 +376,8 @@ func (a *app) decision(ctx context.Context, cl *creto.Client, tenant nhi.ID, id 
 	pending := kind.StatePending.String()
 	for {
 		r, err := rpc.AwaitApproval(wait, &cretov1.AwaitApprovalRequest{Tenant: tenant[:], RequestId: id, WhileState: pending, TimeoutMs: 50_000})
-		if status.Code(err) == codes.DeadlineExceeded && wait.Err() != nil && ctx.Err() == nil {
+		// The node may say that the time is over before the context does.
+		if end, bounded := wait.Deadline(); status.Code(err) == codes.DeadlineExceeded && bounded && !time.Now().Before(end) && ctx.Err() == nil {
 			return nil, &failure{code: exitUnavailable, err: fmt.Errorf("request %d is not decided after %s", id, a.settings.timeout),
 				hints: []string{fmt.Sprintf("it stays open: `creto approval await %d` waits on", id)}}
 		}

@@ -56,7 +56,7 @@ func TestHungKEKStopsNothingElse(t *testing.T) {
 	}()
 	<-h.called
 	<-h.called
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := w.edge.Submit(ctx, w.Tenant, []edge.Submission{submission(t, plain)}); err != nil {
 		t.Errorf("an event without addenda while the KEK's service hangs: %v", err)

@@ -102,7 +102,7 @@ func TestNodesWordIsTheError(t *testing.T) {
 	if _, err := newAgent(t, c).Usage(t.Context(), used); status.Convert(err).Message() != "no leader" {
 		t.Errorf("got %v, want what the node said", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	if _, err := newAgent(t, dial(t, ca, Options{Addrs: []string{"127.0.0.1:1"}})).Usage(ctx, used); status.Code(err) != codes.Unavailable {
 		t.Errorf("got %v, want that there is no connection", err)

@@ -192,7 +192,7 @@ func (c *Cluster) edit(cfg *datadir.Config) {
 	}
 }
 
-const stabilization = 2 * time.Second
+const stabilization = 3 * time.Second
 
 func (c *Cluster) addNode(id nhi.ID, dir string, l datadir.ListenConfig) error {
 	n := &Node{

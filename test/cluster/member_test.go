@@ -57,9 +57,12 @@ func (h *harness) tolerates(n uint32) {
 	}))
 }
 
+// patient timers are for tests that allow no election while only two nodes run: a busy machine may hold one of them up.
+var patient = datadir.RaftConfig{Heartbeat: 2 * time.Second, Election: 2 * time.Second, LeaderLease: 2 * time.Second}
+
 // Raft 17: a node that was a member and whose disk is empty neither begins a cluster, nor joins, nor votes: it says why and ends.
 func TestRaft17EmptyDiskWithOldID(t *testing.T) {
-	h := newHarness(t, Options{})
+	h := newHarness(t, Options{Raft: patient})
 	l := h.load(h.tenant(), 2)
 	h.more(l, 20, 30*time.Second)
 	h.ok(h.Kill(2))
@@ -70,7 +73,7 @@ func TestRaft17EmptyDiskWithOldID(t *testing.T) {
 		h.ok(err)
 		return st.GetTerm()
 	}
-	h.resume(l)
+	h.more(l, 3, time.Minute)
 	before := terms()
 	for _, gone := range [][]string{{"raft", "state", "local"}, {"raft"}} {
 		for _, name := range gone {
@@ -102,7 +105,7 @@ func TestRaft17EmptyDiskWithOldID(t *testing.T) {
 
 // A rolling restart, one drained node after the other, under load: no call of a client fails.
 func TestRollingRestartWithoutAFailedWrite(t *testing.T) {
-	h := newHarness(t, Options{})
+	h := newHarness(t, Options{Raft: patient})
 	l := h.load(h.tenant(), 6)
 	h.more(l, 100, 30*time.Second)
 	if n, err := l.Failed(); n > 0 {

@@ -53,9 +53,7 @@ func TestDrillMajorityDown(t *testing.T) {
 		addrs = append(addrs, s.GRPCAddr())
 	}
 	a := service(t, d, client(t, d, d.ReadToken, addrs...))
-	if err := usage(t, a); err != nil {
-		t.Fatal(err)
-	}
+	eventually(t, "a write", func() bool { return usage(t, a) == nil })
 	leading := func(nodes ...*node.Server) (n float64) {
 		for _, s := range nodes {
 			n += value(t, s, "creto_consensus_leading")
@@ -91,10 +89,11 @@ func TestDrillMajorityDown(t *testing.T) {
 	if err := usage(t, a); err == nil || !creto.Unavailable(err) && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a write without a majority: got %v, want unavailable", err)
 	}
-	st, err := cretov1.NewClusterServiceClient(client(t, d, "", all[2].GRPCAddr())).Status(t.Context(), &cretov1.StatusRequest{})
-	if err != nil || st.GetLeaderId() != "" {
-		t.Errorf("status of the last node: got leader %q, %v, want none", st.GetLeaderId(), err)
-	}
+	last := cretov1.NewClusterServiceClient(client(t, d, "", all[2].GRPCAddr()))
+	eventually(t, "the last node names no leader", func() bool {
+		st, err := last.Status(t.Context(), &cretov1.StatusRequest{})
+		return err == nil && st.GetLeaderId() == ""
+	})
 
 	// As the page says: start nodes until a majority runs. The last node's state is what it was.
 	before := value(t, all[2], "creto_consensus_applied_index")

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"io"
+	"net"
 	"net/http"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -156,6 +159,21 @@ func (c *cluster) usage(agent nhi.ID, n uint64) *nhi.Event {
 	return e
 }
 
+// A development cluster is ready soon because it waits for none of Raft's timers.
+func TestDevWaitsForNoTimer(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		d, err := StartDev(ctx, DevConfig{Dir: t.TempDir(), Nodes: nodes, Raft: datadir.RaftConfig{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Hour}})
+		if err != nil {
+			t.Fatalf("%d nodes: %v", nodes, err)
+		}
+		if err := d.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestDev(t *testing.T) {
 	start := time.Now()
 	c := startDev(t, DevConfig{})
@@ -260,4 +278,17 @@ func (c *cluster) changeMember(ctx context.Context, req *cretov1.ChangeMemberReq
 		return nil, edge.ErrUnavailable
 	}
 	return cretov1.NewClusterServiceClient(c.dialAs(lead, c.adminSource(), "", true)).ChangeMember(ctx, req)
+}
+
+func TestDevSaysWhichPortIsTaken(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	port := l.Addr().(*net.TCPAddr).Port
+	_, err = StartDev(t.Context(), DevConfig{Dir: t.TempDir(), Port: port})
+	if e, ok := errors.AsType[*PortError](err); !ok || e.Port != port {
+		t.Errorf("got %v, want that port %d is taken", err, port)
+	}
 }

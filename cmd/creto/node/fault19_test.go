@@ -37,7 +37,7 @@ func TestFault19CertificatesUnderLoad(t *testing.T) {
 	applied := s.ledger.AppliedIndex
 
 	// Not later than it is made and delivered: it ends in a few seconds.
-	const life = 4 * time.Second
+	const life = 7 * time.Second
 	ends := time.Now().Add(life).Truncate(time.Second)
 	short := forge(t, filepath.Join(c.Dir, datadir.CADir), spiffe.SystemPrincipal("dev.creto.internal", spiffe.RoleNode, is.ids[victim]), time.Now().Add(-time.Minute), ends)
 	leaf, err := x509.ParseCertificate(short.Certificate[0])

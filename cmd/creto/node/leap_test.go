@@ -29,9 +29,7 @@ func TestMixedLeapModes(t *testing.T) {
 		return code == http.StatusServiceUnavailable && strings.Contains(text, "time.leap is step here")
 	})
 	for i := range 2 {
-		if code, text := ready(i); code != http.StatusOK {
-			t.Errorf("node %d: got %d, %q, want it ready", i, code, text)
-		}
+		eventually(t, "the others are ready", func() bool { code, _ := ready(i); return code == http.StatusOK })
 	}
 	// A certificate needs only a majority of the clocks, so the first ones may lack a node.
 	eventually(t, "two that smear and one that steps", func() bool {

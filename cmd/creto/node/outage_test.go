@@ -79,7 +79,11 @@ func (o *outageCall) answer(t *testing.T, c *cluster) string {
 		err = o.as.Invoke(ctx, o.path, o.req, resp)
 	} else {
 		// The first message decides; that a stream which is idle stays open is an answer too.
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		wait := 20 * time.Second
+		if o.path == cretov1.SandboxService_Connect_FullMethodName {
+			wait = time.Second
+		}
+		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		var s grpc.ClientStream
 		if s, err = o.as.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, o.path); err == nil {

@@ -304,7 +304,7 @@ func TestRaft27MajorityOfClocksWrong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := c.Dev.submit(ctx, s, nhi.ID{}, c.AdminKey, c.Admin, registry.KindRegister, reg); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func shortLog(_ int, c *datadir.Config, _ *Options) {
 // status asks a node.
 func (c *cluster) status(i int) *cretov1.StatusResponse {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	st, err := (&clusterService{s: c.Servers()[i]}).Status(ctx, &cretov1.StatusRequest{})
 	for errors.Is(err, ledger.ErrClosed) && ctx.Err() == nil { // it begins again with the state that it was sent

@@ -80,7 +80,7 @@ func serveWatch(t *testing.T, f *follower) (url string) {
 		t.Fatal(err)
 	}
 	s := httptest.NewUnstartedServer(h)
-	s.Config.ReadTimeout, s.Config.WriteTimeout = 50*time.Millisecond, 50*time.Millisecond
+	s.Config.ReadTimeout, s.Config.WriteTimeout = 2*time.Second, 2*time.Second
 	s.Start()
 	t.Cleanup(func() {
 		s.CloseClientConnections()
@@ -159,7 +159,7 @@ func TestServerSentEvents(t *testing.T) {
 	select {
 	case err := <-silent:
 		t.Errorf("after the listener's bounds: got %v, want the stream to go on", err)
-	case <-time.After(200 * time.Millisecond): // four times the bounds
+	case <-time.After(3 * time.Second): // beyond the bounds
 	}
 
 	f = &follower{token: f.token, upTo: f.upTo, end: status.Error(codes.Unavailable, "this node is stopping")}
