@@ -160,9 +160,9 @@ platforms: ## type-check cmd/creto for linux, darwin and windows on amd64 and ar
 cross: ## build cmd/creto for linux, darwin and windows on amd64 and arm64, without cgo (before a release: 12 minutes on an empty cache)
 	@host=$$($(GO) env GOHOSTOS)/$$($(GO) env GOHOSTARCH); \
 	for p in $(PLATFORMS); do \
-		flags=-gcflags=all=-l; [[ $$p != $$host ]] || flags=; \
+		flags=('-gcflags=all=$(COMPILE) -l'); [[ $$p != $$host ]] || flags=(); \
 		echo "$$p"; \
-		GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build $$flags -o /dev/null ./cmd/creto; \
+		GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build "$${flags[@]}" -o /dev/null ./cmd/creto; \
 	done
 
 pkcs11: ## what `race`, which tests PKCS#11 against SoftHSM, leaves of it: vet with its build tag, and the tests of a binary without

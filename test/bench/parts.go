@@ -35,7 +35,7 @@ func (b *bench) batchSigned(ctx context.Context) error {
 func (b *bench) throughput(ctx context.Context, name string, batch, per int, target, design float64) error {
 	flight := b.flight
 	if batch > 0 {
-		flight = max(1, flight/2) // more is work of more than the fifth of a second that a leader takes in advance, and is pushed back
+		flight = max(1, flight/4) // on a slow machine more is beyond the fifth of a second of work that a leader takes in advance, and is pushed back
 	}
 	agents, err := b.agents(ctx, 8)
 	if err != nil {
