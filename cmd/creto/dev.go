@@ -53,9 +53,6 @@ func (a *app) dev(ctx context.Context, dir string, port int, logLevel string) er
 	if port < 0 || port > 65535-30 {
 		return usageError(fmt.Errorf("--port %d is no port with 30 others above it", port))
 	}
-	if r, err := node.ReadReady(a.settings.readyFile); err == nil && running(r.PID) {
-		a.say("%s was the ready file of a cluster that runs as process %d; it names this one now", a.settings.readyFile, r.PID)
-	}
 	cfg := node.DevConfig{Dir: dir, Port: port, Version: buildVersion().Version}
 	if logLevel != "" {
 		cfg.Logger = (&datadir.Config{Log: datadir.LogConfig{Level: logLevel}}).NewLogger(a.err)
@@ -70,6 +67,9 @@ func (a *app) dev(ctx context.Context, dir string, port int, logLevel string) er
 			return localError(err, "another development cluster may be running in this directory: stop it, or name another one with --dir")
 		}
 		return localError(err)
+	}
+	if r, err := node.ReadReady(a.settings.readyFile); err == nil && running(r.PID) {
+		a.say("%s was the ready file of a cluster that runs as process %d; it names this one now", a.settings.readyFile, r.PID)
 	}
 	stopped := make(chan error, 1)
 	err = func() error {
