@@ -32,7 +32,8 @@ const (
 	MemHeartbeat MemCallKind = "heartbeat"
 	MemVote      MemCallKind = "vote"
 	MemPreVote   MemCallKind = "prevote"
-	MemTimeout   MemCallKind = "timeout" // the request to lead
+	MemTimeout   MemCallKind = "timeout"  // the request to lead
+	MemSnapshot  MemCallKind = "snapshot" // which no node of ours sends
 )
 
 // MemFate is what becomes of a request. The zero value is a network without faults.
@@ -152,8 +153,10 @@ func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) 
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-func (t *memTransport) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
-	return errNoSnapshots
+// InstallSnapshot delivers the request without its data: refusing it is the receiver's task.
+func (t *memTransport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, _ io.Reader) error {
+	sent := *args
+	return memCall(t, MemCall{From: t.id, To: string(to), Kind: MemSnapshot}, &sent, resp, nil)
 }
 
 // isHeartbeat is what the library's own transport takes for one.

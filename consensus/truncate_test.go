@@ -303,6 +303,9 @@ func TestRaft11StaleEndBeyondTruncation(t *testing.T) {
 		c.net.Isolate(old.id, false)
 		c.start(old.id)
 		c.eventually("the leader to notice", func() bool { return l.node.needsState(old.id) })
+		if value(t, l.node.metrics.stuck) != 0 {
+			t.Error("it was said to share an entry that it does not, until the livelock was noticed")
+		}
 		c.stop(old.id)
 		// State that ends before what this node has acknowledged is not taken.
 		at, _ := sms[l.id].position()

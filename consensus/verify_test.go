@@ -129,8 +129,8 @@ func TestBitFlipIsNotReplayed(t *testing.T) {
 	flip(t, l, "command <0020>")
 	l.sm.rollBack(0)
 	var e *Evidence
-	if err := c.tryStart(l.id); !errors.As(err, &e) || !errors.Is(err, ErrCorrupt) {
-		t.Errorf("open: got %v, want evidence", err)
+	if err := c.tryStart(l.id); !errors.As(err, &e) || !errors.Is(err, ErrCorrupt) || e.End-e.First < 2 {
+		t.Errorf("open: got %v, want evidence about the range of a checkpoint", err)
 	}
 	if got := l.sm.data(); len(got) != 0 {
 		t.Errorf("applied %d commands of a log that is corrupt, want 0", len(got))
