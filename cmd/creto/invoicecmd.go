@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -154,9 +155,17 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 	if err != nil {
 		return err
 	}
+	book, err := a.readBook(o.book)
+	if err != nil {
+		return err
+	}
+	meters, err := a.metersOf(ctx, o.log, book, nil)
+	if err != nil {
+		return err
+	}
 	var terms *invoice.Terms
 	if o.customer != "" {
-		if terms, err = a.termsOf(ctx, &o); err != nil {
+		if terms, err = a.termsOf(ctx, &o, book, meters); err != nil {
 			return err
 		}
 		if err := addLines(terms, o.add); err != nil {
@@ -165,15 +174,8 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 	} else if len(o.add) > 0 {
 		return usageError(errors.New("--add is for the invoice of one customer"), "name it with --customer")
 	}
-	book, err := a.readBook(o.book)
+	inv, verdict, err := a.computeInvoice(o.log, book, meters, taxes, terms)
 	if err != nil {
-		return err
-	}
-	inv, verdict, err := a.computeInvoice(o.log, book, taxes, terms)
-	if err != nil {
-		return err
-	}
-	if err := a.checkSums(ctx, book, inv); err != nil {
 		return err
 	}
 	inv.Details = o.details
@@ -281,7 +283,7 @@ func parseTaxes(list []string) ([]price.Tax, error) {
 }
 
 // computeInvoice verifies a log and prices it. The invoice is one only if the log's proof holds.
-func (a *app) computeInvoice(log string, book *price.Book, taxes []price.Tax, terms *invoice.Terms) (*invoice.Invoice, verdict, error) {
+func (a *app) computeInvoice(log string, book *price.Book, meters []aggregate.Meter, taxes []price.Tax, terms *invoice.Terms) (*invoice.Invoice, verdict, error) {
 	trust, err := a.readTrustFile([]string{log})
 	if err != nil {
 		return nil, "", err
@@ -291,6 +293,9 @@ func (a *app) computeInvoice(log string, book *price.Book, taxes []price.Tax, te
 		return nil, "", err
 	}
 	draft := invoice.NewDraft(book)
+	if err := draft.Define(meters); err != nil {
+		return nil, "", localError(err)
+	}
 	if terms != nil {
 		if err := draft.Bill(terms); err != nil {
 			return nil, "", localError(err)
@@ -359,13 +364,16 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			inv, v, err := a.computeInvoice(o.log, book, taxes, given.Terms)
+			inv, v, err := a.computeInvoice(o.log, book, given.Meters, taxes, given.Terms)
 			if err != nil {
 				return err
 			}
 			if d := invoice.Diff(given, inv); d != "" {
 				return &failure{code: exitMalformed, err: fmt.Errorf("the invoice is wrong: %s", d),
 					hints: []string{"ask who issued it for the log and the price book that it was made of"}}
+			}
+			if err := a.checkMeters(c.Context(), o.log, book, inv); err != nil {
+				return err
 			}
 			standing, err := a.bookStanding(c.Context(), inv)
 			if err != nil {

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -22,12 +24,8 @@ import (
 const maxSources = 1000
 
 // termsOf asks the ledger what a customer pays for in a log's period. The log is read once more for it: only it says whose usage there is.
-func (a *app) termsOf(ctx context.Context, o *invoiceOptions) (*invoice.Terms, error) {
+func (a *app) termsOf(ctx context.Context, o *invoiceOptions, book *price.Book, meters []aggregate.Meter) (*invoice.Terms, error) {
 	customer, err := parseID("--customer", o.customer)
-	if err != nil {
-		return nil, err
-	}
-	book, err := a.readBook(o.book)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +37,11 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions) (*invoice.Terms, e
 	if err != nil {
 		return nil, err
 	}
-	var used invoice.Sources
+	draft := invoice.NewDraft(book)
+	if err := draft.Define(meters); err != nil {
+		return nil, localError(err)
+	}
+	used := draft.Sources()
 	if _, _, err := a.verifyFile(o.log, trust.Trust, verify.Options{Now: time.Now(), Visit: func(leaf *verify.Leaf, _, payload []byte) error {
 		return used.Add(leaf, payload)
 	}}); err != nil {
@@ -61,7 +63,7 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions) (*invoice.Terms, e
 			}
 			o.details.Buyer = p.buyer()
 		}
-		if err := a.addSources(ctx, cl, h.Tenant, customer, &used, t); err != nil {
+		if err := a.addSources(ctx, cl, h.Tenant, customer, used, t); err != nil {
 			return err
 		}
 		until, err := billedBefore(ctx, cl, h, customer, r.GetCustomer().GetZone())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -52,23 +53,24 @@ With --payers the ledger is asked anew whose usage it is: after an id was taken 
 			if err := samePeriod(given, o.log); err != nil {
 				return err
 			}
-			terms, why := given.Terms, "corrected prices"
-			var credited price.Decimal
-			if payers {
-				why = "corrected usage"
-				if terms, credited, err = a.payersNow(c.Context(), &o, given); err != nil {
-					return err
-				}
-			}
 			book, err := a.readBook(o.book)
 			if err != nil {
 				return err
 			}
-			again, _, err := a.computeInvoice(o.log, book, taxes, terms)
+			meters, err := a.metersOf(c.Context(), o.log, book, given.Meters)
 			if err != nil {
 				return err
 			}
-			if err := a.checkSums(c.Context(), book, again); err != nil {
+			terms, why := given.Terms, "corrected prices"
+			var credited price.Decimal
+			if payers {
+				why = "corrected usage"
+				if terms, credited, err = a.payersNow(c.Context(), &o, book, meters, given); err != nil {
+					return err
+				}
+			}
+			again, _, err := a.computeInvoice(o.log, book, meters, taxes, terms)
+			if err != nil {
 				return err
 			}
 			changes, err := invoice.Changes(given, again)
@@ -102,13 +104,13 @@ With --payers the ledger is asked anew whose usage it is: after an id was taken 
 }
 
 // payersNow returns an invoice's terms with the usage that its customer pays for as the ledger knows it now, and what was credited of it.
-func (a *app) payersNow(ctx context.Context, o *invoiceOptions, given *invoice.Invoice) (*invoice.Terms, price.Decimal, error) {
+func (a *app) payersNow(ctx context.Context, o *invoiceOptions, book *price.Book, meters []aggregate.Meter, given *invoice.Invoice) (*invoice.Terms, price.Decimal, error) {
 	var credited price.Decimal
 	if given.Terms == nil {
 		return nil, credited, usageError(errors.New("--payers is for the invoice of one customer"))
 	}
 	o.customer = given.Terms.Customer
-	now, err := a.termsOf(ctx, o)
+	now, err := a.termsOf(ctx, o, book, meters)
 	if err != nil {
 		return nil, credited, err
 	}

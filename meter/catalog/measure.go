@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -40,12 +40,6 @@ func (e *ScaleError) Error() string {
 	return fmt.Sprintf("the scale of meter %s changed at leaf %d: ask about the time before and after it apart", e.Meter, e.Index)
 }
 
-// The dimension by which events take back what they added to a set or a level, as Lago names it.
-const (
-	dimOperation = "operation_type"
-	opRemove     = "remove"
-)
-
 // Question asks what a meter comes to by its definition, from the events themselves. meter.QueryUsage answers faster where sums by
 // account, agent and link are all that is wanted.
 type Question struct {
@@ -65,7 +59,7 @@ type Question struct {
 type Row struct {
 	From, To int64
 	Group    []string // by Question.GroupBy; "" = the event does not say
-	*Aggregate
+	*aggregate.Aggregate
 }
 
 // Answer is a meter's rows, by time and group.
@@ -98,7 +92,7 @@ func Measure(ctx context.Context, m *meter.Meter, s *ledger.Snapshot, t ledger.T
 	summed, err := w.sums(m, now)
 	switch {
 	case err != nil || summed:
-	case w.def.Kind != "":
+	case w.rule.Kind != "":
 		err = w.list(ctx)
 	default:
 		err = w.read(ctx, max(w.first, since))
@@ -122,8 +116,8 @@ type measuring struct {
 	snap   *ledger.Snapshot
 	tenant ledger.Tenant
 	q      *Question
-	said   Definition // as the tenant has it
-	def    Definition // as leaves are read by it
+	said   Definition     // as the tenant has it
+	rule   aggregate.Rule // as leaves are read by it
 	loc    *time.Location
 	first  uint64 // leaves [first, end) are the window's
 	end    uint64
@@ -156,15 +150,13 @@ func (w *measuring) begin(m *meter.Meter) (err error) {
 	}
 	last := max(w.end, 1) - 1
 	w.said = meaning(w.v, q.Meter, last)
-	if w.def = w.said; w.said.outside(w.snap) {
-		w.def = w.said.recorded()
-	}
-	if w.def.Aggregation == kind.WeightedSum && (q.Window != 0 || q.Minutes) {
+	w.rule = aggregate.NewRule(&w.said.MeterBody, w.said.outside(w.snap))
+	if w.rule.Aggregation == kind.WeightedSum && (q.Window != 0 || q.Minutes) {
 		return &kind.InvalidError{Field: "window", Reason: "does not go with a weighted sum: ask for one period at a time"}
 	}
 	changed := uint64(0)
 	meters.Back(w.v, []byte(q.Meter), last, func(_ *row, since uint64) bool {
-		if since > w.first && since > 0 && meaning(w.v, q.Meter, since-1).Scale != w.def.Scale {
+		if since > w.first && since > 0 && meaning(w.v, q.Meter, since-1).Scale != w.said.Scale {
 			changed = since
 		}
 		return changed == 0 && since > w.first
@@ -183,9 +175,6 @@ func meaning(v ledger.View, name string, index uint64) Definition {
 	return Definition{MeterBody: kind.MeterBody{Name: name, Aggregation: kind.Sum}}
 }
 
-// reports are the kinds of events whose leaves say what was used.
-var reports = []string{kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, "sandbox.usage"}
-
 // read goes through the leaves of the window, which is faster than to look for those of some kinds if most are of one of them.
 func (w *measuring) read(ctx context.Context, first uint64) error {
 	end := min(w.end, first+cmp.Or(w.q.most, MaxLeaves))
@@ -197,7 +186,7 @@ func (w *measuring) read(ctx context.Context, first uint64) error {
 		if err != nil {
 			return fmt.Errorf("read leaf %d: %w", index, err)
 		}
-		if !slices.Contains(reports, leaf.Kind) {
+		if !w.rule.Takes(leaf.Kind) {
 			return nil
 		}
 		return w.event(&ledger.StoredEvent{Slot: w.tenant.Slot, Index: index, Leaf: leaf})
@@ -220,7 +209,7 @@ func (w *measuring) read(ctx context.Context, first uint64) error {
 // list reads the events of the definition's kind, which may be few among many.
 func (w *measuring) list(ctx context.Context) error {
 	read := 0
-	q := ledger.Query{Kind: w.def.Kind, FromTime: w.q.From, ToTime: w.q.To, Limit: ledger.MaxPage}
+	q := ledger.Query{Kind: w.rule.Kind, FromTime: w.q.From, ToTime: w.q.To, Limit: ledger.MaxPage}
 	for {
 		page, err := w.snap.List(w.tenant.Slot, q)
 		if err != nil {
@@ -245,8 +234,8 @@ func (w *measuring) list(ctx context.Context) error {
 }
 
 func (w *measuring) event(e *ledger.StoredEvent) error {
-	s := Sample{Index: e.Index, Time: e.Leaf.Time}
-	if !e.Leaf.Outcome.Code.Accepted() || !w.quantity(e.Leaf, &s) {
+	s, ok := w.rule.Sample(e.Leaf)
+	if !e.Leaf.Outcome.Code.Accepted() || !ok {
 		return nil
 	}
 	if w.void {
@@ -264,13 +253,8 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 	if err != nil {
 		return err
 	}
-	if !passes(dims, w.def.Filters) || !passes(dims, w.q.Filters) {
+	if !w.rule.Read(&s, dims) || !aggregate.Passes(dims, w.q.Filters) {
 		return nil
-	}
-	if s.Remove = dims[dimOperation] == opRemove; w.def.Aggregation == kind.UniqueCount {
-		if s.Key = dims[w.def.Property]; s.Key == "" {
-			return nil
-		}
 	}
 	if len(w.q.Accounts) > 0 {
 		if under, err := w.isUnder(e); err != nil || !under {
@@ -287,37 +271,7 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 
 // asks says whether the answer depends on what only the event says, and not its leaf.
 func (w *measuring) asks(l *verify.Leaf) bool {
-	switch {
-	case l.Kind == kind.ExternalUsage && len(w.q.Accounts) > 0:
-		return true
-	case w.def.Aggregation == kind.UniqueCount, w.def.Aggregation == kind.WeightedSum:
-		return true
-	}
-	return len(w.def.Filters)+len(w.q.Filters)+len(w.q.GroupBy) > 0
-}
-
-// quantity finds what an event adds, and says whether it adds anything.
-func (w *measuring) quantity(l *verify.Leaf, s *Sample) bool {
-	name := w.def.Property
-	switch w.def.Aggregation {
-	case kind.UniqueCount:
-		if w.said.Kind == w.def.Kind {
-			return true
-		}
-		name = "" // of events from outside, those that were let through
-	case kind.Count:
-		if name == "" {
-			return true
-		}
-	}
-	if name == "" {
-		name = w.def.Name
-	}
-	i, ok := slices.BinarySearchFunc(l.Quantities, name, func(q verify.Quantity, n string) int { return strings.Compare(q.Meter, n) })
-	if ok {
-		s.N = l.Quantities[i].N
-	}
-	return ok
+	return l.Kind == kind.ExternalUsage && len(w.q.Accounts) > 0 || w.rule.Reads() || len(w.q.Filters)+len(w.q.GroupBy) > 0
 }
 
 func (w *measuring) row(at int64, dims map[string]string) (*Row, error) {
@@ -341,7 +295,7 @@ func (w *measuring) row(at int64, dims map[string]string) (*Row, error) {
 	if len(w.rows) >= MaxRows {
 		return nil, ErrTooWide
 	}
-	r.Aggregate = NewAggregate(w.def.Aggregation, r.From, r.To)
+	r.Aggregate = aggregate.New(w.rule.Aggregation, r.From, r.To)
 	w.rows[key] = &r
 	return &r, nil
 }

@@ -2,7 +2,7 @@ package catalog
 
 import (
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/aggregate"
 )
 
 // Unmetered is the quantity of events from outside that no meter of their type lets through: they are recorded with 0 of it, so that nobody is billed for them.
@@ -34,15 +34,5 @@ func Sources(s *ledger.Snapshot, v ledger.View) map[string][]Definition {
 // outside says whether a meter is made of events of another system.
 func (d *Definition) outside(s *ledger.Snapshot) bool { return d.Kind != "" && !s.Knows(d.Kind) }
 
-// recorded is what leaves have of a meter that is made of events from outside: where those came in its property was read and its filters held, so it is
-// the quantity of its own name, whatever reports it.
-func (d Definition) recorded() Definition {
-	d.Kind, d.Filters = "", nil
-	if d.Aggregation != kind.UniqueCount { // whose property is a dimension
-		d.Property = d.Name
-	}
-	return d
-}
-
 // Passes says whether the filters let an event of these dimensions through.
-func (d *Definition) Passes(dims map[string]string) bool { return passes(dims, d.Filters) }
+func (d *Definition) Passes(dims map[string]string) bool { return aggregate.Passes(dims, d.Filters) }

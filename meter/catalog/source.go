@@ -37,10 +37,6 @@ func dimensionsOf(e *ledger.StoredEvent) (map[string]string, error) {
 	return dims, nil
 }
 
-func passes(dims map[string]string, filters []kind.Filter) bool {
-	return !slices.ContainsFunc(filters, func(f kind.Filter) bool { return !slices.Contains(f.Values, dims[f.Dimension]) })
-}
-
 // isUnder says whether an event was charged to one of the question's accounts, or below it.
 func (w *measuring) isUnder(e *ledger.StoredEvent) (bool, error) {
 	account, err := meter.ChargedTo(w.v, e.Leaf, e.Detail)

@@ -12,18 +12,15 @@ import (
 // sums answers from what the meter adds up by the hour, and says whether it could: the question is about whole hours, for a sum or a count of
 // a quantity, and not about what events say besides. Then its cost does not grow with the number of events, and pruned ones count.
 func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
-	d, q := &w.def, w.q
-	counts := d.Aggregation == kind.Count && d.Property != ""
+	d, q := &w.rule, w.q
+	counts := d.Aggregation == kind.Count && d.Quantity != ""
 	if d.Aggregation != kind.Sum && !counts || d.Kind != "" || len(d.Filters)+len(q.Filters)+len(q.GroupBy) > 0 || w.void || q.most > 0 {
 		return false, nil
 	}
 	if q.Minutes || q.Zone != "" && q.Zone != w.tenant.Zone { // hours are added up, of the tenant's zone
 		return false, nil
 	}
-	u := meter.UsageQuery{Meter: d.Property, From: q.From, To: q.To, ByAccount: len(q.Accounts) > 0}
-	if u.Meter == "" {
-		u.Meter = d.Name
-	}
+	u := meter.UsageQuery{Meter: d.Quantity, From: q.From, To: q.To, ByAccount: len(q.Accounts) > 0}
 	switch q.Window {
 	case 0:
 	case kind.Hour:
@@ -53,15 +50,9 @@ func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		row.addSum(r.Sum, r.Count)
+		row.AddSum(r.Sum, r.Count)
 	}
 	return true, nil
-}
-
-// addSum takes in the sum of some samples, of Sum and Count.
-func (a *Aggregate) addSum(sum, count uint64) {
-	a.count += count
-	a.sum.Add(&a.sum, newUint(sum))
 }
 
 // MaxLeaves is how many leaves a question reads that cannot be answered from sums.

@@ -12,6 +12,8 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
@@ -143,6 +145,7 @@ type window struct {
 	first  uint64 // leaves [first, end) are read
 	end    uint64
 	whole  bool
+	meters []aggregate.Meter // as the tenant has defined those of the book
 
 	paths  map[nhi.ID][]nhi.ID // the root first
 	chains map[nhi.LinkID][]*registry.LinkRecord
@@ -179,6 +182,9 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 	if w.end, err = s.IndexAt(t.Slot, q.To); err != nil {
 		return nil, err
 	}
+	if w.meters, err = catalog.During(s, v, invoice.Meters(q.Book), w.first, w.end); err != nil {
+		return nil, err
+	}
 	since, _, err := s.WholeFrom(t.Slot)
 	if err != nil {
 		return nil, err
@@ -193,6 +199,9 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 // costs reads the window's leaves and calls fn with what each share costs. The invoice is the whole tenant's.
 func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoice.Invoice, error) {
 	d := invoice.NewDraft(w.q.Book)
+	if err := d.Define(w.meters); err != nil {
+		return nil, err
+	}
 	var failed error
 	d.Split(func(c invoice.Cost) {
 		if failed == nil {

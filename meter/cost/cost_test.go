@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
@@ -62,7 +63,7 @@ func newHouse(t testing.TB) *house {
 	m := meter.New()
 	f := ledgertest.NewWith(t, ledgertest.Options{
 		Level:  2,
-		Kinds:  slices.Concat(m.Kinds(), customer.New(m).Kinds(), []ledger.Kind{{Name: "approval.request", Handler: recorded{}}}),
+		Kinds:  slices.Concat(m.Kinds(), customer.New(m).Kinds(), catalog.New().Kinds(), []ledger.Kind{{Name: "approval.request", Handler: recorded{}}}),
 		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
 	})
 	book, err := price.ParseBook([]byte(bookText))

@@ -28,6 +28,7 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 	if err != nil {
 		return nil, err
 	}
+	f.Meters = w.meters
 	var costs []invoice.Cost
 	from := make(map[invoice.Origin]bool)
 	if _, err := w.costs(ctx, func(c invoice.Cost) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -51,6 +52,8 @@ func toStatus(err error) error {
 	var bad *kind.InvalidError
 	var book *price.BookError
 	var usage *price.UsageError
+	var defined *invoice.MeterError
+	var scale *catalog.ScaleError
 	switch {
 	case errors.As(err, &bad):
 		return status.Error(codes.InvalidArgument, bad.Error())
@@ -58,6 +61,10 @@ func toStatus(err error) error {
 		return status.Error(codes.InvalidArgument, book.Error())
 	case errors.As(err, &usage):
 		return status.Error(codes.FailedPrecondition, usage.Error())
+	case errors.As(err, &defined):
+		return status.Error(codes.FailedPrecondition, defined.Error())
+	case errors.As(err, &scale):
+		return status.Error(codes.FailedPrecondition, scale.Error())
 	case errors.Is(err, ErrNoAccount):
 		return status.Error(codes.NotFound, ErrNoAccount.Error())
 	case errors.Is(err, ErrNoLink):

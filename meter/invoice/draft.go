@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -20,7 +21,7 @@ import (
 // Bounds of a draft: what it keeps grows with who used what, not with how many leaves there are.
 const (
 	maxGroups = 1 << 20 // of meter, dimensions, account, agent and chain
-	maxSingle = 1 << 20 // events that a charge prices one by one
+	maxSingle = 1 << 20 // events that a charge prices one by one, and different values that are counted
 )
 
 // Errors of a draft.
@@ -39,6 +40,11 @@ type Draft struct {
 	groups map[groupKey]*group
 	single int
 
+	defined []aggregate.Meter           // by the tenant
+	ruled   []*meterOf                  // those of meters that are no plain sums
+	found   map[[2]string]*price.Charge // by meter and dimensions; nil: none covers it
+	scratch []use
+
 	begun bool
 	first uint64          // leaf of the period
 	void  map[uint64]bool // leaves of the period that later ones take back
@@ -53,12 +59,6 @@ type Draft struct {
 	until  int64
 }
 
-// meterOf is what the book wants to know about a meter's usage.
-type meterOf struct {
-	dims   []string // that charges choose or group by, sorted
-	single bool     // whether single events count
-}
-
 type groupKey struct {
 	meter, dims string // values of the meter's dims, joined
 	from        Origin // whoever does not split knows the leaf's account only
@@ -70,18 +70,20 @@ type group struct {
 	of     map[string]string
 	units  big.Int
 	events uint64
-	each   []price.Event // with single
-	former bool          // takes back usage of an earlier period that only its own event can tell apart
+	each   []price.Event        // with single
+	all    *aggregate.Aggregate // instead of units, if the meter is no sum
+	meter  *meterOf             // nil: it has no price
 }
 
 // NewDraft returns an empty draft.
 func NewDraft(b *price.Book) *Draft {
 	d := &Draft{book: b, meters: make(map[string]*meterOf), groups: make(map[groupKey]*group), void: make(map[uint64]bool)}
+	d.found = make(map[[2]string]*price.Charge)
 	for i := range b.Charges {
 		c := &b.Charges[i]
 		m := d.meters[c.Meter]
 		if m == nil {
-			m = new(meterOf)
+			m = &meterOf{unit: c.Unit}
 			d.meters[c.Meter] = m
 		}
 		m.dims = append(append(m.dims, slices.Sorted(maps.Keys(c.Where))...), c.GroupBy...)
@@ -91,6 +93,7 @@ func NewDraft(b *price.Book) *Draft {
 		slices.Sort(m.dims)
 		m.dims = slices.Compact(m.dims)
 	}
+	d.defineStandard()
 	return d
 }
 
@@ -122,12 +125,6 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 	if !d.begun {
 		d.begun, d.first = true, leaf.Index
 	}
-	quantities := leaf.Quantities
-	for _, m := range countedBy(leaf.Kind) {
-		if d.meters[m] != nil { // nobody is told of approvals that have no price as if one had been forgotten
-			quantities = append(slices.Clip(quantities), verify.Quantity{Meter: m, N: 1})
-		}
-	}
 	if r, ok := takenBack(leaf); ok && r >= d.first {
 		if !d.void[r] {
 			if d.void[r], d.again = true, true; len(d.void) > maxSingle {
@@ -136,7 +133,8 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 		}
 		return nil
 	}
-	if !leaf.Outcome.Code.Accepted() || len(quantities) == 0 || d.void[leaf.Index] {
+	usage, reads := d.concerns(leaf)
+	if !usage || d.void[leaf.Index] {
 		return nil
 	}
 	if ok, err := d.bills(leaf, payload); !ok {
@@ -150,17 +148,18 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 		}
 	}
 	var e said
-	read := false
-	for _, q := range quantities {
-		m := d.meters[q.Meter]
-		if m != nil && len(m.dims) > 0 && !read {
-			var err error
-			if e, err = readEvent(leaf, payload); err != nil {
-				return err
-			}
-			read = true
+	if reads {
+		var err error
+		if e, err = readEvent(leaf, payload); err != nil {
+			return err
 		}
-		if err := d.count(leaf, from, m, e.dims, q); err != nil {
+	}
+	uses, err := d.uses(leaf, e.dims)
+	if err != nil {
+		return err
+	}
+	for _, u := range uses {
+		if err := d.count(leaf, from, e.dims, u); err != nil {
 			return err
 		}
 	}
@@ -214,14 +213,15 @@ func readEvent(leaf *verify.Leaf, payload []byte) (out said, err error) {
 	return out, nil
 }
 
-func (d *Draft) count(leaf *verify.Leaf, from Origin, m *meterOf, dims []kind.Dim, q verify.Quantity) error {
-	k := groupKey{meter: q.Meter, from: from, agent: leaf.Agent, link: leaf.Link}
+func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
+	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link}
 	of := map[string]string{}
-	former := leaf.Reverses != nil && m != nil && (m.single || len(m.dims) > 0)
-	if former {
-		k.dims, m = "former", nil
-	}
-	if m != nil {
+	switch {
+	case leaf.Reverses != nil && d.meters[u.meter] != nil && (m == nil || m.single || len(m.dims) > 0):
+		k.dims, m = "former", nil // takes back usage of an earlier period that only its own event can tell apart
+	case m == nil:
+		k.dims = "unpriced"
+	default:
 		for _, x := range dims {
 			if _, wanted := slices.BinarySearch(m.dims, x.Name); wanted {
 				of[x.Name] = x.Value
@@ -239,15 +239,17 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, m *meterOf, dims []kind.Di
 		if len(d.groups) >= maxGroups {
 			return ErrTooMany
 		}
-		g = &group{of: of, former: former}
+		g = &group{of: of, meter: m}
 		d.groups[k] = g
 	}
-	n := new(big.Int).SetUint64(q.N)
+	if g.events++; !m.additive() {
+		return d.aggregate(g, u)
+	}
+	n := new(big.Int).SetUint64(u.N)
 	if leaf.Reverses != nil {
 		n.Neg(n)
 	}
 	g.units.Add(&g.units, n)
-	g.events++
 	if m != nil && m.single {
 		if d.single++; d.single > maxSingle {
 			return ErrTooMany
@@ -256,7 +258,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, m *meterOf, dims []kind.Di
 		if err != nil {
 			return err
 		}
-		g.each = append(g.each, price.Event{Units: units})
+		g.each = append(g.each, price.Event{Units: m.priced(units)})
 	}
 	return nil
 }
@@ -281,13 +283,16 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 	if d.again || d.before != nil && d.before.again {
 		return nil, ErrAgain
 	}
+	if err := d.checkUnits(); err != nil {
+		return nil, err
+	}
 	b := d.book
 	sum := b.Hash()
 	inv := &Invoice{
 		Version: Version, Tenant: p.Tenant, From: p.From.UTC().Format(time.RFC3339Nano), To: p.To.UTC().Format(time.RFC3339Nano), Log: p.Log,
-		Book: BookRef{b.ID, hex.EncodeToString(sum[:])}, Currency: b.Currency, Items: []Item{},
+		Book: BookRef{b.ID, hex.EncodeToString(sum[:])}, Currency: b.Currency, Meters: d.defined, Items: []Item{},
 	}
-	by, err := d.sort(inv)
+	by, err := d.sort(inv, p)
 	if err != nil {
 		return nil, err
 	}
@@ -342,7 +347,7 @@ func (d *Draft) due(by map[*price.Charge]*charged) (map[*price.Charge]*charged, 
 	var free map[string]price.Decimal
 	if d.terms != nil {
 		var err error
-		if free, err = d.terms.allowances(); err != nil {
+		if free, err = d.terms.allowances(d.meters); err != nil {
 			return nil, err
 		}
 	}
@@ -363,25 +368,19 @@ func (d *Draft) due(by map[*price.Charge]*charged) (map[*price.Charge]*charged, 
 }
 
 // sort gives each group to the charge that covers it, in an order that does not depend on anything but what was used.
-func (d *Draft) sort(inv *Invoice) (map[*price.Charge]*charged, error) {
+func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error) {
 	order := slices.SortedFunc(maps.Keys(d.groups), compareGroups)
 	by := make(map[*price.Charge]*charged)
 	unknown := make(map[string]int)
-	// A book of thousands of models takes a millisecond to search, and there are as many groups as models times who used them.
-	found := make(map[string]*price.Charge) // nil: none covers it
+	all, err := d.units(order, p)
+	if err != nil {
+		return nil, err
+	}
 	for _, k := range order {
-		g := d.groups[k]
-		units, err := price.Parse(g.units.String())
-		if err != nil {
-			return nil, fmt.Errorf("add up %s: %w", k.meter, err)
-		}
-		what := k.meter + "\x00" + k.dims
-		c, ok := found[what]
-		if !ok {
-			c, _ = d.book.Find(k.meter, g.of) // its one error is that there is none
-			found[what] = c
-		}
-		if c == nil || g.former {
+		g, units := d.groups[k], all[k]
+		c := d.find(k, g)
+		if c == nil {
+			what := k.meter + "\x00" + k.dims
 			i, ok := unknown[what]
 			if !ok {
 				i = len(inv.Unpriced)
@@ -403,6 +402,18 @@ func (d *Draft) sort(inv *Invoice) (map[*price.Charge]*charged, error) {
 		x.add(k, g, units)
 	}
 	return by, nil
+}
+
+// find returns the charge that covers a group, nil if none does. A book of thousands of models takes a millisecond to search, and there are as many
+// groups as models times who used them.
+func (d *Draft) find(k groupKey, g *group) *price.Charge {
+	what := [2]string{k.meter, k.dims}
+	c, ok := d.found[what]
+	if !ok && g.meter != nil {
+		c, _ = d.book.Find(k.meter, g.of) // its one error is that there is none
+		d.found[what] = c
+	}
+	return c
 }
 
 func compareGroups(a, b groupKey) int {
@@ -428,7 +439,7 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 		c.place[name] = i
 		c.parts = append(c.parts, price.Part{Name: name})
 	}
-	if c.charge.Single() {
+	if c.charge.Single() && g.all == nil {
 		c.parts[i].Events = append(c.parts[i].Events, g.each...)
 	} else {
 		c.parts[i].Events = append(c.parts[i].Events, price.Event{Units: units, Count: int(min(g.events, 1<<31-1))})
@@ -448,7 +459,7 @@ func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, pri
 	if err != nil {
 		return Item{}, price.Decimal{}, err
 	}
-	item := Item{Charge: c.charge.ID, Meter: c.charge.Meter, Amount: bill.Exact.String(), Steps: []Step{}, Shares: []Share{}}
+	item := Item{Charge: c.charge.ID, Meter: c.charge.Meter, Unit: c.charge.Unit, Amount: bill.Exact.String(), Steps: []Step{}, Shares: []Share{}}
 	for _, l := range bill.Lines {
 		s := Step{Part: l.Part, Step: string(l.Step), Tier: l.Tier, Amount: l.Amount.String()}
 		if l.Step == price.StepUnits {

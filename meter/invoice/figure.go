@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -31,6 +32,8 @@ type Figure struct {
 	// The bodies of all links that the meter was used under, and of those above them: by their hashes they say what counts for a link.
 	Links [][]byte `json:"links,omitempty"`
 	Meter string   `json:"meter,omitempty"` // empty: all
+	// The tenant's definitions of the book's meters: the ledger's word as well.
+	Meters []aggregate.Meter `json:"meters,omitempty"`
 
 	Book     BookRef `json:"book"`
 	Currency string  `json:"currency"`

@@ -28,7 +28,7 @@ func (d *Draft) goOn(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 	}
 	inv.From = until.UTC().Format(time.RFC3339Nano)
 	var was Invoice
-	by, err := d.before.sort(&was)
+	by, err := d.before.sort(&was, Period{From: p.From, To: until})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/meter/aggregate"
 )
 
 // Version of the document.
@@ -15,20 +17,21 @@ const Version = 1
 
 // Invoice is a computed bill. Its JSON names are a contract; amounts are decimal strings.
 type Invoice struct {
-	Version  int       `json:"version"`
-	Tenant   string    `json:"tenant"`
-	From     string    `json:"from"` // commit times, RFC 3339; the last is exclusive
-	To       string    `json:"to"`
-	Log      Interval  `json:"log"`
-	Book     BookRef   `json:"book"`
-	Currency string    `json:"currency"`
-	Terms    *Terms    `json:"terms,omitempty"` // of one customer; without them, everything that was used is billed
-	Items    []Item    `json:"items"`
-	Unpriced []Unknown `json:"unpriced,omitempty"`
-	Net      string    `json:"net"`
-	Taxes    []Tax     `json:"taxes,omitempty"`
-	Total    string    `json:"total"`
-	Details  Details   `json:"details,omitzero"`
+	Version  int               `json:"version"`
+	Tenant   string            `json:"tenant"`
+	From     string            `json:"from"` // commit times, RFC 3339; the last is exclusive
+	To       string            `json:"to"`
+	Log      Interval          `json:"log"`
+	Book     BookRef           `json:"book"`
+	Currency string            `json:"currency"`
+	Meters   []aggregate.Meter `json:"meters,omitempty"` // those of the book that the tenant has defined
+	Terms    *Terms            `json:"terms,omitempty"`  // of one customer; without them, everything that was used is billed
+	Items    []Item            `json:"items"`
+	Unpriced []Unknown         `json:"unpriced,omitempty"`
+	Net      string            `json:"net"`
+	Taxes    []Tax             `json:"taxes,omitempty"`
+	Total    string            `json:"total"`
+	Details  Details           `json:"details,omitzero"`
 }
 
 // Interval is the part of the log that the invoice is made of: leaves from First up to End.
@@ -49,6 +52,7 @@ type Item struct {
 	Charge   string  `json:"charge"`
 	Meter    string  `json:"meter"`
 	Units    string  `json:"units"`
+	Unit     string  `json:"unit,omitempty"`     // if the charge names one
 	Included string  `json:"included,omitempty"` // of the units: what costs nothing by the customer's plan
 	Events   uint64  `json:"events,string"`
 	Amount   string  `json:"amount"` // exact: only the net amount is rounded

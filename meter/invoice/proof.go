@@ -136,6 +136,7 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 		p.draft = NewDraft(book)
 		if p.sum, err = NewSum(f); err == nil {
 			p.draft.Split(p.sum.Add)
+			err = p.draft.Define(f.Meters)
 		}
 	}
 	if err == nil {
@@ -157,7 +158,7 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 	if p.again = p.draft.Again(); p.again {
 		return rep, nil
 	}
-	if _, err := p.draft.Finish(Period{}, nil); err != nil {
+	if _, err := p.draft.Finish(Period{From: *o.Expect.From, To: *o.Expect.To}, nil); err != nil {
 		return fail(rep, StepFigure, err, false)
 	}
 	if problem := p.sum.Check(f); problem != "" {
@@ -166,6 +167,7 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 	rep.Steps = append(rep.Steps, verify.Step{Name: StepFigure, OK: true, Detail: "computed again from these leaves and this price book"})
 	rep.Statement = append([]string{f.sentence()}, rep.Statement...)
 	rep.NotProved = append(rep.NotProved, "that the price book is the one that was agreed on: compare its SHA-256, or ask the ledger with `creto price show`")
+	rep.NotProved = append(rep.NotProved, fmt.Sprintf("how the tenant has defined its meters: the file states %d definitions, and takes other meters for standard ones or sums", len(f.Meters)))
 	if f.Account != "" {
 		rep.NotProved = append(rep.NotProved, "which accounts lie below the one that is named, and for whom ids of other systems stand: the file lists them as the ledger had them")
 	}

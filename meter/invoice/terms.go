@@ -102,6 +102,9 @@ func (d *Draft) Bill(t *Terms) error {
 		return fmt.Errorf("read terms: %w", err)
 	}
 	d.until, d.before = until.UnixNano(), NewDraft(d.book)
+	if err := d.before.Define(d.defined); err != nil {
+		return err
+	}
 	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed})
 }
 
@@ -166,12 +169,20 @@ func originOf(leaf *verify.Leaf, payload []byte) (Origin, error) {
 type Sources struct {
 	Last map[Origin]uint64 // the last leaf of each
 	End  uint64            // the last leaf
+
+	draft *Draft
 }
+
+// Sources returns an empty collection for what the draft takes for usage.
+func (d *Draft) Sources() *Sources { return &Sources{draft: d} }
 
 // Add notes one leaf.
 func (s *Sources) Add(leaf *verify.Leaf, payload []byte) error {
 	s.End = leaf.Index
-	if !leaf.Outcome.Code.Accepted() || len(leaf.Quantities) == 0 && len(countedBy(leaf.Kind)) == 0 {
+	if s.draft == nil {
+		s.draft = new(Draft) // of no meters: quantities are all the usage there is
+	}
+	if usage, _ := s.draft.concerns(leaf); !usage {
 		return nil
 	}
 	o, err := originOf(leaf, payload)
@@ -202,12 +213,15 @@ func (t *Terms) fees(b *price.Book) (priced []Fee, sum price.Decimal, err error)
 }
 
 // allowances are the included units by meter.
-func (t *Terms) allowances() (map[string]price.Decimal, error) {
+func (t *Terms) allowances(meters map[string]*meterOf) (map[string]price.Decimal, error) {
 	left := make(map[string]price.Decimal)
 	for _, i := range t.Included {
 		n, err := price.Parse(i.Units)
 		if err != nil || n.Sign() < 0 {
 			return nil, fmt.Errorf("read terms: included units of %s: %q", i.Meter, i.Units)
+		}
+		if m := meters[i.Meter]; m != nil && m.unit != "" { // a plan has them at the meter's scale
+			n = shift(n, m.def.Scale)
 		}
 		left[i.Meter] = left[i.Meter].Add(n)
 	}

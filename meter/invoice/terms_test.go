@@ -102,7 +102,7 @@ func TestLeasesAndApprovals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var used Sources
+	used := NewDraft(book).Sources()
 	if _, err := verify.VerifyCompleteness(bytes.NewReader(file), trust, verify.Options{Visit: func(l *verify.Leaf, _, payload []byte) error { return used.Add(l, payload) }}); err != nil {
 		t.Fatal(err)
 	}

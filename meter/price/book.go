@@ -31,6 +31,9 @@ type Book struct {
 type Charge struct {
 	ID    string `json:"id"`
 	Meter string `json:"meter"`
+	// Unit says that the charge counts in the unit of its meter's definition, which it names: in seconds, where leaves have thousandths of
+	// them. Without it, it counts whole numbers as leaves have them. The charges of one meter agree on it.
+	Unit string `json:"unit,omitempty"`
 	// Where restricts the charge to usage whose dimensions have one of the values listed. Of the charges that match, the one with
 	// the most dimensions holds.
 	Where map[string][]string `json:"where,omitempty"`

@@ -29,7 +29,7 @@ func (b *Book) Check() error {
 		c.that(slices.Contains(rules, r) && !slices.Contains(b.Compatibility[:i], r), at("compatibility", i), "unknown or twice")
 	}
 	c.that(len(b.Charges) <= maxCharges, "charges", "more than 20,000")
-	seen := map[string]bool{}
+	seen, units := map[string]bool{}, map[string]string{}
 	for i := range b.Charges {
 		if c.err != nil {
 			return c.err
@@ -37,6 +37,9 @@ func (b *Book) Check() error {
 		charge, where := &b.Charges[i], at("charges", i)
 		c.that(!seen[charge.ID], where+".id", "used twice")
 		seen[charge.ID] = true
+		unit, priced := units[charge.Meter]
+		c.that(!priced || unit == charge.Unit, where+".unit", "not that of the meter's other charges")
+		units[charge.Meter] = charge.Unit
 		c.charge(where, charge)
 	}
 	return c.err
@@ -73,6 +76,9 @@ func (c *checker) positive(where string, d *Decimal) {
 func (c *checker) charge(where string, ch *Charge) {
 	c.name(where+".id", ch.ID)
 	c.name(where+".meter", ch.Meter)
+	if ch.Unit != "" {
+		c.name(where+".unit", ch.Unit)
+	}
 	c.that(len(ch.Where) <= maxNames, where+".where", "more than 100 dimensions")
 	for name, values := range ch.Where {
 		c.name(where+".where", name)

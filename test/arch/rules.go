@@ -58,9 +58,11 @@ var Rooms = []Room{
 
 	{Path: "consensus", Own: []string{}},
 
-	{Path: "meter", Own: []string{"nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/enforce", "proto"}},
+	{Path: "meter", Own: []string{"nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
+	// What a meter comes to: servers and offline verifiers run the same code.
+	{Path: "meter/aggregate", Own: []string{"ledger/verify", "meter/kind"}},
 	// What providers count, as quantities: clients import it as well.
 	{Path: "meter/genai", Own: []string{"ledger/verify", "meter/kind"}},
 	{Path: "oversight/kind", Own: []string{"nhi/...", "ledger/verify"}},
@@ -72,13 +74,13 @@ var Rooms = []Room{
 	},
 	// An invoice is a function of leaves and book: whoever has both computes it.
 	{
-		Path: "meter/invoice", Own: []string{"nhi", "ledger/verify", "meter/kind", "meter/price"},
+		Path: "meter/invoice", Own: []string{"nhi", "ledger/verify", "meter/kind", "meter/aggregate", "meter/price"},
 		Denied: []string{"net", "net/http", "os", "os/exec", "math/rand", "math/rand/v2"},
 	},
 	// What was spent is priced by the code that verifies invoices. A room of its own, so that Apply's handlers cannot call a price.
 	{
 		Path: "meter/cost",
-		Own:  []string{"nhi/...", "ledger", "ledger/verify", "meter", "meter/kind", "meter/price", "meter/invoice", "proto"},
+		Own:  []string{"nhi/...", "ledger", "ledger/verify", "meter", "meter/kind", "meter/aggregate", "meter/price", "meter/invoice", "proto"},
 	},
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},

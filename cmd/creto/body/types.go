@@ -138,8 +138,5 @@ type usage struct {
 	Happened   bool              `cbor:"6,keyasint"`
 }
 
-// Known says whether a kind is one of the ledger's.
-func Known(kind string) bool { return bodies[kind] != nil }
-
 // typeOf returns the type of a kind's body; nil: it is not known.
 func typeOf(kind string) reflect.Type { return reflect.TypeOf(bodies[kind]) }

@@ -87,9 +87,10 @@ var methods = map[string]rule{
 	cretov1.MeterService_ListAccounts_FullMethodName:    of(roles.MeterRead),
 	cretov1.MeterService_GetLease_FullMethodName:        of(roles.MeterRead),
 
-	cretov1.CatalogService_ListMeters_FullMethodName: of(roles.MeterRead),
-	cretov1.CatalogService_GetMeter_FullMethodName:   of(roles.MeterRead),
-	cretov1.CatalogService_QueryMeter_FullMethodName: of(roles.MeterRead),
+	cretov1.CatalogService_ListMeters_FullMethodName:      of(roles.MeterRead),
+	cretov1.CatalogService_GetMeter_FullMethodName:        of(roles.MeterRead),
+	cretov1.CatalogService_ListDefinitions_FullMethodName: of(roles.MeterRead),
+	cretov1.CatalogService_QueryMeter_FullMethodName:      of(roles.MeterRead),
 
 	cretov1.CustomerService_ListCustomers_FullMethodName:     of(roles.MeterRead),
 	cretov1.CustomerService_GetCustomer_FullMethodName:       of(roles.MeterRead),

@@ -223,6 +223,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "CatalogService.ListMeters", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant}},
 		{row: "CatalogService.ListMeters stale", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant, Consistency: stale}},
 		{row: "CatalogService.GetMeter", as: token, req: &cretov1.GetMeterRequest{Tenant: tenant, Name: "images"}},
+		{row: "CatalogService.ListDefinitions", as: token, req: &cretov1.ListDefinitionsRequest{Tenant: tenant, ToTimeNs: now}},
 		{row: "CatalogService.QueryMeter", as: token, req: &cretov1.QueryMeterRequest{Tenant: tenant, Name: "images"}},
 		{row: "CatalogService.QueryMeter stale", as: token, req: &cretov1.QueryMeterRequest{Tenant: tenant, Name: "images", Consistency: stale}},
 		{row: "CustomerService.ListCustomers", as: token, req: &cretov1.ListCustomersRequest{Tenant: tenant}},

@@ -761,6 +761,292 @@ func (x *QueryMeterResponse) GetUntilTimeNs() int64 {
 	return 0
 }
 
+type ListDefinitionsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Names  []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	// Commit times; the last is exclusive.
+	FromTimeNs    int64 `protobuf:"varint,3,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
+	ToTimeNs      int64 `protobuf:"varint,4,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDefinitionsRequest) Reset() {
+	*x = ListDefinitionsRequest{}
+	mi := &file_creto_v1_catalog_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDefinitionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDefinitionsRequest) ProtoMessage() {}
+
+func (x *ListDefinitionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_catalog_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDefinitionsRequest.ProtoReflect.Descriptor instead.
+func (*ListDefinitionsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_catalog_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ListDefinitionsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListDefinitionsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *ListDefinitionsRequest) GetFromTimeNs() int64 {
+	if x != nil {
+		return x.FromTimeNs
+	}
+	return 0
+}
+
+func (x *ListDefinitionsRequest) GetToTimeNs() int64 {
+	if x != nil {
+		return x.ToTimeNs
+	}
+	return 0
+}
+
+type ListDefinitionsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the names, without those that the tenant has not defined.
+	Definitions   []*MeterDefinition `protobuf:"bytes,1,rep,name=definitions,proto3" json:"definitions,omitempty"`
+	Read          *ReadInfo          `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDefinitionsResponse) Reset() {
+	*x = ListDefinitionsResponse{}
+	mi := &file_creto_v1_catalog_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDefinitionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDefinitionsResponse) ProtoMessage() {}
+
+func (x *ListDefinitionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_catalog_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDefinitionsResponse.ProtoReflect.Descriptor instead.
+func (*ListDefinitionsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_catalog_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ListDefinitionsResponse) GetDefinitions() []*MeterDefinition {
+	if x != nil {
+		return x.Definitions
+	}
+	return nil
+}
+
+func (x *ListDefinitionsResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+// MeterDefinition is what a name meant at the end of a period. Fields are as in Meter.
+type MeterDefinition struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Unit        string                 `protobuf:"bytes,2,opt,name=unit,proto3" json:"unit,omitempty"`
+	Scale       uint32                 `protobuf:"varint,3,opt,name=scale,proto3" json:"scale,omitempty"`
+	Aggregation string                 `protobuf:"bytes,4,opt,name=aggregation,proto3" json:"aggregation,omitempty"`
+	Kind        string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The kind is a type of events of another system.
+	External bool           `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
+	Property string         `protobuf:"bytes,7,opt,name=property,proto3" json:"property,omitempty"`
+	Filters  []*MeterFilter `protobuf:"bytes,8,rep,name=filters,proto3" json:"filters,omitempty"`
+	// Within the period, the earliest first.
+	FormerScales  []*FormerScale `protobuf:"bytes,9,rep,name=former_scales,json=formerScales,proto3" json:"former_scales,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeterDefinition) Reset() {
+	*x = MeterDefinition{}
+	mi := &file_creto_v1_catalog_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeterDefinition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeterDefinition) ProtoMessage() {}
+
+func (x *MeterDefinition) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_catalog_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeterDefinition.ProtoReflect.Descriptor instead.
+func (*MeterDefinition) Descriptor() ([]byte, []int) {
+	return file_creto_v1_catalog_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *MeterDefinition) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MeterDefinition) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *MeterDefinition) GetScale() uint32 {
+	if x != nil {
+		return x.Scale
+	}
+	return 0
+}
+
+func (x *MeterDefinition) GetAggregation() string {
+	if x != nil {
+		return x.Aggregation
+	}
+	return ""
+}
+
+func (x *MeterDefinition) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *MeterDefinition) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
+}
+
+func (x *MeterDefinition) GetProperty() string {
+	if x != nil {
+		return x.Property
+	}
+	return ""
+}
+
+func (x *MeterDefinition) GetFilters() []*MeterFilter {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *MeterDefinition) GetFormerScales() []*FormerScale {
+	if x != nil {
+		return x.FormerScales
+	}
+	return nil
+}
+
+// FormerScale is the scale of the quantities before a leaf.
+type FormerScale struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BeforeIndex   uint64                 `protobuf:"varint,1,opt,name=before_index,json=beforeIndex,proto3" json:"before_index,omitempty"`
+	Scale         uint32                 `protobuf:"varint,2,opt,name=scale,proto3" json:"scale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerScale) Reset() {
+	*x = FormerScale{}
+	mi := &file_creto_v1_catalog_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerScale) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerScale) ProtoMessage() {}
+
+func (x *FormerScale) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_catalog_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerScale.ProtoReflect.Descriptor instead.
+func (*FormerScale) Descriptor() ([]byte, []int) {
+	return file_creto_v1_catalog_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FormerScale) GetBeforeIndex() uint64 {
+	if x != nil {
+		return x.BeforeIndex
+	}
+	return 0
+}
+
+func (x *FormerScale) GetScale() uint32 {
+	if x != nil {
+		return x.Scale
+	}
+	return 0
+}
+
 var File_creto_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_creto_v1_catalog_proto_rawDesc = "" +
@@ -832,13 +1118,37 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\x04rows\x18\x02 \x03(\v2\x12.creto.v1.MeterRowR\x04rows\x12\x14\n" +
 	"\x05whole\x18\x03 \x01(\bR\x05whole\x12&\n" +
 	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\"\n" +
-	"\runtil_time_ns\x18\x05 \x01(\x03R\vuntilTimeNs2\xe5\x01\n" +
+	"\runtil_time_ns\x18\x05 \x01(\x03R\vuntilTimeNs\"\x9f\x01\n" +
+	"\x16ListDefinitionsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12$\n" +
+	"\x05names\x18\x02 \x03(\tB\x0e\xbaH\v\x92\x01\b\x10@\"\x04r\x02\x18@R\x05names\x12 \n" +
+	"\ffrom_time_ns\x18\x03 \x01(\x03R\n" +
+	"fromTimeNs\x12\x1c\n" +
+	"\n" +
+	"to_time_ns\x18\x04 \x01(\x03R\btoTimeNs\"~\n" +
+	"\x17ListDefinitionsResponse\x12;\n" +
+	"\vdefinitions\x18\x01 \x03(\v2\x19.creto.v1.MeterDefinitionR\vdefinitions\x12&\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xaa\x02\n" +
+	"\x0fMeterDefinition\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x14\n" +
+	"\x05scale\x18\x03 \x01(\rR\x05scale\x12 \n" +
+	"\vaggregation\x18\x04 \x01(\tR\vaggregation\x12\x12\n" +
+	"\x04kind\x18\x05 \x01(\tR\x04kind\x12\x1a\n" +
+	"\bexternal\x18\x06 \x01(\bR\bexternal\x12\x1a\n" +
+	"\bproperty\x18\a \x01(\tR\bproperty\x12/\n" +
+	"\afilters\x18\b \x03(\v2\x15.creto.v1.MeterFilterR\afilters\x12:\n" +
+	"\rformer_scales\x18\t \x03(\v2\x15.creto.v1.FormerScaleR\fformerScales\"F\n" +
+	"\vFormerScale\x12!\n" +
+	"\fbefore_index\x18\x01 \x01(\x04R\vbeforeIndex\x12\x14\n" +
+	"\x05scale\x18\x02 \x01(\rR\x05scale2\xbd\x02\n" +
 	"\x0eCatalogService\x12G\n" +
 	"\n" +
 	"ListMeters\x12\x1b.creto.v1.ListMetersRequest\x1a\x1c.creto.v1.ListMetersResponse\x12A\n" +
 	"\bGetMeter\x12\x19.creto.v1.GetMeterRequest\x1a\x1a.creto.v1.GetMeterResponse\x12G\n" +
 	"\n" +
-	"QueryMeter\x12\x1b.creto.v1.QueryMeterRequest\x1a\x1c.creto.v1.QueryMeterResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"QueryMeter\x12\x1b.creto.v1.QueryMeterRequest\x1a\x1c.creto.v1.QueryMeterResponse\x12V\n" +
+	"\x0fListDefinitions\x12 .creto.v1.ListDefinitionsRequest\x1a!.creto.v1.ListDefinitionsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_catalog_proto_rawDescOnce sync.Once
@@ -852,44 +1162,54 @@ func file_creto_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_creto_v1_catalog_proto_rawDescData
 }
 
-var file_creto_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_creto_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_creto_v1_catalog_proto_goTypes = []any{
-	(*ListMetersRequest)(nil),  // 0: creto.v1.ListMetersRequest
-	(*ListMetersResponse)(nil), // 1: creto.v1.ListMetersResponse
-	(*GetMeterRequest)(nil),    // 2: creto.v1.GetMeterRequest
-	(*GetMeterResponse)(nil),   // 3: creto.v1.GetMeterResponse
-	(*Meter)(nil),              // 4: creto.v1.Meter
-	(*MeterFilter)(nil),        // 5: creto.v1.MeterFilter
-	(*QueryMeterRequest)(nil),  // 6: creto.v1.QueryMeterRequest
-	(*MeterRow)(nil),           // 7: creto.v1.MeterRow
-	(*QueryMeterResponse)(nil), // 8: creto.v1.QueryMeterResponse
-	(Consistency)(0),           // 9: creto.v1.Consistency
-	(*ReadInfo)(nil),           // 10: creto.v1.ReadInfo
+	(*ListMetersRequest)(nil),       // 0: creto.v1.ListMetersRequest
+	(*ListMetersResponse)(nil),      // 1: creto.v1.ListMetersResponse
+	(*GetMeterRequest)(nil),         // 2: creto.v1.GetMeterRequest
+	(*GetMeterResponse)(nil),        // 3: creto.v1.GetMeterResponse
+	(*Meter)(nil),                   // 4: creto.v1.Meter
+	(*MeterFilter)(nil),             // 5: creto.v1.MeterFilter
+	(*QueryMeterRequest)(nil),       // 6: creto.v1.QueryMeterRequest
+	(*MeterRow)(nil),                // 7: creto.v1.MeterRow
+	(*QueryMeterResponse)(nil),      // 8: creto.v1.QueryMeterResponse
+	(*ListDefinitionsRequest)(nil),  // 9: creto.v1.ListDefinitionsRequest
+	(*ListDefinitionsResponse)(nil), // 10: creto.v1.ListDefinitionsResponse
+	(*MeterDefinition)(nil),         // 11: creto.v1.MeterDefinition
+	(*FormerScale)(nil),             // 12: creto.v1.FormerScale
+	(Consistency)(0),                // 13: creto.v1.Consistency
+	(*ReadInfo)(nil),                // 14: creto.v1.ReadInfo
 }
 var file_creto_v1_catalog_proto_depIdxs = []int32{
-	9,  // 0: creto.v1.ListMetersRequest.consistency:type_name -> creto.v1.Consistency
+	13, // 0: creto.v1.ListMetersRequest.consistency:type_name -> creto.v1.Consistency
 	4,  // 1: creto.v1.ListMetersResponse.meters:type_name -> creto.v1.Meter
-	10, // 2: creto.v1.ListMetersResponse.read:type_name -> creto.v1.ReadInfo
-	9,  // 3: creto.v1.GetMeterRequest.consistency:type_name -> creto.v1.Consistency
+	14, // 2: creto.v1.ListMetersResponse.read:type_name -> creto.v1.ReadInfo
+	13, // 3: creto.v1.GetMeterRequest.consistency:type_name -> creto.v1.Consistency
 	4,  // 4: creto.v1.GetMeterResponse.meter:type_name -> creto.v1.Meter
-	10, // 5: creto.v1.GetMeterResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 5: creto.v1.GetMeterResponse.read:type_name -> creto.v1.ReadInfo
 	5,  // 6: creto.v1.Meter.filters:type_name -> creto.v1.MeterFilter
 	5,  // 7: creto.v1.QueryMeterRequest.filters:type_name -> creto.v1.MeterFilter
-	9,  // 8: creto.v1.QueryMeterRequest.consistency:type_name -> creto.v1.Consistency
+	13, // 8: creto.v1.QueryMeterRequest.consistency:type_name -> creto.v1.Consistency
 	4,  // 9: creto.v1.QueryMeterResponse.meter:type_name -> creto.v1.Meter
 	7,  // 10: creto.v1.QueryMeterResponse.rows:type_name -> creto.v1.MeterRow
-	10, // 11: creto.v1.QueryMeterResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 12: creto.v1.CatalogService.ListMeters:input_type -> creto.v1.ListMetersRequest
-	2,  // 13: creto.v1.CatalogService.GetMeter:input_type -> creto.v1.GetMeterRequest
-	6,  // 14: creto.v1.CatalogService.QueryMeter:input_type -> creto.v1.QueryMeterRequest
-	1,  // 15: creto.v1.CatalogService.ListMeters:output_type -> creto.v1.ListMetersResponse
-	3,  // 16: creto.v1.CatalogService.GetMeter:output_type -> creto.v1.GetMeterResponse
-	8,  // 17: creto.v1.CatalogService.QueryMeter:output_type -> creto.v1.QueryMeterResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 11: creto.v1.QueryMeterResponse.read:type_name -> creto.v1.ReadInfo
+	11, // 12: creto.v1.ListDefinitionsResponse.definitions:type_name -> creto.v1.MeterDefinition
+	14, // 13: creto.v1.ListDefinitionsResponse.read:type_name -> creto.v1.ReadInfo
+	5,  // 14: creto.v1.MeterDefinition.filters:type_name -> creto.v1.MeterFilter
+	12, // 15: creto.v1.MeterDefinition.former_scales:type_name -> creto.v1.FormerScale
+	0,  // 16: creto.v1.CatalogService.ListMeters:input_type -> creto.v1.ListMetersRequest
+	2,  // 17: creto.v1.CatalogService.GetMeter:input_type -> creto.v1.GetMeterRequest
+	6,  // 18: creto.v1.CatalogService.QueryMeter:input_type -> creto.v1.QueryMeterRequest
+	9,  // 19: creto.v1.CatalogService.ListDefinitions:input_type -> creto.v1.ListDefinitionsRequest
+	1,  // 20: creto.v1.CatalogService.ListMeters:output_type -> creto.v1.ListMetersResponse
+	3,  // 21: creto.v1.CatalogService.GetMeter:output_type -> creto.v1.GetMeterResponse
+	8,  // 22: creto.v1.CatalogService.QueryMeter:output_type -> creto.v1.QueryMeterResponse
+	10, // 23: creto.v1.CatalogService.ListDefinitions:output_type -> creto.v1.ListDefinitionsResponse
+	20, // [20:24] is the sub-list for method output_type
+	16, // [16:20] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_catalog_proto_init() }
@@ -905,7 +1225,7 @@ func file_creto_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_catalog_proto_rawDesc), len(file_creto_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

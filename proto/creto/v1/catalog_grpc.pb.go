@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	CatalogService_ListMeters_FullMethodName = "/creto.v1.CatalogService/ListMeters"
-	CatalogService_GetMeter_FullMethodName   = "/creto.v1.CatalogService/GetMeter"
-	CatalogService_QueryMeter_FullMethodName = "/creto.v1.CatalogService/QueryMeter"
+	CatalogService_ListMeters_FullMethodName      = "/creto.v1.CatalogService/ListMeters"
+	CatalogService_GetMeter_FullMethodName        = "/creto.v1.CatalogService/GetMeter"
+	CatalogService_QueryMeter_FullMethodName      = "/creto.v1.CatalogService/QueryMeter"
+	CatalogService_ListDefinitions_FullMethodName = "/creto.v1.CatalogService/ListDefinitions"
 )
 
 // CatalogServiceClient is the client API for CatalogService service.
@@ -36,6 +37,8 @@ type CatalogServiceClient interface {
 	GetMeter(ctx context.Context, in *GetMeterRequest, opts ...grpc.CallOption) (*GetMeterResponse, error)
 	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
 	QueryMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (*QueryMeterResponse, error)
+	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
+	ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error)
 }
 
 type catalogServiceClient struct {
@@ -76,6 +79,16 @@ func (c *catalogServiceClient) QueryMeter(ctx context.Context, in *QueryMeterReq
 	return out, nil
 }
 
+func (c *catalogServiceClient) ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDefinitionsResponse)
+	err := c.cc.Invoke(ctx, CatalogService_ListDefinitions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CatalogServiceServer is the server API for CatalogService service.
 // All implementations must embed UnimplementedCatalogServiceServer
 // for forward compatibility.
@@ -88,6 +101,8 @@ type CatalogServiceServer interface {
 	GetMeter(context.Context, *GetMeterRequest) (*GetMeterResponse, error)
 	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
 	QueryMeter(context.Context, *QueryMeterRequest) (*QueryMeterResponse, error)
+	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
+	ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error)
 	mustEmbedUnimplementedCatalogServiceServer()
 }
 
@@ -106,6 +121,9 @@ func (UnimplementedCatalogServiceServer) GetMeter(context.Context, *GetMeterRequ
 }
 func (UnimplementedCatalogServiceServer) QueryMeter(context.Context, *QueryMeterRequest) (*QueryMeterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueryMeter not implemented")
+}
+func (UnimplementedCatalogServiceServer) ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDefinitions not implemented")
 }
 func (UnimplementedCatalogServiceServer) mustEmbedUnimplementedCatalogServiceServer() {}
 func (UnimplementedCatalogServiceServer) testEmbeddedByValue()                        {}
@@ -182,6 +200,24 @@ func _CatalogService_QueryMeter_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CatalogService_ListDefinitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDefinitionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CatalogServiceServer).ListDefinitions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CatalogService_ListDefinitions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CatalogServiceServer).ListDefinitions(ctx, req.(*ListDefinitionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // CatalogService_ServiceDesc is the grpc.ServiceDesc for CatalogService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +236,10 @@ var CatalogService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "QueryMeter",
 			Handler:    _CatalogService_QueryMeter_Handler,
+		},
+		{
+			MethodName: "ListDefinitions",
+			Handler:    _CatalogService_ListDefinitions_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -56,6 +56,8 @@ http:
     # What is metered, and whose bill it is
     - selector: creto.v1.CatalogService.ListMeters
       get: /v1/tenants/{tenant}/meters
+    - selector: creto.v1.CatalogService.ListDefinitions
+      get: /v1/tenants/{tenant}/definitions
     - selector: creto.v1.CatalogService.GetMeter
       get: /v1/tenants/{tenant}/meters/{name}
     - selector: creto.v1.CatalogService.QueryMeter

@@ -1,4 +1,4 @@
-package catalog
+package aggregate
 
 import (
 	"fmt"
@@ -47,7 +47,7 @@ func TestAggregate(t *testing.T) {
 		{"no maximum", kind.Max, 0, nil, "0", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a := NewAggregate(c.of, 0, 744*hour)
+			a := New(c.of, 0, 744*hour)
 			for _, s := range c.samples {
 				a.Add(s)
 			}
@@ -60,7 +60,7 @@ func TestAggregate(t *testing.T) {
 
 // Beyond its bound a unique count says "at least", whichever way the values came together.
 func TestUniqueCountIsBounded(t *testing.T) {
-	a, b, whole := NewAggregate(kind.UniqueCount, 0, 1), NewAggregate(kind.UniqueCount, 0, 1), NewAggregate(kind.UniqueCount, 0, 1)
+	a, b, whole := New(kind.UniqueCount, 0, 1), New(kind.UniqueCount, 0, 1), New(kind.UniqueCount, 0, 1)
 	for i := range uint64(MaxUnique + 1) {
 		s := Sample{Index: i + 1, Key: fmt.Sprint(i)}
 		if whole.Add(s); i%2 == 0 {
@@ -84,7 +84,7 @@ func TestUniqueCountIsBounded(t *testing.T) {
 
 // Values that are there no longer are none that "at least" may count.
 func TestUniqueCountOfWhatIsGone(t *testing.T) {
-	a, b := NewAggregate(kind.UniqueCount, 0, 1), NewAggregate(kind.UniqueCount, 0, 1)
+	a, b := New(kind.UniqueCount, 0, 1), New(kind.UniqueCount, 0, 1)
 	const left = 3
 	for i := range uint64(MaxUnique + 1) {
 		a.Add(Sample{Index: 2*i + 1, Key: fmt.Sprint(i)})
@@ -113,7 +113,7 @@ func TestAggregatesMerge(t *testing.T) {
 				Key: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "key"), Remove: rapid.Bool().Draw(t, "remove"),
 			}
 		}
-		parts := []*Aggregate{NewAggregate(of, from, to), NewAggregate(of, from, to), NewAggregate(of, from, to)}
+		parts := []*Aggregate{New(of, from, to), New(of, from, to), New(of, from, to)}
 		for _, s := range rapid.Permutation(samples).Draw(t, "order") {
 			parts[rapid.IntRange(0, 2).Draw(t, "part")].Add(s)
 		}

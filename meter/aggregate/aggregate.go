@@ -1,4 +1,4 @@
-package catalog
+package aggregate
 
 import (
 	"math/big"
@@ -29,6 +29,7 @@ type Aggregate struct {
 	moment big.Int // Σ n·t, of WeightedSum
 	best   Sample  // of Max and Latest
 	keys   map[string]seen
+	all    bool   // keys are kept however many there are
 	many   bool   // more than MaxUnique keys
 	gone   uint64 // samples that say a value is there no longer
 }
@@ -39,14 +40,23 @@ type seen struct {
 	removed bool
 }
 
-// NewAggregate returns an aggregate of nothing over the period from ≤ t < to, which only WeightedSum looks at.
-func NewAggregate(of kind.Aggregation, from, to int64) *Aggregate {
+// New returns an aggregate of nothing over the period from ≤ t < to, which only WeightedSum looks at.
+func New(of kind.Aggregation, from, to int64) *Aggregate {
 	a := &Aggregate{of: of, from: from, to: to}
 	if of == kind.UniqueCount {
 		a.keys = make(map[string]seen)
 	}
 	return a
 }
+
+// Unbounded lets a unique count stay exact beyond MaxUnique, for a caller that bounds Keys itself. It returns a.
+func (a *Aggregate) Unbounded() *Aggregate {
+	a.all = true
+	return a
+}
+
+// Keys is how many different values it keeps.
+func (a *Aggregate) Keys() int { return len(a.keys) }
 
 // Add takes a sample in. Each is added once.
 func (a *Aggregate) Add(s Sample) {
@@ -70,6 +80,12 @@ func (a *Aggregate) Add(s Sample) {
 		}
 		a.see(s.Key, seen{s.Index, s.Remove})
 	}
+}
+
+// AddSum takes in the sum of some samples, of Sum and Count.
+func (a *Aggregate) AddSum(sum, count uint64) {
+	a.count += count
+	a.sum.Add(&a.sum, newUint(sum))
 }
 
 func newUint(n uint64) *big.Int { return new(big.Int).SetUint64(n) }
@@ -105,7 +121,7 @@ func (a *Aggregate) see(key string, s seen) {
 		return
 	}
 	a.keys[key] = s
-	if len(a.keys) > MaxUnique {
+	if len(a.keys) > MaxUnique && !a.all {
 		a.keys, a.many = nil, true
 	}
 }
@@ -114,7 +130,10 @@ func (a *Aggregate) see(key string, s seen) {
 func (a *Aggregate) Count() uint64 { return a.count }
 
 // Value is what they come to. Of no samples it is zero.
-func (a *Aggregate) Value() Value {
+func (a *Aggregate) Value() Value { return a.ValueOver(a.from, a.to) }
+
+// ValueOver is Value for a shorter period in which all samples lie.
+func (a *Aggregate) ValueOver(from, to int64) Value {
 	v := Value{Num: new(big.Int), Den: big.NewInt(1)}
 	switch a.of {
 	case kind.Sum:
@@ -130,9 +149,9 @@ func (a *Aggregate) Value() Value {
 		}
 	case kind.WeightedSum:
 		// A change of n at t holds for to − t: Σ n·(to−t), over the length of the period.
-		if a.to > a.from {
-			v.Num.Sub(v.Num.Mul(&a.sum, big.NewInt(a.to)), &a.moment)
-			v.Den.Sub(big.NewInt(a.to), big.NewInt(a.from))
+		if to > from {
+			v.Num.Sub(v.Num.Mul(&a.sum, big.NewInt(to)), &a.moment)
+			v.Den.Sub(big.NewInt(to), big.NewInt(from))
 		}
 	case kind.UniqueCount:
 		if v.AtLeast = a.many; a.many { // each of the samples has taken away one value at most
