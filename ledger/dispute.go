@@ -172,7 +172,7 @@ func (a *apply) void(ts *tenantState, leaf *verify.Leaf, rec *SignatureRecord, d
 		Kind: KindVoid, Agent: leaf.Agent, Link: leaf.Link, Payload: nhi.PayloadDigest(raw), Epochs: ts.view.epochs,
 		Cause: &verify.Cause{Kind: verify.CauseDispute, Index: leaf.Index}, Account: leaf.Account,
 	}
-	if leaf.Outcome.Code.Accepted() && len(leaf.Quantities) > 0 && leaf.Reverses == nil {
+	if leaf.Outcome.Code.Accepted() && len(leaf.Quantities) > 0 && leaf.Reverses == nil && takenBackBy(a.x, ts.Slot, leaf.Index) == 0 {
 		out.Reverses, out.Quantities = &leaf.Index, leaf.Quantities
 	}
 	if _, err := a.appendLeaf(ts, &out, raw, nil, 0); err != nil {

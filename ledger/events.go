@@ -418,6 +418,7 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 		return EventResult{}, err
 	}
 	a.post(ts, &leaf, in.kind.term, ev)
+	a.noteReversal(&leaf)
 	a.recordSignature(ts, in.env)
 	in.env.cites++
 	a.keepAddenda(ts, leaf.Index, ev.Addenda, in.sealed)

@@ -31,6 +31,8 @@ type View interface {
 	// false. from is inclusive and begins with prefix; nil means the first key, or the last one in reverse. In reverse, a key
 	// that extends from counts as being beyond it.
 	Scan(t Table, prefix, from []byte, reverse bool, fn func(key, value []byte) (more bool))
+	// Leaf returns an earlier leaf of the tenant; false if there is none, or it has been pruned. It is slow, and for rare kinds.
+	Leaf(index uint64) (Recorded, bool)
 	// System is the view of slot 0 of the same ledger, the system log.
 	System() View
 	// Tenant describes the tenant; in slot 0 only Zone and Created say something.
@@ -117,7 +119,7 @@ type Decision struct {
 	Bump       EpochMask
 	Quantities []verify.Quantity // ascending by meter
 	Lease      *verify.LeaseRef
-	Reverses   *uint64
+	Reverses   *uint64 // a leaf that still stands, as View.Leaf tells
 	// EraseAddenda are the indices of leaves whose addenda and record keys are deleted (identity and admin kinds only).
 	EraseAddenda []uint64
 

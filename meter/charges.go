@@ -80,6 +80,18 @@ func (c *charges) open(account nhi.ID, chain *registry.Chain, fact bool) *Refusa
 	return nil
 }
 
+// under finds the budgets of the chain that a link ends (zero = none), whether the chain still holds or not.
+func (c *charges) under(link nhi.LinkID) error {
+	if link.IsZero() {
+		return nil
+	}
+	links, err := registry.Walk(ledger.RegistryView(c.v), link, c.v.NextIndex())
+	for _, l := range links {
+		c.budgets = append(c.budgets, registry.LinkBudget{Link: l.ID, Counter: registry.BudgetCounter(l.ID), Budgets: l.Link.Budgets})
+	}
+	return err
+}
+
 // instance returns the instance of a period that the decision's stamp lies in.
 func (c *charges) instance(p kind.Period, anchor int) (Instance, *Refusal) {
 	if p != kind.Total && c.loc == nil {
@@ -184,7 +196,7 @@ func (c *charges) load(n counter, q *Quota) int {
 		n.read(c.key, value)
 	}
 	if q != nil {
-		n.limit, n.mode, n.thresholds = q.limitAt(c.at), q.modeAt(c.at), q.Thresholds
+		n.limit, n.mode, n.thresholds, n.set = q.limitAt(c.at), q.modeAt(c.at), q.Thresholds, q.Set
 		n.carried = min(n.carried, q.Carry.Max) // it ends with the quota that carries
 		if n.mode == kind.Block {
 			n.share(q.Shares)

@@ -42,6 +42,7 @@ type counter struct {
 	limit      uint64
 	mode       kind.Mode // in force at the stamp
 	thresholds []uint16
+	set        uint64 // leaf of the quota in force; 0 = the budget of a link
 
 	charged, open uint64
 	// What Q1 does not count. Both stay at 2^64−1 once they are there: no statement of what was spent is refused because

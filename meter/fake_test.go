@@ -66,6 +66,8 @@ func (f *fakeView) Scan(t ledger.Table, prefix, from []byte, reverse bool, fn fu
 	}
 }
 
+func (f *fakeView) Leaf(uint64) (ledger.Recorded, bool) { return ledger.Recorded{}, false }
+
 func (f *fakeView) System() ledger.View {
 	if f.system == nil {
 		return f

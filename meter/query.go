@@ -57,14 +57,8 @@ func (m *Meter) QueryQuota(v ledger.View, account nhi.ID, meter string, link nhi
 	if r := c.open(account, nil, true); r != nil {
 		return nil, fmt.Errorf("query quota of %s: %w", account, ErrNoAccount)
 	}
-	if link != (nhi.LinkID{}) {
-		links, err := registry.Walk(ledger.RegistryView(v), link, v.NextIndex())
-		if err != nil {
-			return nil, fmt.Errorf("query quota under %s: %w", link, ErrNoLink)
-		}
-		for _, l := range links {
-			c.budgets = append(c.budgets, registry.LinkBudget{Link: l.ID, Counter: registry.BudgetCounter(l.ID), Budgets: l.Link.Budgets})
-		}
+	if err := c.under(link); err != nil {
+		return nil, fmt.Errorf("query quota under %s: %w", link, ErrNoLink)
 	}
 	var out []Counter
 	add := func(i int, q Quota, above bool) error {
@@ -284,7 +278,7 @@ func (s *usageScan) cell(key, value []byte, k *cellKey) error {
 	}
 	var err error
 	cellMeters(key, value, func(meter []byte, sum, count uint64) {
-		if q.Meter != "" && string(meter) != q.Meter || err != nil {
+		if q.Meter != "" && string(meter) != q.Meter || count == 0 || err != nil { // no count: all of it was reversed
 			return
 		}
 		row.Meter = string(meter)

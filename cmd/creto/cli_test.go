@@ -98,7 +98,7 @@ func TestExplain(t *testing.T) {
 
 // views are all values whose JSON names are a contract.
 var views = []any{
-	accountCreated{}, accountView{}, approvalView{}, bundleView{}, causeView{}, chainView{}, chainStep{}, claimedView{}, clockView{}, closedView{}, consistencyView{}, correctedView{}, counterView{},
+	accountCreated{}, accountView{}, approvalView{}, bundleView{}, causeView{}, chainView{}, chainStep{}, claimedView{}, clockView{}, closedView{}, consistencyView{}, correctedView{}, reversalView{}, counterView{},
 	delegationCreated{}, devReady{}, erasingView{}, erasureView{}, heldView{}, holdView{}, kekCreated{}, kekView{}, retentionClassView{}, retentionView{}, eventDetail{}, eventView{}, exportView{}, headsView{}, noteView{}, errorView{}, errorDetails{}, identityCreated{}, identityView{}, initView{},
 	joinToken{}, joinView{}, leaderView{}, leaseView{}, linkView{}, loadView{}, memberChange{}, memberView{}, meterView{}, meterFilter{}, meterRow{}, assignedView{}, chargedView{}, customerView{}, heldRow{}, payerView{}, personal{}, planRow{}, feeView{}, subscribed{}, subscriptionView{}, unassignedView{}, openedView{}, oversightChain{},
 	policyPublished{}, policyView{}, readView{}, renewView{}, reportFile{}, reportedView{}, sandboxView{}, statusView{}, backupView{}, statementView{}, signedView{}, restoreView{}, finalizeView{}, voterLevelView{}, clockStateView{}, timeStatusView{}, taintView{}, untaintedView{}, submitted{}, svidView{}, tenantCreated{},

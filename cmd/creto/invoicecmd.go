@@ -46,7 +46,8 @@ func (v invoiceView) quietID() string { return v.Total }
 type invoiceOptions struct {
 	log, book, from, to, out string
 	customer                 string
-	taxes, add               []string
+	taxes, add, adjust       []string
+	leaveReversed            bool
 	details                  invoice.Details
 }
 
@@ -101,6 +102,8 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 	f.StringVar(&o.out, "out", "", "file to write the invoice to, JSON; must not exist")
 	f.StringArrayVar(&o.taxes, "tax", nil, "NAME=PERCENT to add, such as VAT=19; repeat it")
 	f.StringArrayVar(&o.add, "add", nil, "with --customer: another line, NAME=AMOUNT before taxes; repeat it")
+	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
+	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "make it though an adjustment for reversed usage of an earlier period is missing")
 	f.StringVar(&o.details.Number, "number", "", "number of the invoice")
 	f.StringVar(&o.details.Seller, "seller", "", "who bills")
 	f.StringVar(&o.details.Buyer, "buyer", "", "who is billed (default: the customer's name, address and tax number)")
@@ -171,8 +174,11 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 		if err := addLines(terms, o.add); err != nil {
 			return err
 		}
-	} else if len(o.add) > 0 {
-		return usageError(errors.New("--add is for the invoice of one customer"), "name it with --customer")
+		if err := a.addAdjustments(ctx, &o, terms); err != nil {
+			return err
+		}
+	} else if len(o.add)+len(o.adjust) > 0 {
+		return usageError(errors.New("--add and --adjust are for the invoice of one customer"), "name it with --customer")
 	}
 	inv, verdict, err := a.computeInvoice(o.log, book, meters, taxes, terms)
 	if err != nil {
@@ -193,9 +199,10 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 			return localError(fmt.Errorf("write invoice: %w", err))
 		}
 	}
+	a.sayLeftOver(inv)
 	for _, u := range inv.Unpriced {
 		if strings.HasPrefix(u.Units, "-") {
-			a.say("not in the total: %s, which the ledger takes back from an earlier period: give it back with a credit note", u)
+			a.say("not in the total: %s, which the ledger takes back from an earlier period: it is an adjustment on its customer's invoice", u)
 			continue
 		}
 		a.say("not in the total: %s: no charge of the book covers it", u)
@@ -375,6 +382,9 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 			if err := a.checkMeters(c.Context(), o.log, book, inv); err != nil {
 				return err
 			}
+			if err := a.checkAdjustments(&o, inv); err != nil {
+				return err
+			}
 			standing, err := a.bookStanding(c.Context(), inv)
 			if err != nil {
 				return err
@@ -387,6 +397,7 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 		},
 	}
 	o.flags(c)
+	c.Flags().StringArrayVar(&o.adjust, "adjust", nil, adjustUsage)
 	return c
 }
 

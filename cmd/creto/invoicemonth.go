@@ -59,16 +59,24 @@ func billedBefore(ctx context.Context, cl *creto.Client, h *verify.CompletenessH
 	if err != nil {
 		return 0, localError(fmt.Errorf("time zone of the customer: %w", err))
 	}
-	var issued []*cretov1.Invoice
-	req := &cretov1.ListInvoicesRequest{Tenant: h.Tenant[:], Customer: customer[:]}
+	issued, err := issuedTo(ctx, cl, h.Tenant, customer)
+	if err != nil {
+		return 0, err
+	}
+	return billedUntil(issued, h.From, h.To, loc)
+}
+
+// issuedTo returns all invoices of a customer.
+func issuedTo(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID) (issued []*cretov1.Invoice, err error) {
+	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], Customer: customer[:]}
 	for {
 		r, err := cretov1.NewBillingServiceClient(cl).ListInvoices(ctx, req)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		issued = append(issued, r.GetInvoices()...)
 		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			return billedUntil(issued, h.From, h.To, loc)
+			return issued, nil
 		}
 	}
 }

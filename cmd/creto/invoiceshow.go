@@ -174,7 +174,11 @@ func writeFocus(w io.Writer, inv *invoice.Invoice) error {
 		})
 	}
 	for _, f := range feesOf(inv) {
-		line(f.Amount, cmp.Or(f.From, inv.From), cmp.Or(f.To, inv.To), "Purchase", f.Name, cmp.Or(f.Plan, f.Name), invoice.Share{}, "")
+		category := "Purchase"
+		if f.Adjusts != nil {
+			category = "Adjustment"
+		}
+		line(f.Amount, cmp.Or(f.From, inv.From), cmp.Or(f.To, inv.To), category, f.Name, cmp.Or(f.Plan, f.Name), invoice.Share{}, "")
 	}
 	for _, i := range inv.Items {
 		for _, s := range i.Shares {

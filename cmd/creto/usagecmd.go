@@ -31,7 +31,7 @@ type usageRow struct {
 func (u usageRow) quietID() string { return u.Sum.String() }
 
 func (a *app) usageCmd() *cobra.Command {
-	return noun("usage", "Report and query what was used", "", a.usageAddCmd(), a.usageQueryCmd(), a.usageTreeCmd(), a.usageCostCmd(), a.usageProveCmd(), a.usageWatchCmd())
+	return noun("usage", "Report and query what was used", "", a.usageAddCmd(), a.usageReverseCmd(), a.usageQueryCmd(), a.usageTreeCmd(), a.usageCostCmd(), a.usageProveCmd(), a.usageWatchCmd())
 }
 
 func (a *app) usageAddCmd() *cobra.Command {

@@ -121,8 +121,9 @@ type measuring struct {
 	loc    *time.Location
 	first  uint64 // leaves [first, end) are the window's
 	end    uint64
-	void   bool  // one of them is void
-	until  int64 // where the answer ends
+	void   bool              // one of them is void
+	back   map[uint64]uint64 // those that are void or reversed
+	until  int64             // where the answer ends
 	rows   map[string]*Row
 	under  map[nhi.ID]bool // whether an account is one of the question's or lies below one
 }
@@ -146,6 +147,9 @@ func (w *measuring) begin(m *meter.Meter) (err error) {
 		return err
 	}
 	if w.void, err = w.snap.AnyVoid(w.tenant.Slot, w.first, w.end); err != nil {
+		return err
+	}
+	if w.back, err = w.snap.TakenBack(w.tenant.Slot, w.first, w.end); err != nil {
 		return err
 	}
 	last := max(w.end, 1) - 1
@@ -238,10 +242,8 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 	if !e.Leaf.Outcome.Code.Accepted() || !ok {
 		return nil
 	}
-	if w.void {
-		if _, voided, err := w.snap.Voided(w.tenant.Slot, e.Index); err != nil || voided {
-			return err
-		}
+	if _, back := w.back[e.Index]; back {
+		return nil
 	}
 	if e.Payload == nil && w.asks(e.Leaf) {
 		var err error

@@ -146,6 +146,7 @@ type window struct {
 	end    uint64
 	whole  bool
 	meters []aggregate.Meter // as the tenant has defined those of the book
+	back   map[uint64]uint64 // leaves that are left out, with those that take them back
 
 	paths  map[nhi.ID][]nhi.ID // the root first
 	chains map[nhi.LinkID][]*registry.LinkRecord
@@ -193,7 +194,8 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 	if w.end-w.first > MaxLeaves {
 		return nil, ErrTooWide
 	}
-	return w, nil
+	w.back, err = s.TakenBack(t.Slot, w.first, w.end)
+	return w, err
 }
 
 // costs reads the window's leaves and calls fn with what each share costs. The invoice is the whole tenant's.
@@ -201,6 +203,9 @@ func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoi
 	d := invoice.NewDraft(w.q.Book)
 	if err := d.Define(w.meters); err != nil {
 		return nil, err
+	}
+	for index := range w.back {
+		d.Omit(index)
 	}
 	var failed error
 	d.Split(func(c invoice.Cost) {

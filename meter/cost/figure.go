@@ -24,6 +24,7 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 	if !w.whole {
 		return nil, fmt.Errorf("prove a cost: %w", ledger.ErrPruned)
 	}
+	maps.DeleteFunc(w.back, func(_, by uint64) bool { return by >= w.end }) // the log of the window cannot show them
 	f, err := invoice.NewFigure(w.period(), q.Book, meter)
 	if err != nil {
 		return nil, err

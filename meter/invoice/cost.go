@@ -30,3 +30,6 @@ func (d *Draft) Reads(leaf *verify.Leaf) bool {
 	}
 	return leaf.Kind == kind.Usage && reads
 }
+
+// Omit leaves out a leaf that is known to be taken back, which saves the second reading. It comes before the first leaf.
+func (d *Draft) Omit(index uint64) { d.void[index] = true }

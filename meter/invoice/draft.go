@@ -50,6 +50,8 @@ type Draft struct {
 	void  map[uint64]bool // leaves of the period that later ones take back
 	again bool            // some of them were counted
 
+	earlier map[uint64]bool // leaves of earlier periods that are taken back in the time that is billed
+
 	terms  *Terms              // nil: all usage is billed
 	trials map[Origin][2]int64 // of terms: whose usage counts, but for that in a trial
 
@@ -77,7 +79,7 @@ type group struct {
 
 // NewDraft returns an empty draft.
 func NewDraft(b *price.Book) *Draft {
-	d := &Draft{book: b, meters: make(map[string]*meterOf), groups: make(map[groupKey]*group), void: make(map[uint64]bool)}
+	d := &Draft{book: b, meters: make(map[string]*meterOf), groups: make(map[groupKey]*group), void: make(map[uint64]bool), earlier: make(map[uint64]bool)}
 	d.found = make(map[[2]string]*price.Charge)
 	for i := range b.Charges {
 		c := &b.Charges[i]
@@ -130,6 +132,12 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 			if d.void[r], d.again = true, true; len(d.void) > maxSingle {
 				return ErrTooMany
 			}
+		}
+		return nil
+	}
+	if leaf.Reverses != nil && (d.terms != nil || d.costs != nil) { // what it was worth, and whose it was, only its own period says
+		if d.earlier[*leaf.Reverses] = leaf.Time >= d.until; len(d.earlier) > maxSingle {
+			return ErrTooMany
 		}
 		return nil
 	}
@@ -217,8 +225,8 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link}
 	of := map[string]string{}
 	switch {
-	case leaf.Reverses != nil && d.meters[u.meter] != nil && (m == nil || m.single || len(m.dims) > 0):
-		k.dims, m = "former", nil // takes back usage of an earlier period that only its own event can tell apart
+	case leaf.Reverses != nil:
+		k.dims, m = "former", nil // takes back usage of an earlier period, which has no price in this one
 	case m == nil:
 		k.dims = "unpriced"
 	default:
@@ -331,6 +339,9 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 		}
 		net = net.Add(exact)
 		inv.Items = append(inv.Items, item)
+	}
+	if net, err = d.adjust(inv.Terms, net); err != nil {
+		return nil, err
 	}
 	total := b.Round(net)
 	inv.Net = b.Text(net)

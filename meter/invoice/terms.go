@@ -26,6 +26,8 @@ type Terms struct {
 	Subscribed bool `json:"subscribed,omitempty"`
 	// Billed is set if earlier invoices have billed a part of the same month: then this one goes on where they ended.
 	Billed *Billed `json:"billed,omitempty"`
+	// Without are leaves that Adjust leaves out. No invoice has any.
+	Without []uint64 `json:"-"`
 }
 
 // Billed is the part of a month that earlier invoices have billed. The log begins with it, and the invoice where it ends.
@@ -56,6 +58,8 @@ type Fee struct {
 	Days         int    `json:"days"`
 	Of           int    `json:"of"`
 	Amount       string `json:"amount"` // computed, and rounded: it stands on the invoice as it is
+
+	Adjusts *Adjustment `json:"adjusts,omitempty"`
 }
 
 // Included are units of a meter that cost nothing: the first that the customer has used.
@@ -94,6 +98,9 @@ func (d *Draft) Bill(t *Terms) error {
 		}
 		d.trials[p] = trial
 	}
+	for _, index := range t.Without {
+		d.Omit(index)
+	}
 	if t.Billed == nil {
 		return nil
 	}
@@ -105,7 +112,7 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.before.Define(d.defined); err != nil {
 		return err
 	}
-	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed})
+	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Without: t.Without})
 }
 
 func (s *Source) origin() (o Origin, err error) {
@@ -182,7 +189,7 @@ func (s *Sources) Add(leaf *verify.Leaf, payload []byte) error {
 	if s.draft == nil {
 		s.draft = new(Draft) // of no meters: quantities are all the usage there is
 	}
-	if usage, _ := s.draft.concerns(leaf); !usage {
+	if usage, _ := s.draft.concerns(leaf); !usage || leaf.Reverses != nil {
 		return nil
 	}
 	o, err := originOf(leaf, payload)
@@ -198,7 +205,7 @@ func (s *Sources) Add(leaf *verify.Leaf, payload []byte) error {
 	return nil
 }
 
-// fees prices the terms' fees and returns their sum.
+// fees prices the terms' fees and returns their sum, without adjustments.
 func (t *Terms) fees(b *price.Book) (priced []Fee, sum price.Decimal, err error) {
 	for _, f := range t.Fees {
 		whole, err := price.Parse(f.Price)
@@ -207,7 +214,9 @@ func (t *Terms) fees(b *price.Book) (priced []Fee, sum price.Decimal, err error)
 		}
 		amount := b.Round(price.Prorate(whole, f.Days, f.Of))
 		f.Amount = b.Text(amount)
-		priced, sum = append(priced, f), sum.Add(amount)
+		if priced = append(priced, f); f.Adjusts == nil {
+			sum = sum.Add(amount)
+		}
 	}
 	return priced, sum, nil
 }

@@ -111,7 +111,7 @@ func DecodeClosed(detail []byte) (*Closed, error) {
 }
 
 // Threshold is the body of `system.quota.threshold`: within this instance of the period, usage has reached a percentage of
-// the limit. At most one such leaf for each instance and threshold.
+// the limit. At most one such leaf for each instance and threshold, unless a reversal takes usage below it again.
 type Threshold struct {
 	Account nhi.ID `cbor:"1,keyasint"`
 	Meter   string `cbor:"2,keyasint"`

@@ -160,8 +160,12 @@ func (t *Tally) sent(who nhi.ID, quantities []verify.Quantity, index uint64) (ou
 	return out
 }
 
-// reported calls fn with the accepted usage of external ids in the leaves [from, to) that was not void before another leaf.
+// reported calls fn with the accepted usage of external ids in the leaves [from, to) that was not taken back before another leaf.
 func (t *Tally) reported(from, to, before uint64, fn func(*ledger.StoredEvent, *kind.Charged) error) error {
+	back, err := t.snap.TakenBack(t.tenant.Slot, from, to)
+	if err != nil {
+		return err
+	}
 	q := ledger.Query{Kind: kind.ExternalUsage, FromIndex: from, ToIndex: to, Limit: ledger.MaxPage}
 	for {
 		page, err := t.snap.List(t.tenant.Slot, q)
@@ -176,11 +180,7 @@ func (t *Tally) reported(from, to, before uint64, fn func(*ledger.StoredEvent, *
 			if err != nil {
 				return fmt.Errorf("read detail of leaf %d: %w", e.Index, err)
 			}
-			by, void, err := t.snap.Voided(t.tenant.Slot, e.Index)
-			if err != nil {
-				return err
-			}
-			if void && by < before {
+			if by, ok := back[e.Index]; ok && by < before {
 				continue
 			}
 			if err := fn(e, c); err != nil {

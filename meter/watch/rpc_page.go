@@ -156,7 +156,7 @@ func (p *page) leaf(index uint64, raw []byte) error {
 	return nil
 }
 
-// charged is the account that a leaf is about.
+// charged is the account that a leaf is about. A reversal gets the agent and link of its report, so that sums by them come out right.
 func (p *page) charged(l *verify.Leaf) (nhi.ID, error) {
 	if l.Reverses != nil {
 		e, err := p.snap.Event(p.tenant.Slot, *l.Reverses)
@@ -166,6 +166,7 @@ func (p *page) charged(l *verify.Leaf) (nhi.ID, error) {
 		if err != nil {
 			return nhi.ID{}, err
 		}
+		l.Agent, l.Link = e.Leaf.Agent, e.Leaf.Link
 		return meter.ChargedTo(p.view, e.Leaf, e.Detail)
 	}
 	if !l.Outcome.Code.Accepted() {

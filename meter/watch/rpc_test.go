@@ -342,3 +342,13 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 		t.Errorf("got %v, want an error that names leaf %d", err, second)
 	}
 }
+
+func TestReversalIsTold(t *testing.T) {
+	h := newHouse(t)
+	wrong := h.use(h.red, "tok", 3).Index
+	e := h.Event(h.Authority, kind.Reverse, kind.ReverseBody{Index: wrong, Reason: "wrong"})
+	e.Event.Account = h.red
+	index := h.Accepted(h.Submit(e)...).Index
+	next := h.watch(&cretov1.WatchRequest{Account: h.red[:], About: "usage", FromIndex: &index})
+	want(t, next(1), fmt.Sprintf("%d usage.reverse red used tok=3", index))
+}

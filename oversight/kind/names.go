@@ -22,7 +22,7 @@ func Ungranted() []string {
 		"quota.account.move", "quota.correct", "quota.grant", "quota.reserve",
 		"quota.set", "quota.share", "quota.writeoff", "sandbox.claim",
 		"stripe.cancel", "stripe.customer", "stripe.resolve", "stripe.set", "subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set", "usage",
-		"usage.external",
+		"usage.external", "usage.reverse",
 	}
 }
 

@@ -37,6 +37,8 @@ type quotas struct {
 	requests map[uint64]*okind.RequestBody // approvals, by leaf
 	accounts map[uint64]nhi.ID             // of those requests' events
 	claims   map[uint64]*claim             // of sandboxes, by leaf
+	reports  map[uint64]*report            // that can still be reversed, by leaf
+	index    uint64                        // of the leaf that is walked
 }
 
 // claim is what a claim of a sandbox holds room with until its usage is counted.
@@ -59,6 +61,7 @@ type quota struct {
 	until  int64
 	raises []raise
 	each   *uint64
+	set    uint64 // its leaf
 	// loose: what its counters have room for depends on more than themselves: the window that they are part of, credits, what was carried
 	// over, or how fast it goes. What is charged and what is excess is then not derived here, only that they add up.
 	loose bool
@@ -130,6 +133,7 @@ func newQuotas(t ledger.Tenant) (*quotas, error) {
 		loc: loc, tenant: t.ID, parents: make(map[nhi.ID]nhi.ID), closed: make(map[nhi.ID]bool), limits: make(map[level][]quota),
 		links: make(map[nhi.LinkID]*registry.Link), leases: make(map[uint64]*lease), counters: make(map[counterID]*counter),
 		requests: make(map[uint64]*okind.RequestBody), accounts: make(map[uint64]nhi.ID), claims: make(map[uint64]*claim),
+		reports: make(map[uint64]*report),
 	}, nil
 }
 
@@ -145,7 +149,8 @@ func (q *quotas) loosen(account nhi.ID, meter string, p kind.Period) {
 
 func (q *quotas) leaf(e *ledger.StoredEvent) error {
 	l := e.Leaf
-	q.now = l.Time
+	q.now, q.index = l.Time, l.Index
+	q.remember(l)
 	var body []byte
 	if e.Signature != nil {
 		ev, err := nhi.DecodeEvent(e.Payload)
@@ -258,6 +263,8 @@ func (q *quotas) leaf(e *ledger.StoredEvent) error {
 			return err
 		}
 		return q.correct(b)
+	case kind.Reverse, ledger.KindVoid:
+		return q.reverse(l)
 	case kind.Usage:
 		b, err := kind.DecodeUsageBody(body)
 		if err != nil {
@@ -341,7 +348,7 @@ func (q *quotas) set(body []byte) error {
 	if err != nil {
 		return err
 	}
-	n := quota{period: b.Period, anchor: int(b.Anchor), limit: b.Limit, mode: b.Mode, until: b.Until, each: b.Each}
+	n := quota{period: b.Period, anchor: int(b.Anchor), limit: b.Limit, mode: b.Mode, until: b.Until, each: b.Each, set: q.index}
 	n.loose = b.Last != 0 || b.Carry != nil || b.Mode == kind.Throttle
 	at := level{b.Account, b.Meter}
 	for i := range q.limits[at] {
@@ -488,6 +495,7 @@ func (q *quotas) spend(l *verify.Leaf, account nhi.ID, link nhi.LinkID, fact boo
 		if err != nil {
 			return err
 		}
+		q.charged(l, list)
 		for _, c := range list {
 			k := q.counter(c)
 			in := uint64(0)
@@ -514,6 +522,7 @@ func (q *quotas) report(l *verify.Leaf, account nhi.ID, link nhi.LinkID) error {
 		if err != nil {
 			return err
 		}
+		q.charged(l, list)
 		take, loose := n.N, false
 		for _, c := range list {
 			if c.holds {

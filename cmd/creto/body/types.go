@@ -85,6 +85,7 @@ var bodies = map[string]any{
 	meter.PlanSet:            meter.PlanBody{},
 	meter.Raise:              meter.RaiseBody{},
 	meter.Reserve:            meter.ReserveBody{},
+	meter.Reverse:            meter.ReverseBody{},
 	meter.Set:                meter.QuotaBody{},
 	meter.Settle:             meter.SettleBody{},
 	meter.Share:              meter.ShareBody{},

@@ -38,7 +38,7 @@ const (
 	TableRetention = 0x1c // policies, holds and progress of retention and erasure: see retention.go
 	TableCites     = 0x1d // signature digest → leaves that cite the signature of a batch
 
-	TableDisputes = 0x19 // voided index → the leaf that says so
+	TableDisputes = 0x19 // voided index, or 2^63 + reversed index → the leaf that says so
 	TableSkips    = 0x1a // slot 0: Raft index of a command that was stepped over → the leaves that say so
 	TableLimits   = 0x1f // slot 0: tenant id, index of the act → limits of its callers
 

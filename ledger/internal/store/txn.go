@@ -145,6 +145,24 @@ func (t *Txn) Del(raw []byte) {
 // Blind writes a row that nobody reads back in the same Apply and whose content the state hash covers otherwise.
 func (t *Txn) Blind(raw, value []byte) { Must(t.blindBatch(raw[0]).Set(raw, value, nil)) }
 
+// GetBlind is Get for a row that Blind may have written in this Apply. It goes through all such rows of the table, so it is for rare events.
+func (t *Txn) GetBlind(raw []byte) (value []byte, ok bool) {
+	written := false
+	if b := t.blinds[raw[0]]; b != nil {
+		for r := b.Reader(); len(r) > 0; {
+			op, k, v, _, err := r.Next()
+			Must(err)
+			if bytes.Equal(k, raw) {
+				value, ok, written = v, op == pebble.InternalKeyKindSet, true
+			}
+		}
+	}
+	if written {
+		return value, ok
+	}
+	return t.Get(raw)
+}
+
 // BlindDel is blind for a deletion.
 func (t *Txn) BlindDel(raw []byte) { Must(t.blindBatch(raw[0]).Delete(raw, nil)) }
 

@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -106,4 +108,40 @@ func TestUsageOfAWrongCustomerMoves(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A reversed report is taken back at Stripe once, though it is found void as well; and never sent, if nobody knew whose it was until then.
+func TestReversedUsageIsTakenBackOnce(t *testing.T) {
+	w := newWorld(t)
+	subscription, id := ledgertest.ID("subscription"), kind.External(w.Tenant, kind.ExternalCustomer, "x")
+	w.ok(kind.PlanSet, kind.PlanBody{Name: "pro", Version: 1, Currency: "EUR", Months: 1})
+	w.ok(kind.SubscriptionSet, kind.SubscriptionBody{ID: subscription, Customer: w.acme, Plan: "pro", Change: kind.ChangeNow})
+	c := w.courier()
+	w.settle(c)
+	use := func(n uint64) uint64 {
+		e := w.Event(w.Authority, kind.ExternalUsage, kind.ExternalUsageBody{External: id, Quantities: map[string]uint64{"llm.input_tokens": n}})
+		e.Event.Account = w.Tenant
+		return w.forged(e)
+	}
+	reverse := func(index uint64) ledger.EventResult {
+		charged, err := kind.DecodeCharged(w.Stored(index).Detail)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := w.Event(w.Authority, kind.Reverse, kind.ReverseBody{Index: index, Reason: "wrong"})
+		e.Event.Account = charged.Account
+		return w.Submit(e)[0]
+	}
+	use(1)
+	w.Accepted(reverse(use(20)))
+	w.ok(kind.CustomerAssign, kind.AssignBody{External: id, Subscription: subscription})
+	wrong, void := use(300), use(400)
+	w.settle(c)
+	w.billed(701)
+	w.Accepted(reverse(wrong))
+	w.void(wrong)
+	w.void(void)
+	w.Want(verify.OutcomeClosed, reverse(void))
+	w.settle(c)
+	w.billed(1)
 }

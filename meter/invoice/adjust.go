@@ -1,0 +1,82 @@
+package invoice
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/meter/price"
+)
+
+// ErrNotItsFiles means that an invoice does not follow from the log and the price book that were given for it.
+var ErrNotItsFiles = errors.New("it was not made of this log and price book")
+
+// Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period.
+type Adjustment struct {
+	SHA256   string   `json:"sha256"`           // of the earlier invoice
+	Reversed []uint64 `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
+	Before   []uint64 `json:"before,omitempty"` // those that the periods in between took back, and adjusted
+}
+
+// Adjust returns the line that corrects an earlier invoice: what that comes to without the reversed leaves, less what it comes to with
+// them. So units are given back at the tier, the minimum and the prices that they were billed at. compute makes an invoice of the
+// earlier one's log and book.
+func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
+	if earlier.Terms == nil {
+		return Fee{}, errors.New("adjust invoice: it is not one customer's")
+	}
+	same, err := compute(earlier.Terms)
+	if err != nil {
+		return Fee{}, err
+	}
+	if d := Diff(earlier, same); d != "" {
+		return Fee{}, fmt.Errorf("adjust invoice %s: %w: %s", earlier.Details.Number, ErrNotItsFiles, d)
+	}
+	var net [2]price.Decimal
+	for i, without := range [...][]uint64{before, slices.Concat(before, reversed)} {
+		t := *earlier.Terms
+		t.Fees, t.Without = slices.DeleteFunc(slices.Clone(t.Fees), func(f Fee) bool { return f.Adjusts != nil }), without
+		inv, err := compute(&t)
+		if err == nil {
+			net[i], err = price.Parse(inv.Net)
+		}
+		if err != nil {
+			return Fee{}, err
+		}
+	}
+	sum := earlier.Hash()
+	return Fee{
+		Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1,
+		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), Reversed: reversed, Before: before},
+	}, nil
+}
+
+// adjust applies the adjustments among an invoice's fees to its net amount, and returns what is left of that. They take it to zero at
+// most: the rest, a line's price less its amount, is for a credit note.
+func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
+	if t == nil {
+		return net, nil
+	}
+	seen := make(map[string]bool)
+	for i := range t.Fees {
+		f := &t.Fees[i]
+		if f.Adjusts == nil {
+			continue
+		}
+		if seen[f.Adjusts.SHA256] || len(f.Adjusts.Reversed) == 0 || f.Days != f.Of {
+			return net, fmt.Errorf("read terms: %q stands there twice, names no leaf, or is prorated", f.Name)
+		}
+		seen[f.Adjusts.SHA256] = true
+		for _, index := range f.Adjusts.Reversed {
+			if !d.earlier[index] {
+				return net, fmt.Errorf("read terms: %q names leaf %d, which this period does not take back", f.Name, index)
+			}
+		}
+		var zero price.Decimal
+		net = d.book.Round(net)
+		amount := price.Max(price.MustParse(f.Amount), zero.Sub(price.Max(zero, net)))
+		f.Amount, net = d.book.Text(amount), net.Add(amount)
+	}
+	return net, nil
+}

@@ -1,0 +1,183 @@
+package meter
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+)
+
+// report is a leaf that says what was used, with where that was counted.
+type report struct {
+	*verify.Leaf
+	cell  cellKey  // but for its level
+	path  []nhi.ID // as it was then
+	lease *Lease   // that paid; nil = none
+}
+
+// decideReverse takes one report out of the sums of its hour and the counters of its periods. It is a signed statement of what was
+// spent, for every level up to the root: so it needs authority over the root, or a team could free its organisation's quota.
+func (m *Meter) decideReverse(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	b, err := kind.DecodeReverseBody(ev.Body)
+	if err != nil {
+		return refuseBody(err)
+	}
+	if !mayAdminister(v, ev, kind.Reverse, ev.Account, v.Tenant().ID) {
+		return refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names usage.reverse on the tenant's root account, reverses usage")
+	}
+	r, refused := m.findReport(v, ev.Account, b)
+	if refused != nil {
+		return refused.Decision()
+	}
+	writes, ok := r.uncount(v)
+	if !ok {
+		return refuse(verify.OutcomeConflict, "the report was counted below other accounts: name those that stood above its account then, as creto usage reverse does")
+	}
+	c := m.charges(v, at)
+	done, refused := c.reverse(r)
+	if refused != nil {
+		return refused.Decision()
+	}
+	return ledger.Decision{Reverses: &b.Index, Quantities: r.Quantities, Detail: canon.MustMarshal(done), Writes: c.writes(writes)}
+}
+
+// findReport returns the report that a reversal names, if it still stands.
+func (m *Meter) findReport(v ledger.View, account nhi.ID, b *kind.ReverseBody) (*report, *Refusal) {
+	l, ok := v.Leaf(b.Index)
+	switch {
+	case !ok:
+		return nil, refusal(verify.OutcomeNotFound, "there is no such leaf, or it has been pruned")
+	case !kind.Reversible(l.Kind) || !l.Outcome.Code.Accepted() || len(l.Quantities) == 0:
+		return nil, refusal(verify.OutcomeInvalid, "the leaf is no accepted report of usage")
+	case l.TakenBackBy != 0:
+		return nil, refusal(verify.OutcomeClosed, fmt.Sprintf("leaf %d has taken this report back already", l.TakenBackBy))
+	}
+	if charged, err := ChargedTo(v, l.Leaf, l.Detail); err != nil || charged != account {
+		return nil, refusal(verify.OutcomeInvalid, "the event is not for the account that the report was charged to")
+	}
+	r := &report{Leaf: l.Leaf, cell: cellKey{account: account, agent: l.Agent, link: l.Link, hour: m.charges(v, ledger.Stamp{Time: l.Time}).hour().Start}}
+	if l.Lease != nil {
+		if r.lease, ok = LookupLease(v, l.Lease.ID); !ok {
+			return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
+		}
+		r.cell.agent, r.cell.link = r.lease.Holder, r.lease.Link
+	}
+	if r.path, ok = Path(v, account, nil); len(b.Above) > 0 {
+		r.path = append([]nhi.ID{account}, b.Above...)
+	}
+	if !ok || slices.Contains(b.Above, account) || r.path[len(r.path)-1] != v.Tenant().ID {
+		return nil, refusal(verify.OutcomeInvalid, "the accounts above do not lead to the tenant's root")
+	}
+	return r, nil
+}
+
+// uncount returns the cells of every level without the report; false if one of them does not hold it.
+func (r *report) uncount(v ledger.View) (writes []ledger.Write, ok bool) {
+	take := func(key []byte, qs []verify.Quantity) []verify.Quantity {
+		old, ok := v.Get(TableUsage, key)
+		if !ok {
+			return qs
+		}
+		value, rest := takeFromCell(key, old, qs)
+		writes = append(writes, ledger.Write{Table: TableUsage, Key: key, Value: value})
+		return rest
+	}
+	k := r.cell
+	for _, k.level = range r.path {
+		rest := take(k.append(nil), r.Quantities)
+		for i := range rest { // which the cell was too full for
+			if len(take(append(k.append(nil), rest[i].Meter...), rest[i:i+1])) > 0 {
+				return nil, false
+			}
+		}
+	}
+	return writes, true
+}
+
+// takeFromCell is the inverse of addToCell, and returns the quantities that the cell does not hold. A meter keeps its place when
+// nothing is left of it, so that it never stands both in a cell and beside it. A sum that has reached 2^64−1 stays there while any
+// report is left: nobody knows by how much it was beyond.
+func takeFromCell(key, old []byte, qs []verify.Quantity) (value []byte, rest []verify.Quantity) {
+	value, rest = []byte{rowVersion}, slices.Clone(qs)
+	cellMeters(key, old, func(meter []byte, sum, count uint64) {
+		if i := slices.IndexFunc(rest, func(q verify.Quantity) bool { return q.Meter == string(meter) && q.N <= sum }); i >= 0 && count > 0 {
+			if count--; count == 0 {
+				sum = 0
+			} else if sum != math.MaxUint64 {
+				sum -= rest[i].N
+			}
+			rest = slices.Delete(rest, i, i+1)
+		}
+		value = append(append(value, byte(len(meter))), meter...)
+		value = binary.AppendUvarint(binary.AppendUvarint(value, sum), count)
+	})
+	return value, rest
+}
+
+// reverse gives a report's units back to the counters that are known to hold them.
+func (c *charges) reverse(r *report) (done kind.Reversed, refused *Refusal) {
+	back := func(k *counter, n uint64, held bool) {
+		switch {
+		case held && k.unspend(n):
+			done.Counters++
+		case k.used() > 0 && len(done.Kept) < kind.MaxKept:
+			kept := kind.Kept{Meter: k.meter, Period: k.inst.Period}
+			if !k.link {
+				kept.Account = k.id
+			}
+			done.Kept = append(done.Kept, kept)
+		}
+	}
+	if r.lease != nil {
+		for i := range r.lease.charges {
+			k := c.loadLease(r.lease, i)
+			back(&c.counters[k], r.Quantities[0].N, true)
+		}
+		return done, nil
+	}
+	then := c.m.charges(c.v, ledger.Stamp{Time: r.Time})
+	then.path, then.fact = r.path, true
+	if err := then.under(r.Link); err != nil {
+		return done, refusal(verify.OutcomeNotFound, "the chain of the report does not exist")
+	}
+	for _, q := range r.Quantities {
+		list, refused := then.list(q.Meter, nil)
+		if refused != nil {
+			return done, refused
+		}
+		for _, i := range list {
+			was := &then.counters[i]
+			k := c.loadCharge(&was.counterRef, q.Meter)
+			c.counters[k].through(was.via)
+			// A quota that was set since may not have been there then: its counter would lose what others have spent.
+			back(&c.counters[k], q.N, was.set < r.Index)
+		}
+	}
+	return done, nil
+}
+
+// unspend takes n units off a counter, if it has them: what is over goes first and what is charged last, so there is room again
+// only as far as all other usage leaves it.
+func (c *counter) unspend(n uint64) bool {
+	if used := c.used(); used < n || used == math.MaxUint64 {
+		return false
+	}
+	over := min(n, c.over)
+	excess := min(n-over, c.excess)
+	c.over, c.excess, c.charged = c.over-over, c.excess-excess, c.charged-(n-over-excess)
+	c.give(n - over)
+	var noticed uint64 // a false alarm must not use up the warning
+	for _, t := range c.thresholds {
+		if uint64(t) <= c.notified && reached(addSat(c.used(), c.others()), c.limit, uint64(t)) {
+			noticed = uint64(t)
+		}
+	}
+	c.notified, c.dirty = noticed, true
+	return true
+}

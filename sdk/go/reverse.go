@@ -1,0 +1,163 @@
+package creto
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Reversal is a report of usage that was taken back.
+type Reversal struct {
+	kind.Reversed
+	Index      uint64 // of the reversing leaf
+	Account    nhi.ID // that had been charged
+	Quantities []Quantity
+}
+
+// Reverse takes back what the leaf at an index reports as used. It reads the tenant's log, and is signed by the tenant's authority or
+// under a link that names usage.reverse on the root account. A second reversal of the same leaf is refused.
+func (a *Agent) Reverse(ctx context.Context, index uint64, reason string, opts ...EventOption) (*Reversal, error) {
+	leaf, account, err := a.report(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	above, err := a.above(ctx, account, index)
+	if err != nil {
+		return nil, err
+	}
+	body, err := kind.ReverseBody{Index: index, Reason: reason, Above: above}.Encode()
+	if err != nil {
+		return nil, fmt.Errorf("make reversal: %w", err)
+	}
+	r, err := a.Do(ctx, kind.Reverse, body, append(slices.Clip(opts), WithAccount(account))...)
+	if err != nil {
+		return nil, err
+	}
+	done, err := kind.DecodeReversed(r.Detail)
+	if err != nil {
+		return nil, fmt.Errorf("read answer: %w", err)
+	}
+	return &Reversal{Reversed: *done, Index: r.Index, Account: account, Quantities: leaf.Quantities}, nil
+}
+
+// report returns a leaf and the account that it was charged to.
+func (a *Agent) report(ctx context.Context, index uint64) (leaf *verify.Leaf, account nhi.ID, err error) {
+	r, err := cretov1.NewEventServiceClient(a.c.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: a.c.Tenant[:], Index: index})
+	if err != nil {
+		return nil, account, err
+	}
+	if leaf, err = verify.DecodeLeaf(r.GetEvent().GetLeaf()); err != nil {
+		return nil, account, fmt.Errorf("read leaf %d: %w", index, err)
+	}
+	switch {
+	case leaf.Lease != nil:
+		l, err := cretov1.NewMeterServiceClient(a.c.Client).GetLease(ctx, &cretov1.GetLeaseRequest{Tenant: a.c.Tenant[:], LeaseId: leaf.Lease.ID})
+		copy(account[:], l.GetAccount())
+		return leaf, account, err
+	case leaf.Kind == kind.ExternalUsage && leaf.Outcome.Code.Accepted():
+		c, err := kind.DecodeCharged(r.GetEvent().GetDetail())
+		if err != nil {
+			return nil, account, fmt.Errorf("read detail of leaf %d: %w", index, err)
+		}
+		return leaf, c.Account, nil
+	}
+	return leaf, cmp.Or(leaf.Account, a.c.Tenant), nil
+}
+
+// above returns the accounts that stood above one at a leaf; none if no account has moved since.
+func (a *Agent) above(ctx context.Context, account nhi.ID, index uint64) ([]nhi.ID, error) {
+	moved := false
+	err := a.c.Client.EachAccepted(ctx, a.c.Tenant, kind.MoveAccount, index, 0, func(*verify.Leaf, []byte) error {
+		moved = true
+		return nil
+	})
+	if err != nil || !moved {
+		return nil, err
+	}
+	parents, err := a.parentsAt(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	var above []nhi.ID
+	for account != a.c.Tenant && len(above) <= len(parents) {
+		account = cmp.Or(parents[account], a.c.Tenant)
+		above = append(above, account)
+	}
+	return above, nil
+}
+
+// parentsAt returns the account tree as it was at a leaf, from the events that made it. Accounts that the ledger has made itself, for
+// unknown external ids, are taken to have begun where they stand.
+func (a *Agent) parentsAt(ctx context.Context, index uint64) (map[nhi.ID]nhi.ID, error) {
+	parents := make(map[nhi.ID]nhi.ID)
+	for req := (&cretov1.ListAccountsRequest{Tenant: a.c.Tenant[:], PageSize: 1000}); ; {
+		r, err := cretov1.NewMeterServiceClient(a.c.Client).ListAccounts(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, x := range r.GetAccounts() {
+			var id, parent nhi.ID
+			copy(id[:], x.GetId())
+			copy(parent[:], x.GetParent())
+			parents[id] = parent
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			break
+		}
+	}
+	place := func(leaf *verify.Leaf, payload []byte) error {
+		ev, err := nhi.DecodeEvent(payload)
+		if err != nil {
+			return fmt.Errorf("read event %d: %w", leaf.Index, err)
+		}
+		if leaf.Kind == kind.Account {
+			b, err := kind.DecodeAccountBody(ev.Body)
+			if err == nil {
+				parents[b.ID] = b.Parent
+			}
+			return err
+		}
+		b, err := kind.DecodeMoveAccountBody(ev.Body)
+		if err == nil {
+			parents[b.Account] = b.Parent
+		}
+		return err
+	}
+	for _, name := range [...]string{kind.Account, kind.MoveAccount} {
+		if err := a.c.Client.EachAccepted(ctx, a.c.Tenant, name, 0, index, place); err != nil {
+			return nil, err
+		}
+	}
+	return parents, nil
+}
+
+// EachAccepted calls fn, in order, with the accepted leaves of a kind among [from, to) and their payloads; to 0 = up to now.
+func (c *Client) EachAccepted(ctx context.Context, tenant nhi.ID, name string, from, to uint64, fn func(leaf *verify.Leaf, payload []byte) error) error {
+	req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: name, FromIndex: from, ToIndex: to}, WithPayload: true}
+	for {
+		r, err := cretov1.NewEventServiceClient(c).ListEvents(ctx, req)
+		if err != nil {
+			return err
+		}
+		for _, e := range r.GetEvents() {
+			leaf, err := verify.DecodeLeaf(e.GetLeaf())
+			if err != nil {
+				return fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
+			}
+			if leaf.Outcome.Code.Accepted() {
+				if err := fn(leaf, e.GetPayload()); err != nil {
+					return err
+				}
+			}
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			return nil
+		}
+	}
+}
