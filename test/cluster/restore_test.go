@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -237,15 +238,7 @@ func TestRaft34(t *testing.T) {
 	h.more(l, 60, 30*time.Second)
 	h.show()
 	h.more(l, 20, 30*time.Second)
-	survivor, err := h.Leader(t.Context())
-	h.ok(err)
-	// The others hang, the leader takes proposals for a moment longer, and everything stops.
-	for i := range h.Nodes {
-		if i != survivor {
-			h.ok(h.Pause(i))
-		}
-	}
-	time.Sleep(150 * time.Millisecond) // of proposals that nobody confirms
+	survivor := h.strandLeader(l)
 	h.ok(h.Kill(survivor))
 	for i := range h.Nodes {
 		if i != survivor {
@@ -299,7 +292,41 @@ func TestRaft34(t *testing.T) {
 		t.Errorf("continuations: got %+v, %v, want what was signed: %+v", got, err, c)
 	}
 	if c.TailCount == 0 {
-		t.Error("no entry was uncertain: the test showed less than it should")
+		t.Error("no entry is listed as uncertain, though the log went beyond the commit index")
 	}
 	t.Logf("%d uncertain entries are listed", c.TailCount)
+}
+
+// strandLeader stops all nodes but the leader and returns it once it has stepped down with an entry that it could not commit. A leader
+// whose clients all waited for something else steps down without one; then the others go on, and the next leader is taken.
+func (h *harness) strandLeader(l *Load) int {
+	h.t.Helper()
+	for range 10 {
+		leader, err := h.Leader(h.t.Context())
+		h.ok(err)
+		others := func(do func(int) error) {
+			for i := range h.Nodes {
+				if i != leader {
+					h.ok(do(i))
+				}
+			}
+		}
+		others(h.Pause)
+		var stranded bool
+		h.ok(Eventually(h.t.Context(), time.Minute, "the leader to step down", func(ctx context.Context) error {
+			s, err := h.Status(ctx, leader)
+			if s.GetRole() == "leader" {
+				return errors.New("it leads")
+			}
+			stranded = s.GetLastIndex() > s.GetCommitIndex()
+			return err
+		}))
+		if stranded {
+			return leader
+		}
+		others(h.Continue)
+		h.resume(l)
+	}
+	h.t.Fatal("ten leaders under load have lost their majority with nothing under way")
+	return -1
 }
