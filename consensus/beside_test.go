@@ -15,7 +15,7 @@ type place struct {
 func (p *place) State() raft.RaftState { return p.state }
 func (p *place) CurrentTerm() uint64   { return p.term }
 
-// A heartbeat is taken beside the library's queue only by who follows in its term, and once more through the queue if that has changed
+// A heartbeat is taken beside the library's queue only by who follows in its term or refuses it, and once more through the queue if that has changed
 // meanwhile: a candidate that remembers a leader refuses everybody's pre-vote, for ever.
 func TestHeartbeatsThatChangeSomethingAreQueued(t *testing.T) {
 	for _, c := range []struct {
@@ -27,9 +27,10 @@ func TestHeartbeatsThatChangeSomethingAreQueued(t *testing.T) {
 		{"before the library has started", nil, raft.Follower, 0, 1},
 		{"a follower in its term", &place{raft.Follower, 5}, raft.Follower, 1, 0},
 		{"a follower in an older term", &place{raft.Follower, 4}, raft.Follower, 0, 1},
-		{"a follower in a newer term", &place{raft.Follower, 6}, raft.Follower, 0, 1},
+		{"a follower in a newer term", &place{raft.Follower, 6}, raft.Follower, 1, 0},
 		{"a candidate", &place{raft.Candidate, 5}, raft.Candidate, 0, 1},
-		{"a leader", &place{raft.Leader, 6}, raft.Leader, 0, 1},
+		{"a leader of an older term", &place{raft.Leader, 4}, raft.Leader, 0, 1},
+		{"a leader of a newer term", &place{raft.Leader, 6}, raft.Leader, 1, 0},
 		{"a follower that becomes a candidate", &place{raft.Follower, 5}, raft.Candidate, 1, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -83,10 +83,7 @@ func (n *Node) successor(since time.Time) *Server {
 
 // askToLead has another node ask for an election at once, in which the others may vote although they have a leader.
 func (n *Node) askToLead(to Server) error {
-	return n.trans.TimeoutNow(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.NodeID),
-		Addr: n.trans.EncodePeer(raft.ServerID(n.cfg.NodeID), n.trans.LocalAddr()),
-	}}, &raft.TimeoutNowResponse{})
+	return n.trans.TimeoutNow(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &raft.TimeoutNowRequest{RPCHeader: n.trans.header()}, &raft.TimeoutNowResponse{})
 }
 
 // Campaign has a voter that knows no leader ask for an election now, instead of after a heartbeat timeout. It skips the pre-vote, so it would depose a leader

@@ -39,7 +39,7 @@ func newMetrics(n *Node) *metrics {
 	}
 	seconds := prometheus.ExponentialBuckets(0.0001, 2, 17)
 	m.applied = counter("commands_applied_total", "Committed commands handed to the state machine.")
-	m.ticks = counter("read_ticks_total", "Entries proposed for linearizable reads and new leaders.")
+	m.ticks = counter("read_ticks_total", "Entries proposed by new leaders, and for linearizable reads that no poll has answered in time.")
 	m.leaders = counter("leader_changes_total", "Leaders this node has seen come.")
 	m.pushback = counter("pushback_total", "Requests refused because a bound was reached.")
 	m.refused = counter("peers_refused_total", "Peer connections refused or cut.")

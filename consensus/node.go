@@ -432,7 +432,7 @@ func (n *Node) unusable() error {
 // Addr is the address others dial.
 func (n *Node) Addr() string { return string(n.trans.LocalAddr()) }
 
-// Run does the node's own work: read ticks, leadership changes, detection of removal, log records. It returns nil
+// Run does the node's own work: reads, leadership changes, detection of removal, log records. It returns nil
 // when ctx ends, and the error given to Fatal when the node stops. It must run once, and Close does not wait for it.
 func (n *Node) Run(ctx context.Context) error {
 	if n.running.Swap(true) {
@@ -461,7 +461,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.runDisk(ctx)
 	}()
 	defer atMost(time.Second, func() { <-scrubbed; <-looked })
-	for _, task := range []func(context.Context){n.runTicks, n.runLeadership, n.watchMembership, n.runTruncate, n.runHandOver} {
+	for _, task := range []func(context.Context){n.runReads, n.runLeadership, n.watchMembership, n.runTruncate, n.runHandOver} {
 		wg.Go(func() { task(ctx) })
 	}
 	defer wg.Wait()

@@ -451,7 +451,7 @@ func TestRestartReplays(t *testing.T) {
 	for i := range 50 {
 		index = append(index, c.propose(l, fmt.Sprintf("c%d", i)))
 		if i%7 == 0 {
-			if _, err := l.node.ReadIndex(t.Context()); err != nil {
+			if _, err := l.node.tick(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}

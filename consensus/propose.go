@@ -98,8 +98,6 @@ func (n *Node) ProposeAsync(data []byte) *Future {
 		n.metrics.pushback.Inc()
 		return refuse(ErrPushback)
 	}
-	// Readers that have registered by now are answered by this entry: it is proposed after their arrival.
-	riders := n.reads.take()
 	start := time.Now()
 	entry := raft.Log{Data: data}
 	if n.checkpoints.due(len(data), n.cfg.checkpointEvery) {
@@ -120,7 +118,6 @@ func (n *Node) ProposeAsync(data []byte) *Future {
 		}
 		n.bytes.Add(-size)
 		<-n.slots
-		riders.finish(f.index, f.err)
 		close(f.done)
 	}()
 	return f

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reads collects the callers of ReadIndex for the next entry that will be proposed, a command or a tick.
+// reads collects the callers of ReadIndex for the next round.
 type reads struct {
 	// mu guards next and count.
 	mu   sync.Mutex
@@ -23,7 +23,7 @@ type reads struct {
 	forced atomic.Bool
 }
 
-// force makes runTicks propose a tick.
+// force makes runReads propose a tick.
 func (r *reads) force() {
 	r.forced.Store(true)
 	poke(r.wake)
@@ -37,7 +37,7 @@ func poke(ch chan struct{}) {
 	}
 }
 
-// round is the set of readers that one log entry answers. A nil round has none.
+// round is the set of readers that one poll of the voters answers, or one tick. A nil round has none.
 type round struct {
 	done  chan struct{}
 	index uint64
@@ -65,7 +65,7 @@ func (r *reads) leave() {
 	r.mu.Unlock()
 }
 
-// take closes the round to new readers and returns it: the caller proposes next.
+// take closes the round to new readers and returns it: the caller asks next.
 func (r *reads) take() *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +86,8 @@ func (r *round) finish(index uint64, err error) {
 // acknowledged, by any node, before ReadIndex was called. When it returns, this node, the leader, has applied it; a
 // follower asks the leader for an index and calls [Node.WaitApplied].
 //
-// The index is that of an entry proposed after the call arrived and committed since. All calls that wait share it.
+// The index is the commit index, once a majority has answered a question that was asked after the call arrived (Ongaro's dissertation, 6.4).
+// All calls that wait share it.
 // Errors: [ErrNotLeader], [ErrPushback], [ErrClosed], or that of ctx. A lost leadership is ErrNotLeader: the read may
 // simply be repeated elsewhere.
 func (n *Node) ReadIndex(ctx context.Context) (index uint64, err error) {
@@ -114,6 +115,9 @@ func (n *Node) ReadIndex(ctx context.Context) (index uint64, err error) {
 	if r.err != nil {
 		return 0, fmt.Errorf("read index: %w", n.readError(r.err))
 	}
+	if err := n.WaitApplied(ctx, r.index); err != nil {
+		return 0, fmt.Errorf("read index: %w", err)
+	}
 	return r.index, nil
 }
 
@@ -126,9 +130,11 @@ func (n *Node) readError(err error) error {
 	return err
 }
 
-// runTicks proposes one tick after another while readers wait. Readers that arrive while a tick is under way wait for
-// the next one: at most one tick is in flight.
-func (n *Node) runTicks(ctx context.Context) {
+// runReads answers one round after another while readers wait. Readers that arrive while a round is under way wait for the next one.
+// What a poll leaves open a tick decides: it is committed, or ends with the leadership.
+func (n *Node) runReads(ctx context.Context) {
+	voters := make(electorate)
+	defer voters.keep(nil)
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,6 +146,12 @@ func (n *Node) runTicks(ctx context.Context) {
 		r := n.reads.take()
 		if r == nil && !n.reads.forced.Swap(false) {
 			continue
+		}
+		if r != nil {
+			if index, ok := n.poll(ctx, voters); ok {
+				r.finish(index, nil)
+				continue
+			}
 		}
 		index, err := n.tick(ctx)
 		r.finish(index, err)

@@ -147,6 +147,12 @@ func (t *transport) candidate(id []byte, term, index uint64) []byte {
 	return []byte(servers[voter].ID)
 }
 
+// header is that of requests which the library does not make itself.
+func (t *transport) header() raft.RPCHeader {
+	id := t.n.cfg.NodeID
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: t.EncodePeer(raft.ServerID(id), t.LocalAddr())}
+}
+
 // alive is nil while the node may speak.
 func (t *transport) alive() error {
 	if t.n.store.isDead() {
@@ -285,14 +291,14 @@ type standing interface {
 }
 
 // beside takes a heartbeat beside the queue, as the library wants it, only while that changes nothing: on a follower in the
-// heartbeat's own term. The library's handler may otherwise wait for the disk, to store the term, and then goes on as if no time had
+// heartbeat's own term, and on anybody in a later one. The library's handler may otherwise wait for the disk, to store the term, and then goes on as if no time had
 // passed: a candidate is left with a leader that is long gone. It refuses everybody's pre-vote from then on, since it has a
 // leader, and does not forget it while it is a candidate: if its log is the shorter one, a cluster that has no third node elects nobody
 // any more. A heartbeat that such a change has overtaken goes through the queue once more, where it makes a follower, which does forget.
 // self is nil until the library has started.
 func beside(rpc raft.RPC, self standing, handle, enqueue func(raft.RPC)) {
 	beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if !ok {
+	if !ok || self != nil && beat.Term < self.CurrentTerm() {
 		handle(rpc) // refuses it
 		return
 	}

@@ -542,7 +542,7 @@ func TestCheckpointsUnderPartitions(t *testing.T) {
 					l.node.ProposeAsync(fmt.Appendf(nil, "lost %d", serial))
 				}
 				if i == 5 {
-					if _, err := l.node.ReadIndex(t.Context()); err != nil {
+					if _, err := l.node.tick(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 				}

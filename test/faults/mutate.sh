@@ -197,6 +197,9 @@ mutation storage-errors-reach-raft ./consensus 'TestFsyncErrorStopsLeader|TestRa
 	$'		s.fail(ExitStorage, fmt.Errorf("%s: %w", op, err))\n' $'		return err\n'
 mutation reads-need-no-quorum ./consensus 'TestRaft05ReadIgnoresOldAnswers|TestAmbiguousAndReadsUnderPartition' consensus/read.go \
 	$'	r, err := n.reads.join()\n' $'	if n.Leading() {\n		return n.raft.AppliedIndex(), nil\n	}\n	r, err := n.reads.join()\n'
+mutation poll-counts-any-term ./consensus 'TestPollCountsOnlyItsTerm' consensus/poll.go 'if theirs == term {' 'if theirs >= term {'
+mutation poll-needs-half ./consensus 'TestPollNeedsAMajorityAndNoEntry' consensus/poll.go 'agreed <= len(servers)/2' 'agreed < len(servers)/2'
+mutation poll-reads-what-is-applied ./consensus 'TestReadWaitsForWhatIsCommitted' consensus/poll.go 'index = n.raft.CommitIndex()' 'index = n.applied.Load()'
 mutation consistency-is-not-checked ./ledger/verify 'TestTlog09Consistency|TestTlog09MerkleTraps' ledger/verify/merkle.go \
 	'		return fmt.Errorf("%w: consistency of sizes %d and %d", ErrProof, size1, size2)' '		return nil'
 mutation consistency-from-nothing ./ledger/verify 'TestTlog09Consistency|TestTlog09MerkleTraps' ledger/verify/merkle.go \
