@@ -54,13 +54,11 @@ and the key-encryption key are in neither: they are files of the node's director
 				return usageError(errors.New("no file"), "name it with --out")
 			}
 			return a.hold(c.Context(), func(ctx context.Context, cl *creto.Client) error {
-				// The keyring first: an addendum of the state whose key came later would not be opened, a key too many does no harm.
-				if keyring != "" {
-					if err := a.backup(ctx, cl, true, keyring); err != nil {
-						return err
-					}
+				// The keyring last: an addendum of the state whose key is missing would not be opened, a key too many does no harm.
+				if err := a.backup(ctx, cl, false, out); err != nil || keyring == "" {
+					return err
 				}
-				return a.backup(ctx, cl, false, out)
+				return a.backup(ctx, cl, true, keyring)
 			})
 		},
 	}
