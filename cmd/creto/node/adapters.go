@@ -95,18 +95,17 @@ type edgeState struct {
 	views *views
 }
 
-func (s edgeState) View(tenant nhi.ID) (ledger.View, func(), error) { return s.views.open(tenant) }
-
-// viewOf opens the view of a tenant; the error matches edge.ErrUnknownTenant if there is none.
-func viewOf(snap *ledger.Snapshot, tenant nhi.ID) (ledger.View, error) {
-	t, err := snap.Tenant(tenant)
-	if errors.Is(err, ledger.ErrNotFound) {
-		return nil, edge.ErrUnknownTenant
+func (s edgeState) View(tenant nhi.ID) (ledger.View, func(), error) {
+	v, err := s.views.open(tenant)
+	switch {
+	case errors.Is(err, ledger.ErrNotFound):
+		return nil, nil, edge.ErrUnknownTenant
+	case errors.Is(err, ledger.ErrNoLedger):
+		return nil, nil, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+	case err != nil:
+		return nil, nil, err
 	}
-	if err != nil {
-		return nil, err
-	}
-	return snap.View(t)
+	return v.View, func() { s.views.put(v) }, nil
 }
 
 func (s edgeState) Kind(name string) (ledger.Kind, bool) { return s.log.Kind(name) }

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -121,12 +122,18 @@ func (s *Server) barrier(ctx context.Context) error {
 	return s.raft.WaitApplied(ctx, index)
 }
 
+// fresh returns when this node's state is as new as a read asks for.
+func (s *Server) fresh(ctx context.Context, c cretov1.Consistency) error {
+	if c == cretov1.Consistency_CONSISTENCY_STALE {
+		return nil
+	}
+	return s.barrier(ctx)
+}
+
 // snapshot opens the state that a read is answered from. The caller closes it.
 func (s *Server) snapshot(ctx context.Context, c cretov1.Consistency) (*ledger.Snapshot, error) {
-	if c != cretov1.Consistency_CONSISTENCY_STALE {
-		if err := s.barrier(ctx); err != nil {
-			return nil, err
-		}
+	if err := s.fresh(ctx, c); err != nil {
+		return nil, err
 	}
 	return s.ledger.Read()
 }
@@ -141,10 +148,14 @@ func (s *Server) readInfo(snap *ledger.Snapshot, t ledger.Tenant, c cretov1.Cons
 	if err != nil {
 		return nil, err
 	}
+	return s.info(c, head.Size, snap.Time(), q), nil
+}
+
+func (s *Server) info(c cretov1.Consistency, treeSize uint64, timeNs int64, q verify.Quality) *cretov1.ReadInfo {
 	return &cretov1.ReadInfo{
-		Linearizable: c != cretov1.Consistency_CONSISTENCY_STALE, TreeSize: head.Size, TimeNs: snap.Time(), TimeQuality: qualityText(q),
+		Linearizable: c != cretov1.Consistency_CONSISTENCY_STALE, TreeSize: treeSize, TimeNs: timeNs, TimeQuality: qualityText(q),
 		NodeId: s.identity.ID.String(),
-	}, nil
+	}
 }
 
 // systemInfo says how far this node's own state is: of the system log, stale.
@@ -177,13 +188,19 @@ func (s *Server) tenantRead(ctx context.Context, tenant []byte, c cretov1.Consis
 
 // View opens the state of a tenant for the rooms' queries: it implements their Reads.
 func (s *Server) View(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(v ledger.View, info *cretov1.ReadInfo) error) error {
-	return s.tenantRead(ctx, tenant[:], c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
-		v, err := snap.View(t)
-		if err != nil {
-			return err
-		}
-		return fn(v, info)
-	})
+	if err := s.fresh(ctx, c); err != nil {
+		return err
+	}
+	v, err := s.views.open(tenant)
+	if err != nil {
+		return err
+	}
+	defer s.views.put(v)
+	q, err := v.of.quality()
+	if err != nil {
+		return err
+	}
+	return ledger.Guard(func() error { return fn(v.View, s.info(c, v.NextIndex(), v.of.snap.Time(), q)) })
 }
 
 // Changed returns a channel that is closed when something has been applied after the call.

@@ -41,6 +41,7 @@ const (
 	streamWindow   = 64 << 10        // bytes a client may send ahead of being read
 	connWindow     = 1 << 20         // the same of a connection, per round trip
 	idleConnection = 5 * time.Minute // without calls, after which a connection ends
+	streamWorkers  = 64              // goroutines that keep their grown stacks for the next call; further calls get new ones
 )
 
 // register builds the servers and registers every service on them.
@@ -86,7 +87,7 @@ func (s *Server) register() error {
 			grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connWindow),
 			grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeaderList), grpc.MaxConcurrentStreams(uint32(streams)),
 			grpc.ForceServerCodecV2(codec{encoding.GetCodecV2(protocodec.Name)}),
-			grpc.ConnectionTimeout(10 * time.Second),
+			grpc.ConnectionTimeout(10 * time.Second), grpc.NumStreamWorkers(streamWorkers),
 			grpc.WaitForHandlers(true), // a handler must not outlive the log it reads: the log is closed after Stop
 			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second, MaxConnectionIdle: idleConnection}),

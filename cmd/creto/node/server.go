@@ -549,7 +549,14 @@ func (s *Server) Close() error {
 		if s.conns != nil {
 			errs = append(errs, s.conns.close())
 		}
+		// Servers that have never served have their workers still.
+		for _, g := range []*grpc.Server{s.grpc, s.local} {
+			if g != nil {
+				g.Stop()
+			}
+		}
 		if s.api != nil {
+			s.api.grpc.Stop()
 			errs = append(errs, s.api.conn.Close())
 		}
 		if s.publisher != nil {

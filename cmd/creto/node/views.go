@@ -1,20 +1,20 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // maxFreeViews bounds the views of one tenant that are kept for the next check.
 const maxFreeViews = 16
 
-// views shares one snapshot, and the views made from it, among the checks that fall between two commands: a check would
-// otherwise read tenant, head and epochs from the store for every envelope. The snapshot is dropped when a command has been
+// views shares one snapshot, and the views made from it, among the checks and queries that fall between two commands: each would
+// otherwise read tenant, head and epochs from the store. The snapshot is dropped when a command has been
 // applied, so that an idle node holds none of an older state.
 type views struct {
 	log *ledger.Log
@@ -26,27 +26,42 @@ type views struct {
 
 // shared is a snapshot with its users.
 type shared struct {
-	snap  *ledger.Snapshot
-	index uint64
-	users int                      // guarded by views.mu; checks under way, and views.now
-	free  map[nhi.ID][]ledger.View // guarded by views.mu
+	snap    *ledger.Snapshot
+	index   uint64
+	quality func() (verify.Quality, error) // of its time, read once
+	users   int                            // guarded by views.mu; checks under way, and views.now
+	free    map[nhi.ID][]ledger.View       // guarded by views.mu
 }
 
 var errViewsClosed = fmt.Errorf("%w: the node is stopping", edge.ErrUnavailable)
 
-// open returns a view of a tenant and what ends its use.
-func (p *views) open(tenant nhi.ID) (ledger.View, func(), error) {
+// tenantView is a view in use, and the snapshot that it is of.
+type tenantView struct {
+	ledger.View
+	of *shared
+}
+
+// open returns a view of a tenant, whose use ends with put. Errors match ledger.ErrNotFound and ledger.ErrNoLedger.
+func (p *views) open(tenant nhi.ID) (tenantView, error) {
 	s, v, err := p.take(tenant)
 	if err != nil {
-		return nil, nil, err
+		return tenantView{}, err
 	}
 	if v == nil {
 		if v, err = viewOf(s.snap, tenant); err != nil {
 			p.drop(s)
-			return nil, nil, err
+			return tenantView{}, err
 		}
 	}
-	return v, func() { p.put(s, tenant, v) }, nil
+	return tenantView{v, s}, nil
+}
+
+func viewOf(snap *ledger.Snapshot, tenant nhi.ID) (ledger.View, error) {
+	t, err := snap.Tenant(tenant)
+	if err != nil {
+		return nil, err
+	}
+	return snap.View(t)
 }
 
 // take returns the snapshot of now, and a view that nobody else uses if there is one.
@@ -63,13 +78,10 @@ func (p *views) take(tenant nhi.ID) (*shared, ledger.View, error) {
 		// The index is read first: a command applied in between makes the snapshot newer than it says, and it is soon replaced.
 		index := p.log.AppliedIndex()
 		snap, err := p.log.Read()
-		if errors.Is(err, ledger.ErrNoLedger) {
-			err = fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
-		}
 		if err != nil {
 			return nil, nil, err
 		}
-		p.replaceLocked(&shared{snap: snap, index: index, free: make(map[nhi.ID][]ledger.View)})
+		p.replaceLocked(&shared{snap: snap, index: index, quality: sync.OnceValues(snap.Quality), free: make(map[nhi.ID][]ledger.View)})
 	}
 	s := p.now
 	s.users++
@@ -81,10 +93,11 @@ func (p *views) take(tenant nhi.ID) (*shared, ledger.View, error) {
 	return s, nil, nil
 }
 
-func (p *views) put(s *shared, tenant nhi.ID, v ledger.View) {
+func (p *views) put(v tenantView) {
+	s, tenant := v.of, v.Tenant().ID
 	p.mu.Lock()
 	if s == p.now && len(s.free[tenant]) < maxFreeViews {
-		s.free[tenant] = append(s.free[tenant], v)
+		s.free[tenant] = append(s.free[tenant], v.View)
 	}
 	p.mu.Unlock()
 	p.drop(s)
