@@ -202,10 +202,11 @@ func (s *Snapshot) WriteCompleteness(w io.Writer, t Tenant, from, to int64, at A
 		progress = func(uint64, uint64) {}
 	}
 	progress(0, h.B-h.A)
+	known := make(signatures)
 	err = s.Leaves(t.Slot, h.A, h.B, func(index uint64, raw []byte) error {
 		var payload []byte
 		if payloads {
-			e, err := s.event(t.Slot, index, raw, nil)
+			e, err := s.event(t.Slot, index, raw, known)
 			if err != nil {
 				return err
 			}

@@ -35,6 +35,21 @@ func (s *Snapshot) Event(slot uint32, index uint64) (*StoredEvent, error) {
 	return s.event(slot, index, raw, nil)
 }
 
+// Events returns Event for the leaves of one log that are read in a row: the signature of a batch is read once for them. The function is not safe for concurrent use.
+func (s *Snapshot) Events(slot uint32) func(index uint64) (*StoredEvent, error) {
+	known := make(signatures)
+	return func(index uint64) (*StoredEvent, error) {
+		raw, err := s.Leaf(slot, index)
+		if err != nil {
+			return nil, err
+		}
+		return s.event(slot, index, raw, known)
+	}
+}
+
+// maxKnownSignatures bounds the records that are kept while a log is read.
+const maxKnownSignatures = 64
+
 // signatures are records that were read already, of one log. All events of a batch have one.
 type signatures map[nhi.Digest]*SignatureRecord
 
@@ -55,6 +70,9 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 		if e.Signature = known[e.Leaf.Signature]; e.Signature == nil {
 			if e.Signature, err = s.Signature(slot, e.Leaf.Signature); err != nil {
 				return nil, err
+			}
+			if len(known) == maxKnownSignatures {
+				clear(known)
 			}
 			if known != nil {
 				known[e.Leaf.Signature] = e.Signature

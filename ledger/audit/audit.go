@@ -205,8 +205,8 @@ func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uin
 		return err
 	}
 	var last checked
+	applied := a.cfg.Log.AppliedIndex() // when the last rest ended
 	for lo < hi {
-		applied := a.cfg.Log.AppliedIndex()
 		n := min(chunk, hi-lo)
 		rest, err := a.timed(func() error { return a.chunk(st, slot, lo, lo+n, &last, gap) })
 		if err != nil {
@@ -217,8 +217,8 @@ func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uin
 		if len(st.Bad)+chunk > verify.MaxAuditBad {
 			return errTooMany
 		}
-		if a.cfg.Log.AppliedIndex() == applied {
-			continue // the log stands still
+		if rest == 0 || a.cfg.Log.AppliedIndex() == applied {
+			continue // the stint goes on, or the log stands still
 		}
 		timer := time.NewTimer(rest)
 		select {
@@ -227,6 +227,7 @@ func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uin
 			return ctx.Err()
 		case <-timer.C:
 		}
+		applied = a.cfg.Log.AppliedIndex()
 	}
 	return nil
 }
@@ -289,8 +290,9 @@ func (a *Auditor) chunk(st *state, slot uint32, lo, hi uint64, last *checked, ga
 	if err != nil {
 		return err
 	}
+	event := snap.Events(slot)
 	for i := lo; i < hi; i++ {
-		e, err := snap.Event(slot, i)
+		e, err := event(i)
 		if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) {
 			*gap = true // pruned since
 			continue

@@ -157,13 +157,14 @@ func (r *restorer) flush() error {
 // CheckEvents reads every event and holds it against its leaf: payload and detail by the digests in it. It returns how many there are.
 func CheckEvents(s *ledger.Snapshot) (n uint64, err error) {
 	for slot := uint32(0); slot < s.Slots(); slot++ {
+		event := s.Events(slot)
 		prefix := store.RowKey(nil, store.TablePayloads, slot, nil)
 		err := s.Rows().Each(prefix, store.PrefixEnd(prefix), func(key, _ []byte) error {
 			if len(key) != store.RowPrefix+8 {
 				return store.Corrupt("key of a payload of %d bytes", len(key))
 			}
 			n++
-			_, err := s.Event(slot, binary.BigEndian.Uint64(key[store.RowPrefix:]))
+			_, err := event(binary.BigEndian.Uint64(key[store.RowPrefix:]))
 			return err
 		})
 		if err != nil {
