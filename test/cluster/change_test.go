@@ -30,19 +30,23 @@ func TestRaft16ReplaceNode(t *testing.T) {
 	through := (lost + 1) % 3
 	fresh, err := h.Join(t.Context(), through)
 	h.ok(err)
-	h.ok(h.StartNode(fresh))
-	h.ok(h.WaitNode(t.Context(), fresh))
-	// No vote before it was healthy for a while, and no removal that leaves less than the least quorum of three.
-	if err := h.TryChange(t.Context(), ledger.MemberPromote, h.Nodes[fresh].ID, ""); status.Code(err) != codes.Unavailable {
-		t.Errorf("promote at once: got %v, want it to be refused until the node is stable", err)
-	}
-	if err := h.TryChange(t.Context(), ledger.MemberRemove, h.Nodes[lost].ID, ""); status.Code(err) != codes.AlreadyExists {
+	// No removal that leaves less than the least quorum of three, and no vote before it was healthy for a while.
+	h.ok(Eventually(t.Context(), 30*time.Second, "an answer to the removal", func(ctx context.Context) error {
+		if err = h.TryChange(ctx, ledger.MemberRemove, h.Nodes[lost].ID, ""); status.Code(err) == codes.Unavailable {
+			return err
+		}
+		return nil
+	}))
+	if status.Code(err) != codes.AlreadyExists {
 		t.Errorf("remove one of three: got %v, want it to be refused", err)
 	}
-	h.more(l, 40, 30*time.Second)
-	promoting := time.Now()
+	started := time.Now()
+	h.ok(h.StartNode(fresh))
+	h.ok(h.WaitNode(t.Context(), fresh))
 	h.ok(h.Change(t.Context(), ledger.MemberPromote, h.Nodes[fresh].ID, ""))
-	t.Logf("promoted %v later", time.Since(promoting).Round(time.Millisecond))
+	if took := time.Since(started); took < stabilization {
+		t.Errorf("promoted %v after its start, want it to be refused for %v", took, stabilization)
+	}
 	h.ok(h.Remove(t.Context(), lost))
 	h.more(l, 40, 30*time.Second)
 
@@ -93,6 +97,7 @@ func TestRevocationRacesWithUse(t *testing.T) {
 			})
 		}
 		wg.Wait()
+		h.more(l, 15, 30*time.Second) // a lease from before is still settled and closed
 		refused := l.Refused()
 		h.more(l, 30, 30*time.Second) // they go on, in vain
 		if l.Refused()-refused < 20 {

@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/ports"
 )
 
 // Options say what cluster to start.
@@ -49,7 +50,7 @@ type Cluster struct {
 	Admin *Party        // the founding administrator
 	adm   *creto.Client // with the admin's SVID, to any node
 	net   *network      // nil without proxies
-	ports ports
+	ports ports.Pool
 
 	mu      sync.Mutex
 	running map[int]int     // guarded by mu; process → node, the newest of each
@@ -133,7 +134,7 @@ func Start(ctx context.Context, opt Options) (_ *Cluster, err error) {
 // addresses takes free ports for a node: where it listens, and how others reach it.
 func (c *Cluster) addresses(i int) (l datadir.ListenConfig, n datadir.InitNode, err error) {
 	for _, a := range []*string{&l.Peer, &l.GRPC, &l.Read, &l.Metrics} {
-		if *a, err = c.ports.take(); err != nil {
+		if *a, err = c.ports.Take(); err != nil {
 			return l, n, err
 		}
 	}
@@ -481,7 +482,7 @@ func (c *Cluster) Close() {
 	if c.net != nil {
 		c.net.close()
 	}
-	c.ports.close()
+	c.ports.Close()
 }
 
 // Checkpoint is one checkpoint that a node has shown.

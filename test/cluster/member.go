@@ -52,7 +52,12 @@ func (c *Cluster) Join(ctx context.Context, through int) (int, error) {
 	cfg.Advertise.Peer, cfg.Advertise.GRPC = n.Peer, n.GRPC
 	c.edit(&cfg)
 	dir := filepath.Join(c.opt.Dir, "cluster", fmt.Sprintf("node%d", len(c.Nodes)+1))
-	joined, err := node.JoinCluster(ctx, node.JoinConfig{Addr: c.Nodes[through].GRPC, Token: token, Bundle: bundle, Dir: dir, Node: cfg})
+	var joined *node.JoinResult
+	// A join that an election interrupts goes on with the same token and directory.
+	err = Eventually(ctx, 30*time.Second, "admission", func(ctx context.Context) (err error) {
+		joined, err = node.JoinCluster(ctx, node.JoinConfig{Addr: c.Nodes[through].GRPC, Token: token, Bundle: bundle, Dir: dir, Node: cfg})
+		return err
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -203,7 +203,6 @@ func (h *harness) transferred(slow int, kills int) (total, twice uint64) {
 				if h.Nodes[i].ID.String() == p.GetFrom() {
 					h.ok(h.Kill(i))
 					h.ok(h.StartNode(i))
-					h.ok(h.WaitNode(ctx, i))
 				}
 			}
 			continue
@@ -223,6 +222,7 @@ func (h *harness) transferred(slow int, kills int) (total, twice uint64) {
 		}
 		return nil
 	}))
+	h.ok(h.WaitReady(ctx))
 	total, err := strconv.ParseUint(last[1], 10, 64)
 	h.ok(err)
 	final, err := strconv.ParseUint(last[2], 10, 64)

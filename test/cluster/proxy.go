@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 )
@@ -56,7 +55,7 @@ func (n *network) listen(to int, target string) (string, error) {
 }
 
 func (n *network) forward(c net.Conn, to int, target string) {
-	from := n.owner(c.RemoteAddr())
+	from := n.owner(c)
 	t, err := net.Dial("tcp", target)
 	if err != nil {
 		c.Close()
@@ -148,9 +147,12 @@ func (n *network) close() {
 	n.wg.Wait()
 }
 
-// owner returns the node whose process holds the socket with a local address, −1 if none does.
-func (n *network) owner(a net.Addr) int {
-	inode, err := socketInode(a.(*net.TCPAddr))
+// owner returns the node whose process holds the other end of a connection, −1 if none does.
+func (n *network) owner(c net.Conn) int {
+	inode, err := "", errNoSocket
+	for try := 0; err != nil && try < 5; try++ { // the list skips lines when sockets go while it is read
+		inode, err = socketInode(c.RemoteAddr(), c.LocalAddr())
+	}
 	if err != nil {
 		return -1
 	}
@@ -170,8 +172,10 @@ func (n *network) owner(a net.Addr) int {
 
 var errNoSocket = errors.New("socket is not in /proc/net/tcp")
 
-// socketInode finds the inode of a connected IPv4 socket by its local port.
-func socketInode(a *net.TCPAddr) (string, error) {
+// socketInode finds the inode of a connected IPv4 socket by both its ports: one local port serves for several destinations.
+func socketInode(local, remote net.Addr) (string, error) {
+	port := func(a net.Addr) string { return fmt.Sprintf(":%04X", a.(*net.TCPAddr).Port) }
+	from, to := port(local), port(remote)
 	f, err := os.Open("/proc/net/tcp")
 	if err != nil {
 		return "", err
@@ -183,11 +187,7 @@ func socketInode(a *net.TCPAddr) (string, error) {
 		if len(fields) < 10 || fields[3] != "01" { // established
 			continue
 		}
-		_, port, ok := strings.Cut(fields[1], ":")
-		if !ok {
-			continue
-		}
-		if p, err := strconv.ParseUint(port, 16, 16); err == nil && int(p) == a.Port {
+		if strings.HasSuffix(fields[1], from) && strings.HasSuffix(fields[2], to) {
 			return fields[9], nil
 		}
 	}

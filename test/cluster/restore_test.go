@@ -162,7 +162,10 @@ func (h *harness) replayRestored(file string, i int) {
 	log, err := invariants.OpenRaftLog(h.Nodes[i].Dir)
 	h.ok(err)
 	defer func() { h.ok(log.Close()) }()
-	for index := log.First; index <= log.Last; index++ {
+	x, err := invariants.Open("restored", h.Nodes[i].Dir)
+	h.ok(err)
+	defer func() { h.ok(x.Close()) }()
+	for index := log.First; index <= x.Snap.Index(); index++ { // the log may go further than the node has applied
 		e, command, _, err := log.Entry(index)
 		h.ok(err)
 		if command {
@@ -173,9 +176,6 @@ func (h *harness) replayRestored(file string, i int) {
 	s, err := l.Read()
 	h.ok(err)
 	defer func() { h.ok(s.Close()) }()
-	x, err := invariants.Open("restored", h.Nodes[i].Dir)
-	h.ok(err)
-	defer func() { h.ok(x.Close()) }()
 	if s.StateHash() != x.Snap.StateHash() {
 		h.t.Errorf("replay: got state hash %x, want %x", s.StateHash(), x.Snap.StateHash())
 	}

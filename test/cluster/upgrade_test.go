@@ -25,6 +25,13 @@ import (
 // knows: marks only rise.
 func (h *harness) restart(i int, bin string) {
 	h.t.Helper()
+	h.ok(Eventually(h.t.Context(), time.Minute, "a new head", func(ctx context.Context) error {
+		s, err := h.Status(ctx, i)
+		if err == nil && s.GetPublishedEpoch() <= h.marks[i].Epoch {
+			err = errors.New("none yet")
+		}
+		return err
+	}))
 	h.ok(h.end1(i))
 	mark, err := publish.OfflineMark(filepath.Join(h.Nodes[i].Dir, "local", "publish"))
 	h.ok(err)

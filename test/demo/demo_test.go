@@ -20,7 +20,7 @@ import (
 )
 
 // names are the humans of the demonstration. They stand nowhere but in this file and where the demonstration puts them.
-var names = []string{"Zdenka Quillfeather", "Obadiah Thrumpington"}
+var names = []string{"Firstgivenname Firstfamilyname", "Secondgivenname Secondfamilyname"}
 
 // built is the folder of the programs, for all tests.
 var built string

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/ports"
 )
 
 const root = "../.."
@@ -46,6 +47,9 @@ func startDev(t *testing.T, cfg node.DevConfig) *node.Dev {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
+	}
+	if cfg.Port == 0 {
+		cfg.Port = ports.Block(t)
 	}
 	d, err := node.StartDev(context.WithoutCancel(t.Context()), cfg)
 	if err != nil {

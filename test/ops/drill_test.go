@@ -142,9 +142,7 @@ func TestDrillLeaderChanges(t *testing.T) {
 		})
 		eventually(t, "a write", func() bool { return usage(t, a) == nil })
 	}
-	if got := changes() - begin; got <= 4 {
-		t.Errorf("CretoLeaderChanges: got %v changes after five hand-overs, want more than 4", got)
-	}
+	eventually(t, "CretoLeaderChanges counts five hand-overs", func() bool { return changes()-begin > 4 })
 	if got := count() - calls; got < 5 {
 		t.Errorf("got %v submissions in the histogram, want 5 and more", got)
 	}

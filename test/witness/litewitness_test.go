@@ -26,6 +26,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/ports"
 )
 
 // litewitness is one witness: a process, its database and its key.
@@ -118,14 +119,7 @@ func newLitewitness(t *testing.T, name string) *litewitness {
 			}()
 		}
 	}()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.addr = free.Addr().String()
-	if err := free.Close(); err != nil {
-		t.Fatal(err)
-	}
+	w.addr = fmt.Sprintf("127.0.0.1:%d", ports.Block(t))
 	return w
 }
 
@@ -182,9 +176,7 @@ func (w *litewitness) start() {
 		}
 		return c.Close() == nil
 	})
-	if !strings.Contains(w.log.String(), w.vkey.String()) {
-		w.t.Errorf("litewitness says %s\nwant the verifier key %s", w.log.String(), w.vkey)
-	}
+	eventually(w.t, "litewitness says its verifier key", func() bool { return strings.Contains(w.log.String(), w.vkey.String()) })
 }
 
 func (w *litewitness) stop() {

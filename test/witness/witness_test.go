@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/ports"
 )
 
 // party is a development cluster with witnesses.
@@ -48,7 +49,7 @@ func newParty(t *testing.T, ws ...*litewitness) *party {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	d, err := node.StartDev(context.WithoutCancel(ctx), node.DevConfig{
-		Dir: t.TempDir(), Witness: datadir.WitnessConfig{Policy: path, Interval: 200 * time.Millisecond, Refresh: time.Hour},
+		Dir: t.TempDir(), Port: ports.Block(t), Witness: datadir.WitnessConfig{Policy: path, Interval: 200 * time.Millisecond, Refresh: time.Hour},
 	})
 	if err != nil {
 		t.Fatal(err)

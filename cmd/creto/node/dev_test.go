@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -24,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/ports"
 )
 
 // cluster is a development cluster with clients.
@@ -36,6 +38,9 @@ func startDev(t *testing.T, cfg DevConfig) *cluster {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
+	}
+	if cfg.Port == 0 {
+		cfg.Port = ports.Block(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -242,14 +247,10 @@ func TestDev(t *testing.T) {
 		t.Fatal(err)
 	}
 	for url, want := range map[string]int{ready.SpineURL + "/checkpoint": 200, ready.TenantURL + "/checkpoint": 404, ready.Metrics[0] + "/metrics": 200, ready.Metrics[2] + "/readyz": 200} {
-		resp, err := http.Get(url)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = resp.Body.Close()
-		if resp.StatusCode != want {
-			t.Errorf("GET %s: got %d, want %d", url, resp.StatusCode, want)
-		}
+		eventually(t, fmt.Sprintf("status %d of %s", want, url), func() bool { // nodes publish one after the other
+			resp, err := http.Get(url)
+			return err == nil && resp.Body.Close() == nil && resp.StatusCode == want
+		})
 	}
 }
 

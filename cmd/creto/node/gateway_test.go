@@ -177,12 +177,16 @@ func TestTokenOpensNothingElse(t *testing.T) {
 	s := openShop(t, DevConfig{Nodes: 1})
 	revoked := s.agentToken(s.service)
 	s.byAuthority(registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: sha256.Sum256([]byte(revoked))})
-	for name, token := range map[string]string{"revoked": revoked, "unknown": s.token[:len(s.token)-1] + "_", "a read token": s.ReadToken, "none": ""} {
+	unknown, err := registry.NewToken(rand.Reader, s.Tenant)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, token := range map[string]string{"revoked": revoked, "unknown": unknown, "a read token": s.ReadToken, "none": ""} {
 		if got, err := s.record(0, token, s.used("x", 1)); status.Code(err) != codes.NotFound && status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, %v, want a refusal", name, got, err)
 		}
 	}
-	_, err := cretov1.NewEventServiceClient(s.dial(0, s.token, false)).ListEvents(t.Context(), &cretov1.ListEventsRequest{Tenant: s.Tenant[:]})
+	_, err = cretov1.NewEventServiceClient(s.dial(0, s.token, false)).ListEvents(t.Context(), &cretov1.ListEventsRequest{Tenant: s.Tenant[:]})
 	if status.Code(err) != codes.NotFound {
 		t.Errorf("list events: got %v, want %s", err, codes.NotFound)
 	}

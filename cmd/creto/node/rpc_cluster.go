@@ -139,8 +139,13 @@ func (c *clusterService) TransferLeadership(ctx context.Context, _ *cretov1.Tran
 	defer cancel()
 	var leader string
 	err := poll(ctx, func() bool {
-		leader = s.raft.State().Leader.ID
-		return leader != "" && leader != s.identity.ID.String()
+		id, err := s.leader()
+		if err != nil || id == s.identity.ID {
+			return false
+		}
+		leader = id.String()
+		_, err = s.leaderIndex(ctx, id) // whoever answers that takes writes
+		return err == nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)

@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -154,6 +157,9 @@ func (s *Server) voterLevels(ctx context.Context) ([]*cretov1.VoterLevel, error)
 	return out, nil
 }
 
+// levelAnswer is how long a voter is waited for.
+const levelAnswer = time.Second
+
 func (s *Server) statusOf(ctx context.Context, node string) (*cretov1.StatusResponse, error) {
 	id, err := nhi.ParseID(node)
 	if err != nil {
@@ -163,7 +169,10 @@ func (s *Server) statusOf(ctx context.Context, node string) (*cretov1.StatusResp
 	if err != nil {
 		return nil, err
 	}
-	return cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{})
+	cc.ResetConnectBackoff() // it has just been restarted, as a rule
+	ctx, cancel := context.WithTimeout(ctx, levelAnswer)
+	defer cancel()
+	return cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{}, grpc.WaitForReady(true))
 }
 
 // unfit names the voters that have not said that they know a level.

@@ -1,4 +1,4 @@
-package cluster
+package ports
 
 import (
 	"net"
@@ -9,11 +9,11 @@ import (
 // TestPortsAreNeverSharedWhileClaimed: many clusters at one time, and no port is given twice.
 func TestPortsAreNeverSharedWhileClaimed(t *testing.T) {
 	seen := make(map[string]bool)
-	for range 20 {
-		var p ports
-		defer p.close()
-		for range 40 { // more than one block
-			a, err := p.take()
+	for range 10 {
+		var p Pool
+		defer p.Close()
+		for range 80 { // more than one block
+			a, err := p.Take()
 			if err != nil {
 				t.Fatal(err)
 			}
