@@ -25,10 +25,10 @@ func (p *pace) rest(wall, cpu time.Duration, known bool) time.Duration {
 		return 0
 	}
 	times := mostRest - p.less
-	if p.wall > 2*p.cpu { // it waited longer than it worked
-		times = min(mostRest, 2*times+1)
+	if p.wall > p.cpu*3/2 { // it waited for a processor, or for the disk
+		times = min(mostRest, 4*times+3)
 	} else {
-		times /= 2
+		times = times * 2 / 3
 	}
 	rest := time.Duration(times) * p.cpu
 	*p = pace{less: mostRest - times}
