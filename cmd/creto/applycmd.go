@@ -25,8 +25,8 @@ import (
 
 // changeView is one difference between files and ledger.
 type changeView struct {
-	Do   string `json:"do"`   // create, change; or extra: on the ledger, and not in the files
-	What string `json:"what"` // account, meter, quota
+	Do   string `json:"do"`   // create, change, propose; pending: waits for a second person; extra: differs, and apply leaves it
+	What string `json:"what"` // account, meter, quota, customer, price book
 	Name string `json:"name"`
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
@@ -40,10 +40,13 @@ type change struct {
 	kind string
 	body func() ([]byte, error) // called when what it needs is there
 	note func()                 // keeps what the files do not say, before it is made
+
+	options []creto.EventOption
+	next    string // what somebody else has to do then
 }
 
 const filesHelp = `
-Accounts, meters and quotas by name, in the *.yaml files of a folder:
+Accounts, meters, quotas, customers and prices by name, in the *.yaml files of a folder:
 
   accounts:
     search: {type: team}
@@ -52,6 +55,12 @@ Accounts, meters and quotas by name, in the *.yaml files of a folder:
     images: {unit: image, group_by: [model]}
   quotas:
     - {account: search, meter: llm_tokens_output, period: day, limit: 1_000_000, thresholds: [80, 100]}
+  customers:
+    - {account: search, currency: EUR, name: Acme GmbH, external_ids: [cus_81]}
+  prices:
+    - file: prices/2027.yaml
+
+Price books lie in a folder below. They are only proposed: a second person puts them in force with creto price approve.
 
 The ledger knows accounts by random ids; creto.ids.yaml in the folder says which is which. Keep it with the other files.`
 
@@ -68,7 +77,7 @@ func (a *app) diffCmd() *cobra.Command {
 				return localError(err, "name the folder with --files; `creto export` makes one of what the ledger has")
 			}
 			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				plan, err := makePlan(ctx, cl, nhi.ID(tenant), w, ids)
+				plan, err := a.makePlan(ctx, cl, nhi.ID(tenant), w, ids)
 				if err != nil {
 					return err
 				}
@@ -76,7 +85,7 @@ func (a *app) diffCmd() *cobra.Command {
 					return err
 				}
 				if len(plan) > 0 {
-					return &failure{code: exitRefused, err: fmt.Errorf("%d differences", len(plan)), hints: []string{"`creto apply` makes the ledger what the files say"}}
+					return &failure{code: exitRefused, err: fmt.Errorf("%d differences", len(plan)), hints: append(nextSteps(plan), "`creto apply` creates, changes and proposes; it leaves what is extra")}
 				}
 				return nil
 			})
@@ -104,9 +113,12 @@ func (a *app) applyCmd() *cobra.Command {
 				q.reason = reason
 			}
 			return a.act(c.Context(), byAuthority, func(ctx context.Context, by *actor) error {
-				plan, err := makePlan(ctx, by.client, by.Tenant(), w, ids)
+				plan, err := a.makePlan(ctx, by.client, by.Tenant(), w, ids)
 				if err != nil {
 					return err
+				}
+				for _, next := range nextSteps(plan) {
+					a.say("%s", next)
 				}
 				plan = slices.DeleteFunc(plan, func(c change) bool { return c.kind == "" })
 				if len(plan) == 0 {
@@ -133,7 +145,7 @@ func (a *app) applyCmd() *cobra.Command {
 							return localError(fmt.Errorf("write %s: %w", filepath.Join(dir, idsFile), err))
 						}
 					}
-					if _, err := by.Do(ctx, c.kind, body, creto.WithAccount(nhi.ID{})); err != nil {
+					if _, err := by.Do(ctx, c.kind, body, append([]creto.EventOption{creto.WithAccount(nhi.ID{})}, c.options...)...); err != nil {
 						return fmt.Errorf("%s %s: %w", c.What, c.Name, err)
 					}
 					done = append(done, c.changeView)
@@ -160,6 +172,15 @@ func (a *app) agreed(ctx context.Context, n int) error {
 	return err
 }
 
+func nextSteps(plan []change) (out []string) {
+	for _, c := range plan {
+		if c.next != "" {
+			out = append(out, c.next)
+		}
+	}
+	return out
+}
+
 func changesOf(plan []change) []changeView {
 	out := make([]changeView, len(plan))
 	for i := range plan {
@@ -169,12 +190,48 @@ func changesOf(plan []change) []changeView {
 }
 
 // makePlan returns what has to happen, in an order in which each step finds what it needs.
-func makePlan(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted, ids map[string]nhi.ID) ([]change, error) {
+func (a *app) makePlan(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted, ids map[string]nhi.ID) ([]change, error) {
 	there, err := accountsThere(ctx, cl, tenant)
 	if err != nil {
 		return nil, err
 	}
-	var plan []change
+	accounts, err := planAccounts(tenant, w, ids, there)
+	if err != nil {
+		return nil, err
+	}
+	meters, err := planMeters(ctx, cl, tenant, w)
+	if err != nil {
+		return nil, err
+	}
+	quotas, err := planQuotas(ctx, cl, tenant, w, ids, there)
+	if err != nil {
+		return nil, err
+	}
+	customers, err := a.planCustomers(ctx, cl, tenant, w, ids)
+	if err != nil {
+		return nil, err
+	}
+	prices, err := planPrices(ctx, cl, tenant, w)
+	return slices.Concat(accounts, meters, quotas, customers, prices, planClosings(w, ids, there)), err
+}
+
+// planClosings closes accounts and opens none: somebody may have closed one to stop its agents.
+func planClosings(w *wanted, ids map[string]nhi.ID, there map[nhi.ID]*cretov1.Account) (plan []change) {
+	for _, name := range slices.Sorted(maps.Keys(w.Accounts)) {
+		switch closed := there[ids[name]].GetClosedIndex() != 0; {
+		case closed == w.Accounts[name].Closed:
+		case closed:
+			plan = append(plan, change{changeView: changeView{"extra", "account", name, "closed", "open (`creto account reopen` does it)"}})
+		default:
+			plan = append(plan, change{changeView: changeView{"change", "account", name, "open", "closed"}, kind: kind.CloseAccount, body: func() ([]byte, error) {
+				return kind.CloseAccountBody{Account: ids[name]}.Encode()
+			}})
+		}
+	}
+	return plan
+}
+
+func planAccounts(tenant nhi.ID, w *wanted, ids map[string]nhi.ID, there map[nhi.ID]*cretov1.Account) (plan []change, err error) {
 	for _, name := range slices.Sorted(maps.Keys(w.Accounts)) { // parents come before those below them
 		id := ids[name]
 		above := func() nhi.ID {
@@ -188,9 +245,9 @@ func makePlan(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted, i
 				plan = append(plan, change{changeView: changeView{"extra", "account type", name, a.GetType(), w.Accounts[name].Type + " (an account keeps its type)"}})
 			}
 			if up := above(); !bytes.Equal(a.GetParent(), up[:]) {
-				plan = append(plan, change{changeView{"change", "account", name, "below " + idOf(a.GetParent()), "below " + path.Dir("/"+name)}, kind.MoveAccount, func() ([]byte, error) {
+				plan = append(plan, change{changeView: changeView{"change", "account", name, "below " + idOf(a.GetParent()), "below " + path.Dir("/"+name)}, kind: kind.MoveAccount, body: func() ([]byte, error) {
 					return kind.MoveAccountBody{Account: id, Parent: above()}.Encode()
-				}, nil})
+				}})
 			}
 			continue
 		}
@@ -199,21 +256,16 @@ func makePlan(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted, i
 				return nil, err
 			}
 		}
-		plan = append(plan, change{changeView{"create", "account", name, "", w.Accounts[name].Type}, kind.Account, func() ([]byte, error) {
+		plan = append(plan, change{changeView: changeView{"create", "account", name, "", w.Accounts[name].Type}, kind: kind.Account, body: func() ([]byte, error) {
 			return kind.AccountBody{ID: id, Type: w.Accounts[name].Type, Parent: above()}.Encode()
-		}, func() { ids[name] = id }})
+		}, note: func() { ids[name] = id }})
 	}
 	for _, name := range slices.Sorted(maps.Keys(ids)) {
 		if id := ids[name]; w.Accounts[name] == nil && there[id] != nil {
 			plan = append(plan, change{changeView: changeView{"extra", "account", name, id.String(), ""}})
 		}
 	}
-	meters, err := planMeters(ctx, cl, tenant, w)
-	if err != nil {
-		return nil, err
-	}
-	quotas, err := planQuotas(ctx, cl, tenant, w, ids, there)
-	return slices.Concat(plan, meters, quotas), err
+	return plan, nil
 }
 
 func accountsThere(ctx context.Context, cl *creto.Client, tenant nhi.ID) (map[nhi.ID]*cretov1.Account, error) {
@@ -262,7 +314,7 @@ func planMeters(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted)
 		if was == "" {
 			do = "create"
 		}
-		plan = append(plan, change{changeView{do, "meter", name, was, want}, kind.MeterDefine, b.Encode, nil})
+		plan = append(plan, change{changeView: changeView{do, "meter", name, was, want}, kind: kind.MeterDefine, body: b.Encode})
 	}
 	return plan, nil
 }
@@ -328,13 +380,13 @@ func planQuotas(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted,
 		if was == "" {
 			do = "create"
 		}
-		plan = append(plan, change{changeView{do, "quota", q.name(), was, to}, kind.Set, func() ([]byte, error) {
+		plan = append(plan, change{changeView: changeView{do, "quota", q.name(), was, to}, kind: kind.Set, body: func() ([]byte, error) {
 			b.Account = tenant
 			if q.Account != "" {
 				b.Account = ids[q.Account]
 			}
 			return b.Encode()
-		}, nil})
+		}})
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		plan = append(plan, change{changeView: changeView{"extra", "quota", name, have[name], ""}})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,9 @@ import (
 func (a *app) exportCmd() *cobra.Command {
 	var dir string
 	c := &cobra.Command{
-		Use: "export", Short: "Write accounts, meters and quotas as files for creto apply",
+		Use: "export", Short: "Write accounts, meters, quotas, customers and prices as files for creto apply",
 		Long: "Write what the ledger has into a new folder, as creto diff and creto apply read it. An account is named by its id there: give it a better name in the\n" +
-			"files and in creto.ids.yaml alike.\n" + filesHelp,
+			"files and in creto.ids.yaml alike. Customers come without personal data, price books as their hashes: the ledger does not keep their text.\n" + filesHelp,
 		Example: "  creto export -f quotas/ && creto diff -f quotas/",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -45,7 +46,8 @@ func (a *app) exportCmd() *cobra.Command {
 				if err := errors.Join(os.WriteFile(filepath.Join(dir, "ledger.yaml"), b.Bytes(), 0o644), writeIDs(dir, ids)); err != nil {
 					return localError(fmt.Errorf("write files: %w", err))
 				}
-				a.say("%d accounts, %d meters and %d quotas are in %s", len(w.Accounts), len(w.Meters), len(w.Quotas), filepath.Join(dir, "ledger.yaml"))
+				a.say("%d accounts, %d meters, %d quotas, %d customers and %d price books are in %s",
+					len(w.Accounts), len(w.Meters), len(w.Quotas), len(w.Customers), len(w.Prices), filepath.Join(dir, "ledger.yaml"))
 				return nil
 			})
 		},
@@ -70,7 +72,7 @@ func exported(ctx context.Context, cl *creto.Client, tenant nhi.ID) (*wanted, ma
 	}
 	for id, a := range there {
 		if id != tenant {
-			w.Accounts[name(id)], ids[name(id)] = &wantedAccount{a.GetType()}, id
+			w.Accounts[name(id)], ids[name(id)] = &wantedAccount{a.GetType(), a.GetClosedIndex() != 0}, id
 		}
 		r, err := cretov1.NewMeterServiceClient(cl).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: id[:]})
 		if err != nil {
@@ -113,7 +115,34 @@ func exported(ctx context.Context, cl *creto.Client, tenant nhi.ID) (*wanted, ma
 			}
 		}
 		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			return w, ids, nil
+			return w, ids, w.exportBilling(ctx, cl, tenant, name)
 		}
 	}
+}
+
+// exportBilling adds the customers, and the price books that are in force at some time.
+func (w *wanted) exportBilling(ctx context.Context, cl *creto.Client, tenant nhi.ID, name func(account nhi.ID) string) error {
+	customers, err := customersThere(ctx, cl, tenant)
+	if err != nil {
+		return err
+	}
+	for _, c := range customers {
+		account := nhi.ID(c.GetAccount())
+		if account != tenant && name(account) == "" {
+			continue // its account is newer than this export
+		}
+		w.Customers = append(w.Customers, &wantedCustomer{Account: name(account), Currency: c.GetCurrency(), Zone: c.GetZone(), Digests: mapped(c.GetExternalIds(), hexOf)})
+	}
+	books, err := booksThere(ctx, cl, tenant)
+	slices.SortFunc(books, func(a, b *cretov1.PriceBook) int {
+		return cmp.Or(cmp.Compare(a.GetId(), b.GetId()), cmp.Compare(a.GetEffectiveNs(), b.GetEffectiveNs()))
+	})
+	for _, b := range books {
+		if b.ActivatedIndex != nil && !replaced(b) {
+			w.Prices = append(w.Prices, &wantedBook{
+				ID: b.GetId(), Currency: b.GetCurrency(), Effective: time.Unix(0, b.GetEffectiveNs()).UTC().Format(time.RFC3339Nano), SHA256: hexOf(b.GetSha256()),
+			})
+		}
+	}
+	return err
 }

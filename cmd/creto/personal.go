@@ -23,6 +23,8 @@ type personal struct {
 	Address     string   `json:"address,omitempty"`
 	TaxID       string   `json:"tax_id,omitempty"`
 	ExternalIDs []string `json:"external_ids,omitempty"`
+
+	erased bool // there was something, and it is gone
 }
 
 // nameAddendum is the addendum that holds what somebody or something is called. It can be erased.
@@ -68,6 +70,7 @@ func beside(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, 
 			return p, nil
 		}
 	}
+	p.erased = len(ev.Addenda) > 0
 	return p, nil
 }
 

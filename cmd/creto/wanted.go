@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,13 +22,16 @@ import (
 
 // wanted is what a folder of files says should be: by name, whoever reads it.
 type wanted struct {
-	Accounts map[string]*wantedAccount `json:"accounts,omitempty"` // by path: "search", "search/indexer"
-	Meters   map[string]*wantedMeter   `json:"meters,omitempty"`
-	Quotas   []*wantedQuota            `json:"quotas,omitempty"`
+	Accounts  map[string]*wantedAccount `json:"accounts,omitempty"` // by path: "search", "search/indexer"
+	Meters    map[string]*wantedMeter   `json:"meters,omitempty"`
+	Quotas    []*wantedQuota            `json:"quotas,omitempty"`
+	Customers []*wantedCustomer         `json:"customers,omitempty"`
+	Prices    []*wantedBook             `json:"prices,omitempty"`
 }
 
 type wantedAccount struct {
-	Type string `json:"type"`
+	Type   string `json:"type"`
+	Closed bool   `json:"closed,omitempty"`
 }
 
 type wantedMeter struct {
@@ -98,7 +103,7 @@ func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
 	if len(names) == 0 {
 		return nil, nil, fmt.Errorf("no *.yaml in %s", dir)
 	}
-	return w, ids, w.check()
+	return w, ids, errors.Join(w.check(), w.checkCustomers(), w.readPrices(dir))
 }
 
 func (w *wanted) add(part *wanted) error {
@@ -114,7 +119,12 @@ func (w *wanted) add(part *wanted) error {
 		}
 		w.Meters[name] = m
 	}
+	if slices.Contains(part.Quotas, nil) || slices.Contains(part.Customers, nil) || slices.Contains(part.Prices, nil) {
+		return errors.New("a list has an empty entry")
+	}
 	w.Quotas = append(w.Quotas, part.Quotas...)
+	w.Customers = append(w.Customers, part.Customers...)
+	w.Prices = append(w.Prices, part.Prices...)
 	return nil
 }
 
@@ -148,6 +158,54 @@ func (w *wanted) check() error {
 		}
 	}
 	return nil
+}
+
+func (w *wanted) checkCustomers() error {
+	seen := make(map[string]bool)
+	owners := make(map[nhi.Digest]string)
+	for _, c := range w.Customers {
+		if c.Account != "" && w.Accounts[c.Account] == nil {
+			return fmt.Errorf("customer %s: there is no such account in the files", c.name())
+		}
+		if seen[c.Account] {
+			return fmt.Errorf("account %s has two customers", c.name())
+		}
+		seen[c.Account] = true
+		b, err := c.body(nhi.ID{1})
+		if err != nil {
+			return fmt.Errorf("customer %s: %w", c.name(), err)
+		}
+		for _, d := range b.Externals {
+			if other, taken := owners[d]; taken {
+				return fmt.Errorf("customers %s and %s share an external id", other, c.name())
+			}
+			owners[d] = c.name()
+		}
+	}
+	return nil
+}
+
+func (w *wanted) readPrices(dir string) error {
+	seen := make(map[string]bool)
+	for _, b := range w.Prices {
+		if err := b.read(dir); err != nil {
+			return fmt.Errorf("price book %s: %w", cmp.Or(b.File, b.ID), err)
+		}
+		name := bookName(b.body.ID, b.body.Effective)
+		if seen[name] {
+			return fmt.Errorf("price book %s stands there twice", name)
+		}
+		seen[name] = true
+	}
+	return nil
+}
+
+func wantedDigest(text string) (nhi.Digest, error) {
+	b, err := hex.DecodeString(text)
+	if err != nil || len(b) != len(nhi.Digest{}) {
+		return nhi.Digest{}, fmt.Errorf("digest %q is not 64 hexadecimal digits", text)
+	}
+	return nhi.Digest(b), nil
 }
 
 func (q *wantedQuota) name() string { return q.Account + ":" + q.Meter + "/" + q.Period }
