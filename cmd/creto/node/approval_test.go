@@ -77,7 +77,7 @@ func TestApproval(t *testing.T) {
 		Chains: chains,
 	}))
 	c.submit(cc, c.AuthorityKey, c.event(c.Tenant, c.Authority, meterkind.Set, &meterkind.QuotaBody{
-		Account: c.Tenant, Meter: "eur", Period: meterkind.Day, Limit: 500, Mode: meterkind.Block,
+		Account: c.Tenant, Meter: "eur", Period: meterkind.Total, Limit: 500, Mode: meterkind.Block,
 	}))
 	joke := under(meterkind.Usage, meterkind.UsageBody{Quantities: quantities("jokes", 1)})
 	if r := c.try(cc, agentKey, joke); r.GetOutcome() != "denied" {
