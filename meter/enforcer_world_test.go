@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/recall"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -21,6 +22,7 @@ import (
 type world struct {
 	t     *testing.T
 	m     *meter.Meter
+	hub   *recall.Hub
 	team  nhi.ID
 	human *ledgertest.Identity
 	began time.Time
@@ -35,6 +37,7 @@ func newWorld(t *testing.T) *world {
 	w.f = ledgertest.NewWith(t, ledgertest.Options{Kinds: w.m.Kinds(), Level: 2, Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})
+	w.hub = recall.NewHub(w.m)
 	w.human = w.f.Register("human", registry.Human)
 	w.admit(kind.Account, kind.AccountBody{ID: w.team, Type: "team"})
 	return w

@@ -23,6 +23,8 @@ type enforcerRow struct {
 	ReportBytes int64  `json:"report_bytes"` // that they take on disk
 	Oldest      string `json:"oldest"`       // how long the first of them has waited
 	Refused     int    `json:"refused"`      // that the cluster has not taken
+	Listening   bool   `json:"listening"`    // recalls are heard
+	Recalled    uint64 `json:"recalled"`     // leases
 }
 
 func (r enforcerRow) quietID() string { return fmt.Sprint(r.Reports) }
@@ -32,7 +34,7 @@ func (a *app) enforceStatusCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Say how much an enforcer has still to tell the cluster",
 		Long: "Ask the enforcer that runs in --dir how many reports wait for the cluster, and since when. Reports that the cluster has refused stand in its\n" +
-			"log and in the enforcer's.",
+			"log and in the enforcer's. It also says whether it is listening for recalls, as it does from its first lease on, and how many leases were recalled.",
 		Example:     "  creto enforce status --dir enforcer",
 		Args:        noArgs,
 		Annotations: map[string]string{localOnly: "yes"},
@@ -41,7 +43,7 @@ func (a *app) enforceStatusCmd() *cobra.Command {
 			if err != nil {
 				return localError(fmt.Errorf("ask enforcer: %w", err), "is `creto enforce --dir "+dir+"` running?")
 			}
-			r := enforcerRow{"reached", s.Reports, s.ReportBytes, time.Duration(s.OldestSeconds * float64(time.Second)).Round(time.Second).String(), s.Refused}
+			r := enforcerRow{"reached", s.Reports, s.ReportBytes, time.Duration(s.OldestSeconds * float64(time.Second)).Round(time.Second).String(), s.Refused, s.Listening, s.Recalled}
 			if s.Away {
 				r.Cluster = "away"
 			}

@@ -66,19 +66,24 @@ func (b *Budget) take(n uint64) bool {
 
 // Hold sets n units aside for something whose cost is not known yet: the most that it can be. It waits as Spend does.
 func (b *Budget) Hold(ctx context.Context, n uint64) (*Hold, error) {
+	l, err := b.hold(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	return &Hold{pool: b.pool, lease: l, slot: b.slot, n: n}, nil
+}
+
+// hold returns the lease of which n units are held.
+func (b *Budget) hold(ctx context.Context, n uint64) (*lease, error) {
 	if l, now := b.pool.lease.Load(), b.pool.e.now(); l != nil && b.slot < len(l.spent) {
 		if total, ok := l.take(n, now, b.pool.e.away(now)); ok {
 			if total >= l.alert.Load() {
 				b.pool.alerted(l)
 			}
-			return &Hold{pool: b.pool, lease: l, slot: b.slot, n: n}, nil
+			return l, nil
 		}
 	}
-	l, err := b.wait(ctx, n, true)
-	if err != nil {
-		return nil, err
-	}
-	return &Hold{pool: b.pool, lease: l, slot: b.slot, n: n}, nil
+	return b.wait(ctx, n, true)
 }
 
 // Hold is an amount that was set aside. Settle it, whatever happens: what is still held after MaxHold counts as spent.
@@ -148,6 +153,9 @@ type pool struct {
 	rate   float64  // units per ns, as the last lease was spent
 	due    int64    // when the loop looks after it unasked,
 	place  int      // and where it stands among all for which it does, from 1 on; 0 = it does not
+
+	patience int64 // until when callers wait for recalled leases of others; 0 = they have not had to
+	retry    int64 // no reservation before this
 }
 
 // denial is a refusal that holds for a moment, so that callers who try again at once do not ask the ledger each time.

@@ -14,7 +14,7 @@
 //
 // Invariants:
 //   - Nothing is spent that no lease covers. Where the enforcer knows nothing, it asks or refuses; it never lets pass.
-//   - A lease is spent from until its time is over, counted from before it was asked for, and not after.
+//   - A lease is spent from until its time is over, counted from before it was asked for, or until it is recalled.
 //   - What was spent is stated to the ledger, and only such a statement returns the rest of a lease. After a crash the journal says
 //     how much it was at most; without a journal the rest stays burned until its owner writes it off.
 //   - A request is signed once and sent until it is answered, so that it takes effect once.

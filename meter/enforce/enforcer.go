@@ -68,6 +68,8 @@ type Config struct {
 	Ledger Ledger
 	// Authorities tells what the agent may do, for Allow; without them only quotas are decided here.
 	Authorities Authorities
+	// Recalls tells which leases the ledger wants back; without them each is spent from until its time is over.
+	Recalls Recalls
 	// Owner names who signs, and on which ledger: a journal is good for no other.
 	Owner string
 	// Journal is the file that says, after a crash, how much was spent at most. Without one a crash leaves the rest of the leases
@@ -104,6 +106,7 @@ type Enforcer struct {
 	judge    atomic.Pointer[judge] // authority in force, as far as is known
 	news     news
 	backlog  backlog
+	held     holdings
 	verdicts *authz.Cache[*verdict]
 
 	// Of the loop alone.
@@ -142,6 +145,7 @@ func New(c Config) (*Enforcer, error) {
 	return &Enforcer{
 		cfg: c, verdicts: authz.NewCache[*verdict](maxVerdicts), start: time.Now(), asleep: suspended, booted: suspended(), pools: make(map[poolKey]*pool),
 		todo: newQueue[*pool](), rise: newQueue[*pool](), notes: newQueue[*note](), ended: make(chan struct{}),
+		held: holdings{byID: make(map[uint64]opening), early: make(map[uint64]kind.RecallReason), added: make(chan struct{}, 1), stopped: newQueue[opening]()},
 	}, nil
 }
 

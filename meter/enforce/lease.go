@@ -159,6 +159,15 @@ func (l *lease) remaining() uint64 {
 	return 0
 }
 
+// unstated is what the ledger counts as open.
+func (l *lease) unstated() uint64 {
+	n := l.granted
+	for _, s := range l.stated {
+		n -= min(n, s)
+	}
+	return n
+}
+
 // rate is how fast units are taken, per ns. A lease that is used up at once says little, so it counts as a second's work.
 func (l *lease) rate(taken uint64, now int64) float64 {
 	return float64(taken) / float64(max(now-l.begun, int64(time.Second)))

@@ -47,6 +47,9 @@ func (e *Enforcer) Run(ctx context.Context) error {
 	if e.cfg.Authorities != nil {
 		wg.Go(func() { e.follow(inner) })
 	}
+	if e.cfg.Recalls != nil {
+		wg.Go(func() { e.listen(inner) })
+	}
 	err := e.recover(inner)
 	if err == nil {
 		err = e.loop(inner)
@@ -160,6 +163,7 @@ func (q *plans) Pop() any {
 
 // round looks after the pools that ask for it, and has what follows from it decided.
 func (e *Enforcer) round(ctx context.Context) error {
+	e.retireRecalled()
 	var jobs []job
 	for _, p := range e.todo.take() {
 		var err error
@@ -243,7 +247,7 @@ func (p *pool) plan(jobs []job, now int64) ([]job, error) {
 		need = 0 // the lease has it, once the journal says so
 	}
 	due := l != nil && l.taken.Load() > 0 && (now >= l.renew || l.remaining() < l.granted/4)
-	asks := !p.asking && (need > 0 || due)
+	asks := !p.asking && now >= p.retry && (need > 0 || due)
 	var err error
 	if jobs, err = p.settleOld(jobs, now, asks); err != nil {
 		return jobs, err
@@ -268,6 +272,7 @@ func (p *pool) drop(l *lease, now int64) {
 
 func (p *pool) retire(l *lease, now int64) {
 	l.retire(now)
+	p.e.held.forget(l)
 	p.rate = l.rate(l.final, now)
 	p.old = append(p.old, l)
 }
@@ -384,7 +389,11 @@ func (p *pool) install(l *lease) {
 	if old := p.lease.Swap(l); old != nil {
 		p.retire(old, now)
 	}
+	if now < p.patience {
+		p.patience = 0 // waiting has paid off
+	}
 	p.serve(now)
+	p.e.track(opening{p, l})
 	p.attend()
 }
 
@@ -409,8 +418,11 @@ func (p *pool) refused(r *Result) {
 			return
 		}
 	}
-	if p.waiting() && p.e.recall(p, now) {
+	if p.waiting() && p.e.giveUp(p, now) {
 		p.attend()
+		return
+	}
+	if p.waiting() && p.awaitRecall(&err.Refusal, now) {
 		return
 	}
 	p.deny(err, err.Refusal.Remaining+1, now)
@@ -419,8 +431,8 @@ func (p *pool) refused(r *Result) {
 	}
 }
 
-// recall ends the pool's own lease, and those of the same meter that nobody spends from at the moment. It says whether there were any.
-func (e *Enforcer) recall(p *pool, now int64) bool {
+// giveUp ends the pool's own lease, and those of the same meter that nobody spends from at the moment. It says whether there were any.
+func (e *Enforcer) giveUp(p *pool, now int64) bool {
 	any := false
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -459,6 +471,7 @@ func (e *Enforcer) finish(ctx context.Context) error {
 	if err != nil {
 		return e.unfinished(err)
 	}
+	e.retireRecalled()
 	now := e.now()
 	e.mu.RLock()
 	var jobs []job

@@ -63,6 +63,7 @@ func (e *Enforcer) decide(ctx context.Context, jobs []job) error {
 			return err
 		}
 		e.pending = r
+		e.held.forgetEarly()
 		if err := e.deliver(ctx); err != nil {
 			return err
 		}

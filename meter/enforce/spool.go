@@ -210,6 +210,9 @@ type Status struct {
 	Age     time.Duration // of the oldest of them
 	Refused int           // reports that the ledger has not taken, since the start
 	Away    bool          // whether the ledger has not been reached for longer than a change of leaders takes
+
+	Listening bool   // whether recalls are heard; an enforcer connects with its first lease
+	Recalled  uint64 // leases, since the start
 }
 
 // Status says how much waits for the ledger, and since when.
@@ -217,7 +220,7 @@ func (e *Enforcer) Status() Status {
 	b := &e.backlog
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := Status{Reports: b.events, Bytes: b.bytes, Refused: b.refused, Away: e.away(e.now())}
+	s := Status{Reports: b.events, Bytes: b.bytes, Refused: b.refused, Away: e.away(e.now()), Listening: e.held.listening.Load(), Recalled: e.held.recalled.Load()}
 	if b.events > 0 {
 		s.Age = max(time.Since(time.Unix(0, b.since)), 0)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/recall"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -49,14 +50,15 @@ var standard = pacing{rest: 100 * time.Millisecond, beat: 10 * time.Second, pati
 
 // RegisterService registers WatchService.
 func RegisterService(r grpc.ServiceRegistrar, m *meter.Meter, logs Logs) {
-	cretov1.RegisterWatchServiceServer(r, &service{meter: m, logs: logs, pacing: standard})
+	cretov1.RegisterWatchServiceServer(r, &service{meter: m, logs: logs, recalls: recall.NewHub(m), pacing: standard})
 }
 
 type service struct {
 	cretov1.UnsafeWatchServiceServer
 	pacing
-	meter *meter.Meter
-	logs  Logs
+	meter   *meter.Meter
+	logs    Logs
+	recalls *recall.Hub
 }
 
 var _ cretov1.WatchServiceServer = (*service)(nil)

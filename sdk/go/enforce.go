@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/enforce"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -20,9 +21,9 @@ import (
 )
 
 // Enforcer returns an enforcer that decides and spends as this agent, in this program. Run it, and keep one for each agent. Of the
-// configuration, Ledger, Authorities and Owner are filled in.
+// configuration, Ledger, Authorities, Recalls and Owner are filled in.
 func (a *Agent) Enforcer(c enforce.Config) (*enforce.Enforcer, error) {
-	c.Ledger, c.Authorities = enforced{a}, enforced{a}
+	c.Ledger, c.Authorities, c.Recalls = enforced{a}, enforced{a}, enforced{a}
 	c.Owner = fmt.Sprintf("%s/%s/%s/%s", a.c.LedgerID, a.c.Tenant, a.c.ID, a.c.Link)
 	return enforce.New(c)
 }
@@ -32,6 +33,7 @@ type enforced struct{ a *Agent }
 
 var (
 	_ enforce.Ledger      = enforced{}
+	_ enforce.Recalls     = enforced{}
 	_ enforce.Authorities = enforced{}
 )
 
@@ -142,4 +144,36 @@ func (f enforced) Above(ctx context.Context, account nhi.ID) ([]nhi.ID, error) {
 		out = append(out, nhi.ID(id))
 	}
 	return out, nil
+}
+
+// recallSilence is after how long without a message a stream of recalls counts as dead: a node sends one every five seconds.
+const recallSilence = 12 * time.Second
+
+func (f enforced) WatchRecalls(ctx context.Context, from uint64, hear func([]meterkind.Recall)) error {
+	c := &f.a.c
+	call, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(recallSilence, cancel)
+	defer silence.Stop()
+	key := c.Signer.Public().ID()
+	stream, err := cretov1.NewWatchServiceClient(c.Client).WatchRecalls(call, &cretov1.WatchRecallsRequest{
+		Tenant: c.Tenant[:], Holder: c.ID[:], KeyId: key[:], FromLeaseId: from,
+	})
+	for err == nil {
+		var m *cretov1.WatchRecallsResponse
+		if m, err = stream.Recv(); err != nil {
+			break
+		}
+		silence.Reset(recallSilence)
+		recalls := make([]meterkind.Recall, len(m.GetRecalls()))
+		for i, r := range m.GetRecalls() {
+			recalls[i] = meterkind.Recall{Lease: r.GetLeaseId(), Reason: meterkind.RecallReason(r.GetReason())}
+		}
+		hear(recalls)
+	}
+	switch status.Code(err) {
+	case codes.Unauthenticated, codes.PermissionDenied, codes.NotFound: // who may not read is told that there is no such tenant
+		return fmt.Errorf("watch recalls: %w: %w", enforce.ErrShutOut, err)
+	}
+	return fmt.Errorf("watch recalls: %w", err)
 }

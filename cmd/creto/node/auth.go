@@ -110,6 +110,7 @@ var methods = map[string]rule{
 	cretov1.StripeService_GetStripe_FullMethodName:           of(roles.MeterRead),
 	cretov1.StripeService_ListStripeCustomers_FullMethodName: of(roles.MeterRead),
 	cretov1.StripeService_ListStripeProblems_FullMethodName:  of(roles.MeterRead),
+	cretov1.WatchService_WatchRecalls_FullMethodName:         of(roles.MeterRead),
 	cretov1.WatchService_Watch_FullMethodName:                of(roles.MeterRead),
 
 	// Charges tell models apart, and a proof holds all events of its window.

@@ -37,7 +37,7 @@ func TestEnforcerOnACluster(t *testing.T) {
 	}
 	publish(`@id("all") permit (principal, action, resource);`)
 	c.submit(cc, c.AuthorityKey, c.event(c.Tenant, c.Authority, meterkind.Set, &meterkind.QuotaBody{
-		Account: c.Tenant, Meter: "eur", Period: meterkind.Day, Limit: 500, Mode: meterkind.Block,
+		Account: c.Tenant, Meter: "eur", Period: meterkind.Total, Limit: 500, Mode: meterkind.Block,
 	}))
 
 	ready, err := c.Ready()
@@ -53,7 +53,7 @@ func TestEnforcerOnACluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := a.Enforcer(enforce.Config{Journal: filepath.Join(t.TempDir(), "journal")})
+	e, err := a.Enforcer(enforce.Config{Journal: filepath.Join(t.TempDir(), "journal"), TTL: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,6 +98,31 @@ func TestEnforcerOnACluster(t *testing.T) {
 		return ok && forbidden.Policies[0] == "no-pay"
 	})
 	t.Logf("a new policy holds after %v", time.Since(changed))
+
+	// No lease of an hour ends by itself here: a new limit and a suspension are pushed.
+	for _, step := range []struct {
+		meter, kind string
+		body        interface{ Encode() ([]byte, error) }
+	}{
+		{"tok", meterkind.Set, &meterkind.QuotaBody{Account: c.Tenant, Meter: "tok", Period: meterkind.Total, Mode: meterkind.Block}},
+		{"gpu", registry.KindSuspend, &registry.StatusBody{ID: agent, Reason: "test"}},
+	} {
+		b := e.Budget(c.Tenant, step.meter)
+		if err := b.Spend(ctx, 1); err != nil {
+			t.Fatal(err)
+		}
+		c.submit(cc, c.AuthorityKey, c.event(c.Tenant, c.Authority, step.kind, step.body))
+		changed = time.Now()
+		eventually(t, "the recall after "+step.kind, func() bool {
+			h, err := b.Hold(ctx, 1)
+			if err == nil {
+				h.Release()
+			}
+			_, denied := errors.AsType[*enforce.DeniedError](err)
+			return denied
+		})
+		t.Logf("%s refuses a holder after %v", step.kind, time.Since(changed))
+	}
 	cancel()
 	if err := <-done; err != nil {
 		t.Fatalf("run: %v", err)

@@ -220,6 +220,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "CostService.GetCostProof", as: token, req: &cretov1.GetCostProofRequest{Tenant: tenant, Book: priceBook}},
 
 		{row: "WatchService.Watch", as: token, req: &cretov1.WatchRequest{Tenant: tenant}},
+		{row: "WatchService.WatchRecalls", as: token, req: &cretov1.WatchRecallsRequest{Tenant: tenant, Holder: id}},
 		{row: "CatalogService.ListMeters", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant}},
 		{row: "CatalogService.ListMeters stale", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant, Consistency: stale}},
 		{row: "CatalogService.GetMeter", as: token, req: &cretov1.GetMeterRequest{Tenant: tenant, Name: "images"}},

@@ -99,7 +99,7 @@ func TestEveryReadSaysAsOfWhen(t *testing.T) {
 		req := dynamicpb.NewMessage(md.Input())
 		for field, v := range map[protoreflect.Name]any{
 			"tenant": c.Tenant[:], "id": c.Authority[:], "identity": c.Authority[:], "key_id": bytesOf(c.AuthorityKey.Public().ID()), "wait": true, "from_size": uint64(1), "to_size": uint64(2),
-			"account": c.Tenant[:], "name": "images", "from_time_ns": int64(1), "to_time_ns": time.Now().UnixNano(), "book": priceBook,
+			"holder": agent[:], "account": c.Tenant[:], "name": "images", "from_time_ns": int64(1), "to_time_ns": time.Now().UnixNano(), "book": priceBook,
 		} {
 			if f := md.Input().Fields().ByName(field); f != nil && !f.IsList() {
 				req.Set(f, protoreflect.ValueOf(v))

@@ -121,11 +121,13 @@ type Status struct {
 	OldestSeconds float64 `json:"oldest_seconds"` // how long the first of them has waited
 	Refused       int     `json:"refused"`        // that the ledger has not taken since the enforcer began
 	Away          bool    `json:"away"`           // the ledger cannot be reached
+	Listening     bool    `json:"listening"`      // recalls are heard
+	Recalled      uint64  `json:"recalled"`       // leases, since the enforcer began
 }
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) {
 	s := h.c.Enforcer.Status()
-	reply(w, http.StatusOK, Status{s.Reports, s.Bytes, s.Age.Seconds(), s.Refused, s.Away})
+	reply(w, http.StatusOK, Status{s.Reports, s.Bytes, s.Age.Seconds(), s.Refused, s.Away, s.Listening, s.Recalled})
 }
 
 // Call is the body of all calls; each takes the fields that it is about.

@@ -120,6 +120,8 @@ http:
       get: /v1/tenants/{tenant}/leases/{lease_id}
     - selector: creto.v1.WatchService.Watch
       get: /v1/tenants/{tenant}/watch
+    - selector: creto.v1.WatchService.WatchRecalls
+      get: /v1/tenants/{tenant}/watch/recalls/{holder}
 
     # Approvals
     - selector: creto.v1.OversightService.GetPolicy

@@ -430,6 +430,182 @@ func (x *QuotaThreshold) GetUsed() uint64 {
 	return 0
 }
 
+type WatchRecallsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Holder []byte                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	// The key that the holder signs with: its end recalls all leases. Empty: keys are not looked at.
+	KeyId []byte `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// The oldest lease that the holder spends from. All later ones are covered, also those still to be granted.
+	FromLeaseId   uint64 `protobuf:"varint,4,opt,name=from_lease_id,json=fromLeaseId,proto3" json:"from_lease_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchRecallsRequest) Reset() {
+	*x = WatchRecallsRequest{}
+	mi := &file_creto_v1_watch_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchRecallsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchRecallsRequest) ProtoMessage() {}
+
+func (x *WatchRecallsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_watch_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchRecallsRequest.ProtoReflect.Descriptor instead.
+func (*WatchRecallsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_watch_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *WatchRecallsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *WatchRecallsRequest) GetHolder() []byte {
+	if x != nil {
+		return x.Holder
+	}
+	return nil
+}
+
+func (x *WatchRecallsRequest) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *WatchRecallsRequest) GetFromLeaseId() uint64 {
+	if x != nil {
+		return x.FromLeaseId
+	}
+	return 0
+}
+
+type WatchRecallsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Recalls       []*Recall              `protobuf:"bytes,1,rep,name=recalls,proto3" json:"recalls,omitempty"`
+	Read          *ReadInfo              `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchRecallsResponse) Reset() {
+	*x = WatchRecallsResponse{}
+	mi := &file_creto_v1_watch_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchRecallsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchRecallsResponse) ProtoMessage() {}
+
+func (x *WatchRecallsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_watch_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchRecallsResponse.ProtoReflect.Descriptor instead.
+func (*WatchRecallsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_watch_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *WatchRecallsResponse) GetRecalls() []*Recall {
+	if x != nil {
+		return x.Recalls
+	}
+	return nil
+}
+
+func (x *WatchRecallsResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+// Recall asks for a lease back. Its units return with the holder's quota.close, not before.
+type Recall struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	// limit, shortage, closed or revoked. Obey others alike.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recall) Reset() {
+	*x = Recall{}
+	mi := &file_creto_v1_watch_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recall) ProtoMessage() {}
+
+func (x *Recall) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_watch_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recall.ProtoReflect.Descriptor instead.
+func (*Recall) Descriptor() ([]byte, []int) {
+	return file_creto_v1_watch_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Recall) GetLeaseId() uint64 {
+	if x != nil {
+		return x.LeaseId
+	}
+	return 0
+}
+
+func (x *Recall) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_creto_v1_watch_proto protoreflect.FileDescriptor
 
 const file_creto_v1_watch_proto_rawDesc = "" +
@@ -475,9 +651,21 @@ const file_creto_v1_watch_proto_rawDesc = "" +
 	"\x0fperiod_start_ns\x18\x04 \x01(\x03R\rperiodStartNs\x12\x18\n" +
 	"\apercent\x18\x05 \x01(\rR\apercent\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\x04R\x05limit\x12\x12\n" +
-	"\x04used\x18\a \x01(\x04R\x04used2J\n" +
+	"\x04used\x18\a \x01(\x04R\x04used\"\x9b\x01\n" +
+	"\x13WatchRecallsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1f\n" +
+	"\x06holder\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06holder\x12\x1e\n" +
+	"\x06key_id\x18\x03 \x01(\fB\a\xbaH\x04z\x02\x18 R\x05keyId\x12\"\n" +
+	"\rfrom_lease_id\x18\x04 \x01(\x04R\vfromLeaseId\"j\n" +
+	"\x14WatchRecallsResponse\x12*\n" +
+	"\arecalls\x18\x01 \x03(\v2\x10.creto.v1.RecallR\arecalls\x12&\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\";\n" +
+	"\x06Recall\x12\x19\n" +
+	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason2\x9b\x01\n" +
 	"\fWatchService\x12:\n" +
-	"\x05Watch\x12\x16.creto.v1.WatchRequest\x1a\x17.creto.v1.WatchResponse0\x01B7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x05Watch\x12\x16.creto.v1.WatchRequest\x1a\x17.creto.v1.WatchResponse0\x01\x12O\n" +
+	"\fWatchRecalls\x12\x1d.creto.v1.WatchRecallsRequest\x1a\x1e.creto.v1.WatchRecallsResponse0\x01B7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_watch_proto_rawDescOnce sync.Once
@@ -491,27 +679,35 @@ func file_creto_v1_watch_proto_rawDescGZIP() []byte {
 	return file_creto_v1_watch_proto_rawDescData
 }
 
-var file_creto_v1_watch_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_creto_v1_watch_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_creto_v1_watch_proto_goTypes = []any{
-	(*WatchRequest)(nil),   // 0: creto.v1.WatchRequest
-	(*WatchResponse)(nil),  // 1: creto.v1.WatchResponse
-	(*QuotaRefusal)(nil),   // 2: creto.v1.QuotaRefusal
-	(*QuotaThreshold)(nil), // 3: creto.v1.QuotaThreshold
-	(*Quantity)(nil),       // 4: creto.v1.Quantity
-	(*Counter)(nil),        // 5: creto.v1.Counter
+	(*WatchRequest)(nil),         // 0: creto.v1.WatchRequest
+	(*WatchResponse)(nil),        // 1: creto.v1.WatchResponse
+	(*QuotaRefusal)(nil),         // 2: creto.v1.QuotaRefusal
+	(*QuotaThreshold)(nil),       // 3: creto.v1.QuotaThreshold
+	(*WatchRecallsRequest)(nil),  // 4: creto.v1.WatchRecallsRequest
+	(*WatchRecallsResponse)(nil), // 5: creto.v1.WatchRecallsResponse
+	(*Recall)(nil),               // 6: creto.v1.Recall
+	(*Quantity)(nil),             // 7: creto.v1.Quantity
+	(*Counter)(nil),              // 8: creto.v1.Counter
+	(*ReadInfo)(nil),             // 9: creto.v1.ReadInfo
 }
 var file_creto_v1_watch_proto_depIdxs = []int32{
-	4, // 0: creto.v1.WatchResponse.used:type_name -> creto.v1.Quantity
+	7, // 0: creto.v1.WatchResponse.used:type_name -> creto.v1.Quantity
 	2, // 1: creto.v1.WatchResponse.refused:type_name -> creto.v1.QuotaRefusal
 	3, // 2: creto.v1.WatchResponse.threshold:type_name -> creto.v1.QuotaThreshold
-	5, // 3: creto.v1.WatchResponse.counters:type_name -> creto.v1.Counter
-	0, // 4: creto.v1.WatchService.Watch:input_type -> creto.v1.WatchRequest
-	1, // 5: creto.v1.WatchService.Watch:output_type -> creto.v1.WatchResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8, // 3: creto.v1.WatchResponse.counters:type_name -> creto.v1.Counter
+	6, // 4: creto.v1.WatchRecallsResponse.recalls:type_name -> creto.v1.Recall
+	9, // 5: creto.v1.WatchRecallsResponse.read:type_name -> creto.v1.ReadInfo
+	0, // 6: creto.v1.WatchService.Watch:input_type -> creto.v1.WatchRequest
+	4, // 7: creto.v1.WatchService.WatchRecalls:input_type -> creto.v1.WatchRecallsRequest
+	1, // 8: creto.v1.WatchService.Watch:output_type -> creto.v1.WatchResponse
+	5, // 9: creto.v1.WatchService.WatchRecalls:output_type -> creto.v1.WatchRecallsResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_watch_proto_init() }
@@ -529,7 +725,7 @@ func file_creto_v1_watch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_watch_proto_rawDesc), len(file_creto_v1_watch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

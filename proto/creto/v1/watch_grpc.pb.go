@@ -19,7 +19,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	WatchService_Watch_FullMethodName = "/creto.v1.WatchService/Watch"
+	WatchService_Watch_FullMethodName        = "/creto.v1.WatchService/Watch"
+	WatchService_WatchRecalls_FullMethodName = "/creto.v1.WatchService/WatchRecalls"
 )
 
 // WatchServiceClient is the client API for WatchService service.
@@ -31,6 +32,9 @@ type WatchServiceClient interface {
 	// Watch follows usage and quotas along the tenant's log, from any index on: a stream that ended goes on behind its last message, through
 	// any node, without a gap and without repetition.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
+	// WatchRecalls tells a holder which of its leases to stop spending from and to close, those recalled before the call included. A message
+	// comes at once and then at least every five seconds, also without recalls.
+	WatchRecalls(ctx context.Context, in *WatchRecallsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchRecallsResponse], error)
 }
 
 type watchServiceClient struct {
@@ -60,6 +64,25 @@ func (c *watchServiceClient) Watch(ctx context.Context, in *WatchRequest, opts .
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type WatchService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 
+func (c *watchServiceClient) WatchRecalls(ctx context.Context, in *WatchRecallsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchRecallsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &WatchService_ServiceDesc.Streams[1], WatchService_WatchRecalls_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchRecallsRequest, WatchRecallsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type WatchService_WatchRecallsClient = grpc.ServerStreamingClient[WatchRecallsResponse]
+
 // WatchServiceServer is the server API for WatchService service.
 // All implementations must embed UnimplementedWatchServiceServer
 // for forward compatibility.
@@ -69,6 +92,9 @@ type WatchServiceServer interface {
 	// Watch follows usage and quotas along the tenant's log, from any index on: a stream that ended goes on behind its last message, through
 	// any node, without a gap and without repetition.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
+	// WatchRecalls tells a holder which of its leases to stop spending from and to close, those recalled before the call included. A message
+	// comes at once and then at least every five seconds, also without recalls.
+	WatchRecalls(*WatchRecallsRequest, grpc.ServerStreamingServer[WatchRecallsResponse]) error
 	mustEmbedUnimplementedWatchServiceServer()
 }
 
@@ -81,6 +107,9 @@ type UnimplementedWatchServiceServer struct{}
 
 func (UnimplementedWatchServiceServer) Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
+}
+func (UnimplementedWatchServiceServer) WatchRecalls(*WatchRecallsRequest, grpc.ServerStreamingServer[WatchRecallsResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchRecalls not implemented")
 }
 func (UnimplementedWatchServiceServer) mustEmbedUnimplementedWatchServiceServer() {}
 func (UnimplementedWatchServiceServer) testEmbeddedByValue()                      {}
@@ -114,6 +143,17 @@ func _WatchService_Watch_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type WatchService_WatchServer = grpc.ServerStreamingServer[WatchResponse]
 
+func _WatchService_WatchRecalls_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchRecallsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(WatchServiceServer).WatchRecalls(m, &grpc.GenericServerStream[WatchRecallsRequest, WatchRecallsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type WatchService_WatchRecallsServer = grpc.ServerStreamingServer[WatchRecallsResponse]
+
 // WatchService_ServiceDesc is the grpc.ServiceDesc for WatchService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -125,6 +165,11 @@ var WatchService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Watch",
 			Handler:       _WatchService_Watch_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "WatchRecalls",
+			Handler:       _WatchService_WatchRecalls_Handler,
 			ServerStreams: true,
 		},
 	},

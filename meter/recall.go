@@ -1,0 +1,66 @@
+package meter
+
+import (
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// Shortage names a quota that has refused units which its open leases could supply.
+type Shortage struct {
+	link   bool
+	id     nhi.ID
+	meter  string
+	period kind.Period
+}
+
+// ShortageOf returns the shortage that a refusal shows. There is none if the ask would fail even with all leases returned.
+func ShortageOf(r *kind.Refusal) (Shortage, bool) {
+	s := Shortage{id: r.Account, meter: r.Meter, period: r.Period}
+	if !r.Link.IsZero() {
+		s.link, s.id = true, registry.BudgetCounter(r.Link)
+	}
+	return s, r.Open > 0 && addSat(r.Remaining, r.Open) >= r.Want
+}
+
+// Recall says why accounts and quotas want a lease back at a stamp; "" if they do not. shortages has the index of the latest refusal of each.
+// It is a query: nothing in Apply depends on it.
+func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage]uint64) kind.RecallReason {
+	c := m.charges(v, ledger.Stamp{Time: at})
+	defer c.recycle()
+	if l.State == LeaseWrittenOff || c.open(l.Account, nil, false) != nil {
+		return kind.RecallClosed
+	}
+	var buf [MaxCounters]int
+	list, refused := c.list(l.Meter, buf[:0]) // without the budgets of links, which never change
+	if refused != nil || slices.ContainsFunc(list, func(i int) bool { return c.outdates(&c.counters[i], l) }) {
+		return kind.RecallLimit
+	}
+	for _, k := range l.charges {
+		if k.holds && l.unsettled() > 0 && shortages[Shortage{k.link, k.id, l.Meter, k.inst.Period}] > l.leaf() {
+			return kind.RecallShortage
+		}
+	}
+	return ""
+}
+
+// leaf is the index of the leaf that granted the lease.
+func (l *Lease) leaf() uint64 { return l.ID & (1<<leaseShift - 1) }
+
+// outdates says whether a counter that a spend would touch now has not agreed to the lease as it stands now.
+func (c *charges) outdates(k *counter, l *Lease) bool {
+	if !k.refuses() {
+		return false
+	}
+	if q := c.quotaOf(k.id, k.meter, k.inst.Period); q != nil && q.Set > l.leaf() {
+		return true
+	}
+	if !slices.Contains(l.charges, k.counterRef) { // the account has moved, or the quota has stopped observing
+		return true
+	}
+	// A raise has ended.
+	return k.holds && k.room() == 0 && subSat(addSat(k.taken(), k.others()), k.covered) > addSat(k.limit, k.carried)
+}
