@@ -60,7 +60,7 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 	if e.Leaf, err = verify.DecodeLeaf(raw); err != nil {
 		return nil, store.Corrupt("leaf %d of slot %d: %v", index, slot, err)
 	}
-	if e.Position, e.Detail, e.Payload, err = s.payload(slot, e.Leaf); err != nil {
+	if e.Position, e.Detail, e.Payload, err = readPayload(s.rows.Row, slot, e.Leaf); err != nil {
 		return nil, err
 	}
 	if len(e.Detail) > 0 && DetailDigest(e.Detail) != e.Leaf.Outcome.Detail {
@@ -95,12 +95,12 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 
 // Payload returns the event of a leaf, or a system leaf's body, and its detail, without what else is kept beside it.
 func (s *Snapshot) Payload(slot uint32, leaf *verify.Leaf) (payload, detail []byte, err error) {
-	_, detail, payload, err = s.payload(slot, leaf)
+	_, detail, payload, err = readPayload(s.rows.Row, slot, leaf)
 	return payload, detail, err
 }
 
-func (s *Snapshot) payload(slot uint32, leaf *verify.Leaf) (position int, detail, payload []byte, err error) {
-	b, ok, err := s.rows.Row(store.IndexKey(nil, store.TablePayloads, slot, leaf.Index))
+func readPayload(row store.RowFunc, slot uint32, leaf *verify.Leaf) (position int, detail, payload []byte, err error) {
+	b, ok, err := row(store.IndexKey(nil, store.TablePayloads, slot, leaf.Index))
 	if err != nil {
 		return 0, nil, nil, err
 	}

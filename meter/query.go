@@ -11,13 +11,14 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// MaxCells bounds how many usage cells one query reads, and MaxRows how many rows it answers with.
+// MaxCells bounds how many usage cells a query without Progress reads, and MaxRows how many rows it answers with.
 const (
-	MaxCells = 500_000
+	MaxCells = scan.Short
 	MaxRows  = 10_000
 )
 
@@ -160,6 +161,8 @@ type UsageQuery struct {
 	Window   kind.Period // rows per Hour or Day; 0 = one row for the whole window
 
 	ByAccount, ByAgent, ByLink bool // what else rows are split by; they are always split by meter
+
+	Progress scan.Progress // lifts the bound on cells
 }
 
 // UsageRow is one sum.
@@ -236,7 +239,7 @@ type usageScan struct {
 	from, to int64
 	sums     map[UsageRow]*usageSum
 	under    map[nhi.LinkID]bool // whether a link is q.Link or lies below it
-	cells    int
+	cells    uint64
 }
 
 func (s *usageScan) run() error {
@@ -247,11 +250,15 @@ func (s *usageScan) run() error {
 		if k.hour >= s.to {
 			return false
 		}
-		if s.cells++; s.cells > MaxCells {
+		switch s.cells++; {
+		case s.q.Progress == nil && s.cells > MaxCells:
 			err = ErrTooWide
-			return false
+		case s.q.Progress != nil && s.cells%scan.Step == 0:
+			err = s.q.Progress(s.cells, 0)
 		}
-		err = s.cell(key, value, &k)
+		if err == nil {
+			err = s.cell(key, value, &k)
+		}
 		return err == nil
 	})
 	return err
@@ -301,7 +308,7 @@ func (s *usageScan) isUnder(link nhi.LinkID) bool {
 	if under, known := s.under[link]; known || link == (nhi.LinkID{}) {
 		return under
 	}
-	if s.under == nil {
+	if s.under == nil || len(s.under) >= MaxCells {
 		s.under = make(map[nhi.LinkID]bool)
 	}
 	links, err := registry.Walk(ledger.RegistryView(s.v), link, s.v.NextIndex())

@@ -180,3 +180,27 @@ func TestRepeatable(t *testing.T) {
 		t.Errorf("two runs differ:\n%s", diff)
 	}
 }
+
+// manyCells shows each cell more often than one call reads.
+type manyCells struct{ ledger.View }
+
+func (v manyCells) Scan(t ledger.Table, prefix, from []byte, reverse bool, fn func(key, value []byte) bool) {
+	v.View.Scan(t, prefix, from, reverse, func(key, value []byte) bool {
+		for i := 0; i <= MaxCells && fn(key, value); i++ {
+		}
+		return false
+	})
+}
+
+func TestUsageOfMoreCellsThanACallReads(t *testing.T) {
+	w := newWorld(t)
+	w.ok(w.do(event(kind.Usage, acctTeam, must[[]byte](t)(kind.UsageBody{Quantities: []verify.Quantity{{Meter: "tok", N: 1}}}.Encode()))))
+	q, told := UsageQuery{To: w.now + 1}, false
+	if _, err := w.m.QueryUsage(manyCells{w.v}, q, w.now); !errors.Is(err, ErrTooWide) {
+		t.Errorf("got %v, want ErrTooWide", err)
+	}
+	q.Progress = func(_, _ uint64) error { told = true; return nil }
+	if u, err := w.m.QueryUsage(manyCells{w.v}, q, w.now); err != nil || u.Rows[0].Sum != MaxCells+1 || !told {
+		t.Errorf("got %+v, %v, progress %t, want all cells and progress", u, err, told)
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -28,14 +29,15 @@ type Reads interface {
 }
 
 // RegisterService registers MeterService, which answers from reads. It offers no writes: those are signed events.
-func (m *Meter) RegisterService(r grpc.ServiceRegistrar, reads Reads) {
-	cretov1.RegisterMeterServiceServer(r, &service{meter: m, reads: reads})
+func (m *Meter) RegisterService(r grpc.ServiceRegistrar, reads Reads, scans *scan.Queue) {
+	cretov1.RegisterMeterServiceServer(r, &service{meter: m, reads: reads, scans: scans})
 }
 
 type service struct {
 	cretov1.UnsafeMeterServiceServer
 	meter *Meter
 	reads Reads
+	scans *scan.Queue
 }
 
 var _ cretov1.MeterServiceServer = (*service)(nil)
@@ -138,11 +140,23 @@ func (c *Counter) Proto() *cretov1.Counter {
 
 // QueryUsage returns exact sums and counts.
 func (s *service) QueryUsage(ctx context.Context, req *cretov1.QueryUsageRequest) (*cretov1.QueryUsageResponse, error) {
+	return s.queryUsage(ctx, req, nil)
+}
+
+// StreamUsage is QueryUsage for a window of any size.
+func (s *service) StreamUsage(req *cretov1.QueryUsageRequest, stream grpc.ServerStreamingServer[cretov1.QueryUsageResponse]) error {
+	news := func(p *cretov1.Progress) *cretov1.QueryUsageResponse { return &cretov1.QueryUsageResponse{Progress: p} }
+	return scan.Answer(s.scans, stream, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryUsageResponse, error) {
+		return s.queryUsage(stream.Context(), req, p)
+	})
+}
+
+func (s *service) queryUsage(ctx context.Context, req *cretov1.QueryUsageRequest, progress scan.Progress) (*cretov1.QueryUsageResponse, error) {
 	tenant, err := parseID("tenant", req.GetTenant(), false)
 	if err != nil {
 		return nil, err
 	}
-	q := UsageQuery{Meter: req.GetMeter(), From: req.GetFromTimeNs(), To: req.GetToTimeNs()}
+	q := UsageQuery{Meter: req.GetMeter(), From: req.GetFromTimeNs(), To: req.GetToTimeNs(), Progress: progress}
 	if q.Account, err = parseID("account", req.GetAccount(), true); err != nil {
 		return nil, err
 	}

@@ -3,17 +3,34 @@ package meter
 import (
 	"context"
 
+	"google.golang.org/grpc"
+
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/scan"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // QueryDelegation returns usage along delegation chains.
 func (s *service) QueryDelegation(ctx context.Context, req *cretov1.QueryDelegationRequest) (*cretov1.QueryDelegationResponse, error) {
+	return s.queryDelegation(ctx, req, nil)
+}
+
+// StreamDelegation is QueryDelegation for a window of any size.
+func (s *service) StreamDelegation(req *cretov1.QueryDelegationRequest, stream grpc.ServerStreamingServer[cretov1.QueryDelegationResponse]) error {
+	news := func(p *cretov1.Progress) *cretov1.QueryDelegationResponse {
+		return &cretov1.QueryDelegationResponse{Progress: p}
+	}
+	return scan.Answer(s.scans, stream, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryDelegationResponse, error) {
+		return s.queryDelegation(stream.Context(), req, p)
+	})
+}
+
+func (s *service) queryDelegation(ctx context.Context, req *cretov1.QueryDelegationRequest, progress scan.Progress) (*cretov1.QueryDelegationResponse, error) {
 	tenant, err := parseID("tenant", req.GetTenant(), false)
 	if err != nil {
 		return nil, err
 	}
-	q := UsageQuery{Meter: req.GetMeter(), From: req.GetFromTimeNs(), To: req.GetToTimeNs()}
+	q := UsageQuery{Meter: req.GetMeter(), From: req.GetFromTimeNs(), To: req.GetToTimeNs(), Progress: progress}
 	if q.Account, err = parseID("account", req.GetAccount(), true); err != nil {
 		return nil, err
 	}

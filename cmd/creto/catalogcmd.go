@@ -240,20 +240,21 @@ type meterRow struct {
 	Unit  string            `json:"unit,omitempty"`
 	Exact bool              `json:"exact"`
 	Count count             `json:"count"`
+	AsOf  asOf              `json:"as_of" table:"-"`
 }
 
 func (v meterRow) quietID() string { return v.Value }
 
 func (a *app) meterQueryCmd() *cobra.Command {
 	var o struct {
-		from, to, window, zone string
-		groupBy, filters       []string
-		stale                  bool
+		from, to, window, zone, agent string
+		groupBy, filters              []string
+		stale                         bool
 	}
 	c := &cobra.Command{
 		Use: "query NAME", Short: "Add up what a meter comes to, by the dimensions of its events",
 		Long: `Add up what a meter comes to, as its definition says, at --account and below it (default: the whole tenant). It reads the events themselves,
-at most 100,000: "creto usage query" is faster where sums by account and agent are enough.`,
+however many: "creto usage query" is faster where sums by account and agent are enough.`,
 		Example: "  creto meter query llm_tokens_input --from 24h --group-by model\n  creto meter query gpu_seconds --from 2026-11-01 --window day --filter model=a,b",
 		Args:    exactly("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -274,42 +275,48 @@ at most 100,000: "creto usage query" is faster where sums by account and agent a
 					return &cretov1.MeterFilter{Dimension: f.Dimension, Values: f.Values}
 				}),
 			}
-			if !a.settings.account.IsZero() {
-				req.Account = [][]byte{a.settings.account[:]}
-			}
-			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				req.Tenant = tenant
-				r, err := cretov1.NewCatalogServiceClient(cl).QueryMeter(ctx, req)
+			if o.agent != "" {
+				id, err := parseID("--agent", o.agent)
 				if err != nil {
 					return err
 				}
-				if !r.GetWhole() {
-					a.say("events of this time have been pruned: their usage is missing here, and stands in creto usage query")
-				}
-				if r.GetUntilTimeNs() != 0 {
-					until := instantNs(r.GetUntilTimeNs())
-					a.say("this is not all: there are more events than one question reads, and only those before %s are counted. The rest: --from %s", until, until)
-				}
-				a.sayRead(r.GetRead())
-				return list(a, mapped(r.GetRows(), func(p *cretov1.MeterRow) meterRow {
-					v := meterRow{instantNs(p.GetFromTimeNs()), instantNs(p.GetToTimeNs()), nil, p.GetValue(), r.GetMeter().GetUnit(), p.GetExact(), count(p.GetCount())}
-					for i, name := range o.groupBy {
-						if v.Group == nil {
-							v.Group = make(map[string]string)
-						}
-						if i < len(p.GetGroup()) {
-							v.Group[name] = p.GetGroup()[i]
-						}
-					}
-					return v
-				}))
+				req.Agent = id[:]
+			}
+			if !a.settings.account.IsZero() {
+				req.Account = [][]byte{a.settings.account[:]}
+			}
+			var r *cretov1.QueryMeterResponse
+			err = a.longCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				req.Tenant = tenant
+				r, err = creto.Answer(ctx, cl, cretov1.NewCatalogServiceClient(cl).StreamMeter, req, progress)
+				return err
 			})
+			if err != nil {
+				return err
+			}
+			if !r.GetWhole() {
+				a.say("events of this time have been pruned: their usage is missing here, and stands in creto usage query")
+			}
+			a.sayRead(r.GetRead())
+			return list(a, mapped(r.GetRows(), func(p *cretov1.MeterRow) meterRow {
+				v := meterRow{instantNs(p.GetFromTimeNs()), instantNs(p.GetToTimeNs()), nil, p.GetValue(), r.GetMeter().GetUnit(), p.GetExact() && r.GetWhole(), count(p.GetCount()), asOfRead(r.GetRead())}
+				for i, name := range o.groupBy {
+					if v.Group == nil {
+						v.Group = make(map[string]string)
+					}
+					if i < len(p.GetGroup()) {
+						v.Group[name] = p.GetGroup()[i]
+					}
+				}
+				return v
+			}))
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
 	f.StringVar(&o.to, "to", "", "before this commit time")
 	f.StringVar(&o.window, "window", "", "a row for each minute, hour, day, week or month")
+	f.StringVar(&o.agent, "agent", "", "only what this agent reported")
 	f.StringVar(&o.zone, "zone", "", "time zone by whose clocks these begin (default: the tenant's)")
 	f.StringArrayVar(&o.groupBy, "group-by", nil, "dimension of the events, such as model; repeat it")
 	f.StringArrayVar(&o.filters, "filter", nil, "DIMENSION=VALUE,…: only events that have one of these values; repeat it")

@@ -42,6 +42,9 @@ func (a *app) dial(ctx context.Context) (*creto.Client, error) {
 		token = strings.TrimSpace(string(b))
 	}
 	c, err := creto.Dial(ctx, creto.Options{Addrs: s.addrs, CA: s.ca, Cert: s.cert, Key: s.key, Token: token})
+	if errors.Is(err, creto.ErrTokenText) {
+		return nil, usageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take what `creto token create` writes, not a key or a certificate")
+	}
 	if err != nil {
 		return nil, localError(err)
 	}

@@ -241,6 +241,9 @@ func (a *app) eventListCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if c.Flag("to-index").Changed && o.toIndex == 0 { // to the API, 0 is no bound
+				return list(a, []eventView{})
+			}
 			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewEventServiceClient(cl)
 				suspect := 0

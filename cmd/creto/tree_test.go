@@ -147,7 +147,7 @@ func TestStoppedCluster(t *testing.T) {
 		"invoice pay INV-1", "invoice dispute INV-1", "invoice void INV-1 --reason x", "invoice credit INV-1 --amount 1 --reason x",
 		"stripe set --meter tokens=x", "stripe show", "stripe link " + id + " cus_1", "stripe unlink " + id, "stripe customers", "stripe sent", "stripe cancel 1.0 --reason x",
 		"stripe problems", "stripe resolve 1.0", "usage tree --meter tokens",
-		"usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof",
+		"usage reverse 1 --reason wrong", "usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof",
 		"account close " + id, "account reopen " + id, "account move " + id + " --to " + strings.Repeat("b", 25) + "y", "diff -f wanted", "apply -f wanted --yes", "export -f files",
 		"quota share " + id + "/tokens/month " + id + " 1", "quota grant " + id + "/tokens/month +1 --expires 2100-01-01 --reason x", "quota raise " + id + "/tokens/month +1 --for 4h --reason x",
 		"quota request " + id + "/tokens/month +1 --for 4h --reason x", "event forward --kafka 127.0.0.1:1 --topic x --cursor c",

@@ -26,6 +26,8 @@ type usageRow struct {
 	Meter   string  `json:"meter,omitempty"`
 	Sum     count   `json:"sum"`
 	Count   count   `json:"count"`
+	Exact   bool    `json:"exact" table:"-"`
+	AsOf    asOf    `json:"as_of" table:"-"`
 }
 
 func (u usageRow) quietID() string { return u.Sum.String() }
@@ -102,7 +104,7 @@ func (a *app) usageAddCmd() *cobra.Command {
 	f.Uint64Var(&o.lease, "lease", 0, "lease that pays")
 	f.Uint64Var(&o.from, "from-seq", 0, "first of the lease's spends")
 	f.Uint64Var(&o.to, "to-seq", 0, "one past the last of the lease's spends")
-	f.StringVar(&o.answer, "answer", "", "file with a model's answer as its provider sent it, - for stdin: its tokens and its model are added")
+	f.StringVar(&o.answer, "answer", "", "file with a model's answer as its provider sent it, or the gen_ai attributes of its span, - for stdin: its tokens and its model are added")
 	f.StringVar(&o.subscription, "external-subscription", "", "charge the subscription that another system knows by this id")
 	f.StringVar(&o.customer, "external-customer", "", "charge the customer that another system knows by this id, or as this subject")
 	return c
@@ -186,7 +188,8 @@ answer then says that it is not exact. How long ago (90m, 24h) is taken back to 
 				req.LinkId = a.settings.link[:]
 			}
 			req.Consistency = consistency(o.stale)
-			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+			var r *cretov1.QueryUsageResponse
+			err = a.longCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
 				if req.ToTimeNs == 0 { // up to now, by consensus time
 					h, err := cretov1.NewLedgerServiceClient(cl).GetHeads(ctx, &cretov1.GetHeadsRequest{Tenant: tenant})
@@ -196,21 +199,22 @@ answer then says that it is not exact. How long ago (90m, 24h) is taken back to 
 					now := time.Unix(0, h.GetRead().GetTimeNs())
 					req.ToTimeNs = now.Truncate(time.Hour).Add(time.Hour).UnixNano()
 				}
-				r, err := cretov1.NewMeterServiceClient(cl).QueryUsage(ctx, req)
-				if err != nil {
-					return err
-				}
-				if !r.GetExact() {
-					a.say("these sums are not exact: %s", inexact(r.GetRows()))
-				}
-				a.sayRead(r.GetRead())
-				return list(a, mapped(r.GetRows(), func(p *cretov1.UsageRow) usageRow {
-					return usageRow{
-						instantNs(p.GetFromTimeNs()), instantNs(p.GetToTimeNs()), idOf(p.GetAccount()), idOf(p.GetAgent()), hashOf(p.GetLinkId()),
-						p.GetMeter(), count(p.GetSum()), count(p.GetCount()),
-					}
-				}))
+				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamUsage, req, progress)
+				return err
 			})
+			if err != nil {
+				return err
+			}
+			if !r.GetExact() {
+				a.say("these sums are not exact: %s", inexact(r.GetRows()))
+			}
+			a.sayRead(r.GetRead())
+			return list(a, mapped(r.GetRows(), func(p *cretov1.UsageRow) usageRow {
+				return usageRow{
+					instantNs(p.GetFromTimeNs()), instantNs(p.GetToTimeNs()), idOf(p.GetAccount()), idOf(p.GetAgent()), hashOf(p.GetLinkId()),
+					p.GetMeter(), count(p.GetSum()), count(p.GetCount()), r.GetExact(), asOfRead(r.GetRead()),
+				}
+			}))
 		},
 	}
 	f := c.Flags()

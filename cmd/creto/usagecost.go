@@ -23,6 +23,7 @@ type spentView struct {
 	Why      string        `json:"why,omitempty"`
 	Book     string        `json:"book_sha256"`
 	Problem  string        `json:"book_problem,omitempty"`
+	Reversed count         `json:"reversed_later,omitempty"`
 	AsOf     asOf          `json:"as_of"`
 	Products []chargeCost  `json:"products"`
 	Accounts []accountCost `json:"accounts"`
@@ -35,6 +36,10 @@ func (v spentView) quietID() string { return v.Rounded }
 type asOf struct {
 	Index count   `json:"index"` // leaves that there were
 	Time  instant `json:"time"`
+}
+
+func asOfRead(r *cretov1.ReadInfo) asOf {
+	return asOf{count(r.GetTreeSize()), instantNs(r.GetTimeNs())}
 }
 
 type chargeCost struct {
@@ -115,21 +120,26 @@ below, and to --link, if they are given: then it is their part of what the whole
 			if !a.settings.link.IsZero() {
 				req.LinkId = a.settings.link[:]
 			}
-			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+			var r *cretov1.QueryCostResponse
+			err = a.longCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
-				r, err := cretov1.NewCostServiceClient(cl).QueryCost(ctx, req)
-				if err != nil {
-					return err
-				}
-				a.sayRead(r.GetRead())
-				if !r.GetExact() {
-					a.say("not all that was spent: %s", r.GetWhy())
-				}
-				if r.GetBookProblem() != "" {
-					a.say("caution: %s", r.GetBookProblem())
-				}
-				return a.showSpent(costOf(r))
+				r, err = creto.Answer(ctx, cl, cretov1.NewCostServiceClient(cl).StreamCost, req, progress)
+				return err
 			})
+			if err != nil {
+				return err
+			}
+			a.sayRead(r.GetRead())
+			if !r.GetExact() {
+				a.say("not all that was spent: %s", r.GetWhy())
+			}
+			if n := r.GetReversedLater(); n > 0 {
+				a.say("without what was reversed after this time (reports: %d): its invoice and its proof have that, and a later invoice adjusts it", n)
+			}
+			if r.GetBookProblem() != "" {
+				a.say("caution: %s", r.GetBookProblem())
+			}
+			return a.showSpent(costOf(r))
 		},
 	}
 	o.flags(c)
@@ -140,7 +150,7 @@ below, and to --link, if they are given: then it is their part of what the whole
 func costOf(r *cretov1.QueryCostResponse) spentView {
 	v := spentView{
 		Amount: r.GetAmount(), Rounded: r.GetRounded(), Currency: r.GetCurrency(), Exact: r.GetExact(), Why: r.GetWhy(), Book: hashOf(r.GetBookSha256()), Problem: r.GetBookProblem(),
-		AsOf: asOf{count(r.GetRead().GetTreeSize()), instantNs(r.GetRead().GetTimeNs())}, Products: []chargeCost{},
+		AsOf: asOfRead(r.GetRead()), Reversed: count(r.GetReversedLater()), Products: []chargeCost{},
 		Accounts: mapped(r.GetAccounts(), func(p *cretov1.AccountCost) accountCost {
 			return accountCost{idOf(p.GetAccount()), p.GetDirect(), p.GetTotal(), p.GetDepth(), idOf(p.GetParent())}
 		}),

@@ -22,6 +22,8 @@ type delegatedRow struct {
 	Issuer      string `json:"issuer"`
 	Parent      string `json:"parent,omitempty"`
 	Link        string `json:"link,omitempty"`
+	Exact       bool   `json:"exact" table:"-"`
+	AsOf        asOf   `json:"as_of" table:"-"`
 }
 
 func (r delegatedRow) quietID() string { return r.Link }
@@ -50,34 +52,36 @@ revoked or moved since changes them. Limited to --account and below, and to --li
 			if !a.settings.link.IsZero() {
 				req.LinkId = a.settings.link[:]
 			}
-			return a.tenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+			var r *cretov1.QueryDelegationResponse
+			err = a.longCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
 				if req.ToTimeNs == 0 {
 					req.ToTimeNs = time.Now().Truncate(time.Hour).Add(24 * time.Hour).UnixNano()
 				}
-				r, err := cretov1.NewMeterServiceClient(cl).QueryDelegation(ctx, req)
-				if err != nil {
-					return err
-				}
-				if !r.GetExact() {
-					a.say("these sums are not exact: %s", inexact(nil))
-				}
-				a.sayRead(r.GetRead())
-				draw := a.settings.output == "table"
-				return list(a, mapped(r.GetRows(), func(p *cretov1.DelegatedUsage) delegatedRow {
-					row := delegatedRow{
-						idOf(p.GetSubject()), p.GetMeter(), count(p.GetDirect()), count(p.GetTotal()), count(p.GetTotalCount()), p.GetDepth(),
-						idOf(p.GetIssuer()), hashOf(p.GetParent()), hashOf(p.GetLinkId()),
-					}
-					switch {
-					case draw && row.Link == "":
-						row.Who = "(for themselves)"
-					case draw && row.Depth > 0:
-						row.Who = strings.Repeat("  ", int(row.Depth)-1) + "└ " + row.Who
-					}
-					return row
-				}))
+				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamDelegation, req, progress)
+				return err
 			})
+			if err != nil {
+				return err
+			}
+			if !r.GetExact() {
+				a.say("these sums are not exact: %s", inexact(nil))
+			}
+			a.sayRead(r.GetRead())
+			draw := a.settings.output == "table"
+			return list(a, mapped(r.GetRows(), func(p *cretov1.DelegatedUsage) delegatedRow {
+				row := delegatedRow{
+					idOf(p.GetSubject()), p.GetMeter(), count(p.GetDirect()), count(p.GetTotal()), count(p.GetTotalCount()), p.GetDepth(),
+					idOf(p.GetIssuer()), hashOf(p.GetParent()), hashOf(p.GetLinkId()), r.GetExact(), asOfRead(r.GetRead()),
+				}
+				switch {
+				case draw && row.Link == "":
+					row.Who = "(for themselves)"
+				case draw && row.Depth > 0:
+					row.Who = strings.Repeat("  ", int(row.Depth)-1) + "└ " + row.Who
+				}
+				return row
+			}))
 		},
 	}
 	f := c.Flags()

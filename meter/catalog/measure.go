@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -21,6 +21,8 @@ import (
 const (
 	MaxEvents = 100_000
 	MaxRows   = 10_000
+
+	maxKeys = 1 << 20 // different values that the unique counts of all rows remember together
 )
 
 // Errors of questions.
@@ -45,12 +47,14 @@ func (e *ScaleError) Error() string {
 type Question struct {
 	Meter    string
 	Accounts []nhi.ID      // with their descendants; none = the whole tenant
+	Agent    nhi.ID        // zero = all
 	From, To int64         // ns of consensus time, half-open; To 0 = up to now
 	Window   kind.Period   // a row for each instance; 0 = one row for the whole time
 	Minutes  bool          // a row for each minute, with Window 0
 	Zone     string        // by whose clocks windows begin; empty = the tenant's
 	GroupBy  []string      // dimensions
 	Filters  []kind.Filter // besides those of the definition
+	Progress scan.Progress // lifts the bounds on leaves and events
 
 	most uint64 // leaves to read instead of MaxLeaves, and of sums; for tests
 }
@@ -72,7 +76,7 @@ type Answer struct {
 }
 
 // Measure answers a question. now is the stamp that the snapshot reflects. Where the sums by the hour do not say it, it reads the events of
-// the window, up to a bound.
+// the window: without Progress, up to a bound.
 func Measure(ctx context.Context, m *meter.Meter, s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*Answer, error) {
 	v, err := s.View(t)
 	if err != nil {
@@ -125,6 +129,7 @@ type measuring struct {
 	back   map[uint64]uint64 // those that are void or reversed
 	until  int64             // where the answer ends
 	rows   map[string]*Row
+	keys   int             // that they remember
 	under  map[nhi.ID]bool // whether an account is one of the question's or lies below one
 }
 
@@ -181,19 +186,19 @@ func meaning(v ledger.View, name string, index uint64) Definition {
 
 // read goes through the leaves of the window, which is faster than to look for those of some kinds if most are of one of them.
 func (w *measuring) read(ctx context.Context, first uint64) error {
-	end := min(w.end, first+cmp.Or(w.q.most, MaxLeaves))
-	err := w.snap.Leaves(w.tenant.Slot, first, end, func(index uint64, raw []byte) error {
-		if index%1024 == 0 && ctx.Err() != nil {
-			return ctx.Err()
+	end := w.end
+	if w.q.Progress == nil {
+		end = min(end, first+cmp.Or(w.q.most, MaxLeaves))
+	}
+	wants := func(l *verify.Leaf) bool {
+		_, counts := w.rule.Sample(l)
+		return counts && w.asks(l)
+	}
+	err := w.snap.Walk(w.tenant.Slot, first, end, wants, func(leaf *verify.Leaf, payload, detail []byte) error {
+		if err := w.q.Progress.At(ctx, leaf.Index-first, end-first); err != nil || !w.rule.Takes(leaf.Kind) {
+			return err
 		}
-		leaf, err := verify.DecodeLeaf(bytes.Clone(raw))
-		if err != nil {
-			return fmt.Errorf("read leaf %d: %w", index, err)
-		}
-		if !w.rule.Takes(leaf.Kind) {
-			return nil
-		}
-		return w.event(&ledger.StoredEvent{Slot: w.tenant.Slot, Index: index, Leaf: leaf})
+		return w.event(&ledger.StoredEvent{Slot: w.tenant.Slot, Index: leaf.Index, Leaf: leaf, Payload: payload, Detail: detail})
 	})
 	if err != nil || end == w.end {
 		return err
@@ -212,7 +217,7 @@ func (w *measuring) read(ctx context.Context, first uint64) error {
 
 // list reads the events of the definition's kind, which may be few among many.
 func (w *measuring) list(ctx context.Context) error {
-	read := 0
+	read := uint64(0)
 	q := ledger.Query{Kind: w.rule.Kind, FromTime: w.q.From, ToTime: w.q.To, Limit: ledger.MaxPage}
 	for {
 		page, err := w.snap.List(w.tenant.Slot, q)
@@ -220,7 +225,10 @@ func (w *measuring) list(ctx context.Context) error {
 			return fmt.Errorf("read events: %w", err)
 		}
 		for _, e := range page.Events {
-			if read++; read > MaxEvents {
+			if err := w.q.Progress.At(ctx, read, 0); err != nil {
+				return err
+			}
+			if read++; w.q.Progress == nil && read > cmp.Or(w.q.most, MaxEvents) {
 				w.until = e.Leaf.Time
 				return nil
 			}
@@ -245,11 +253,8 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 	if _, back := w.back[e.Index]; back {
 		return nil
 	}
-	if e.Payload == nil && w.asks(e.Leaf) {
-		var err error
-		if e.Payload, e.Detail, err = w.snap.Payload(w.tenant.Slot, e.Leaf); err != nil {
-			return err
-		}
+	if !w.q.Agent.IsZero() && w.agent(e.Leaf) != w.q.Agent {
+		return nil
 	}
 	dims, err := dimensionsOf(e)
 	if err != nil {
@@ -267,7 +272,11 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 	if err != nil {
 		return err
 	}
+	w.keys -= r.Keys()
 	r.Add(s)
+	if w.keys += r.Keys(); w.keys > maxKeys {
+		return ErrTooWide
+	}
 	return nil
 }
 

@@ -99,6 +99,11 @@ func TestMeasure(t *testing.T) {
 		{"events that pass", Question{Meter: "calls"}, "=2/2"},
 		{"the largest of another quantity", Question{Meter: "most", Accounts: []nhi.ID{team}}, "=30/2"},
 		{"events of another kind", Question{Meter: "accounts"}, "=2/2"},
+		{"of an agent", Question{Meter: "most", Agent: f.Authority.ID}, "=30/3"},
+		{"of another agent", Question{Meter: "most", Agent: nhi.ID{1}}, ""},
+		{"of another agent, by sums", Question{Meter: "tok", Agent: nhi.ID{1}}, ""},
+		{"more leaves than a call reads", Question{Meter: "users", most: 1, Progress: func(_, _ uint64) error { return nil }}, "=2/3"},
+		{"more events than a call reads", Question{Meter: "accounts", most: 1, Progress: func(_, _ uint64) error { return nil }}, "=2/2"},
 		{"nothing", Question{Meter: "other"}, ""},
 	} {
 		got, err := ask(t, f, c.q)

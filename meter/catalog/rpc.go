@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -29,8 +30,8 @@ type Logs interface {
 }
 
 // RegisterService registers CatalogService, which answers from reads and logs. It offers no writes: those are signed events.
-func (c Catalog) RegisterService(r grpc.ServiceRegistrar, m *meter.Meter, reads meter.Reads, logs Logs) {
-	cretov1.RegisterCatalogServiceServer(r, &service{meter: m, reads: reads, logs: logs})
+func (c Catalog) RegisterService(r grpc.ServiceRegistrar, m *meter.Meter, reads meter.Reads, logs Logs, scans *scan.Queue) {
+	cretov1.RegisterCatalogServiceServer(r, &service{meter: m, reads: reads, logs: logs, scans: scans})
 }
 
 type service struct {
@@ -38,6 +39,7 @@ type service struct {
 	meter *meter.Meter
 	reads meter.Reads
 	logs  Logs
+	scans *scan.Queue
 }
 
 var _ cretov1.CatalogServiceServer = (*service)(nil)
@@ -140,17 +142,33 @@ func (d *Definition) proto() *cretov1.Meter {
 
 // QueryMeter adds up what a meter comes to.
 func (s *service) QueryMeter(ctx context.Context, req *cretov1.QueryMeterRequest) (*cretov1.QueryMeterResponse, error) {
+	return s.queryMeter(ctx, req, nil)
+}
+
+// StreamMeter is QueryMeter for a window of any size.
+func (s *service) StreamMeter(req *cretov1.QueryMeterRequest, stream grpc.ServerStreamingServer[cretov1.QueryMeterResponse]) error {
+	news := func(p *cretov1.Progress) *cretov1.QueryMeterResponse { return &cretov1.QueryMeterResponse{Progress: p} }
+	return scan.Answer(s.scans, stream, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryMeterResponse, error) {
+		return s.queryMeter(stream.Context(), req, p)
+	})
+}
+
+func (s *service) queryMeter(ctx context.Context, req *cretov1.QueryMeterRequest, progress scan.Progress) (*cretov1.QueryMeterResponse, error) {
 	tenant, err := tenantOf(req.GetTenant())
 	if err != nil {
 		return nil, err
 	}
-	q := Question{Meter: req.GetName(), From: req.GetFromTimeNs(), To: req.GetToTimeNs(), GroupBy: req.GetGroupBy(), Zone: req.GetZone()}
+	q := Question{Meter: req.GetName(), From: req.GetFromTimeNs(), To: req.GetToTimeNs(), Progress: progress, GroupBy: req.GetGroupBy(), Zone: req.GetZone()}
 	for _, id := range req.GetAccount() {
 		if len(id) != len(nhi.ID{}) {
 			return nil, status.Error(codes.InvalidArgument, "account is no id")
 		}
 		q.Accounts = append(q.Accounts, nhi.ID(id))
 	}
+	if n := len(req.GetAgent()); n != 0 && n != len(q.Agent) {
+		return nil, status.Error(codes.InvalidArgument, "agent is no id")
+	}
+	copy(q.Agent[:], req.GetAgent())
 	switch req.GetWindow() {
 	case "":
 	case "minute":

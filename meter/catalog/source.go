@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -52,4 +53,14 @@ func (w *measuring) isBelow(account nhi.ID) bool {
 		w.under[account] = under
 	}
 	return under
+}
+
+// agent is who used what a leaf reports, as sums by the hour have it: somebody else may write off its lease.
+func (w *measuring) agent(l *verify.Leaf) nhi.ID {
+	if l.Kind == kind.WriteOff && l.Lease != nil {
+		if lease, ok := meter.LookupLease(w.v, l.Lease.ID); ok {
+			return lease.Holder
+		}
+	}
+	return l.Agent
 }

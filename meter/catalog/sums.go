@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/scan"
 )
 
 // sums answers from what the meter adds up by the hour, and says whether it could: the question is about whole hours, for a sum or a count of
@@ -20,7 +21,7 @@ func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
 	if q.Minutes || q.Zone != "" && q.Zone != w.tenant.Zone { // hours are added up, of the tenant's zone
 		return false, nil
 	}
-	u := meter.UsageQuery{Meter: d.Quantity, From: q.From, To: q.To, ByAccount: len(q.Accounts) > 0}
+	u := meter.UsageQuery{Meter: d.Quantity, From: q.From, To: q.To, Agent: q.Agent, Progress: q.Progress, ByAccount: len(q.Accounts) > 0}
 	switch q.Window {
 	case 0:
 	case kind.Hour:
@@ -55,8 +56,8 @@ func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
 	return true, nil
 }
 
-// MaxLeaves is how many leaves a question reads that cannot be answered from sums.
-const MaxLeaves = 500_000
+// MaxLeaves is how many leaves a question without Progress reads that cannot be answered from sums.
+const MaxLeaves = scan.Short
 
 // complete says that an answer goes on to the end of the question.
 const complete = math.MaxInt64

@@ -1,7 +1,6 @@
 package cost
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,19 +17,21 @@ import (
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// MaxLeaves bounds how many leaves one question reads, and MaxRows how many rows a list of the answer has.
+// MaxLeaves bounds how many leaves a question without Progress reads, and MaxRows how many rows a list of the answer has.
 const (
-	MaxLeaves = 500_000
+	MaxLeaves = scan.Short
 	MaxRows   = 10_000
 )
 
 // Errors of questions.
 var (
-	ErrTooWide   = errors.New("question covers too much: narrow its window, or make an invoice of an exported log, which has no such bound")
+	ErrTooWide   = errors.New("question covers too much: narrow its window, account or link")
+	ErrLong      = errors.New("the window has more leaves than QueryCost reads: ask by StreamCost")
 	ErrNoAccount = errors.New("account does not exist")
 	ErrNoLink    = errors.New("link does not exist")
 )
@@ -41,6 +42,9 @@ type Question struct {
 	Link     nhi.LinkID // with the links below it; zero = all
 	From, To int64      // ns of consensus time, half-open; To 0 = up to now
 	Book     *price.Book
+	Progress scan.Progress // lifts the bound on leaves
+
+	most uint64 // instead of MaxLeaves; for tests
 }
 
 // Answer is what was spent. Lists are in the order of their trees, each row behind the one above it.
@@ -51,6 +55,8 @@ type Answer struct {
 	Links    []Link
 	// Whole says that no leaf of the window has been pruned.
 	Whole bool
+	// ReversedLater is how many of the tenant's leaves of the window were taken back after it. They are left out, as an adjustment leaves them out.
+	ReversedLater uint64
 }
 
 // Charge is what was used of a meter, by the charge that prices it; without a charge it has no price.
@@ -117,6 +123,11 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 		return nil, err
 	}
 	a.Whole = w.whole
+	for _, by := range w.back {
+		if by >= w.end {
+			a.ReversedLater++
+		}
+	}
 	for _, x := range charges {
 		a.Charges = append(a.Charges, *x)
 	}
@@ -191,8 +202,8 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 		return nil, err
 	}
 	w.whole, w.first = w.first >= since, min(max(w.first, since), w.end)
-	if w.end-w.first > MaxLeaves {
-		return nil, ErrTooWide
+	if q.Progress == nil && w.end-w.first > cmp.Or(q.most, MaxLeaves) {
+		return nil, ErrLong
 	}
 	w.back, err = s.TakenBack(t.Slot, w.first, w.end)
 	return w, err
@@ -213,26 +224,14 @@ func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoi
 			failed = fn(c)
 		}
 	})
-	for again := true; again; again = d.Again() {
-		err := w.snap.Leaves(w.tenant.Slot, w.first, w.end, func(index uint64, raw []byte) error {
-			if index%1024 == 0 && ctx.Err() != nil {
-				return ctx.Err()
-			}
-			leaf, err := verify.DecodeLeaf(bytes.Clone(raw))
-			if err != nil {
-				return fmt.Errorf("read leaf %d: %w", index, err)
-			}
-			var payload []byte
-			if d.Reads(leaf) {
-				if payload, _, err = w.snap.Payload(w.tenant.Slot, leaf); err != nil {
-					return err
-				}
-			}
-			return d.Add(leaf, payload)
-		})
-		if err != nil {
-			return nil, err
+	err := w.snap.Walk(w.tenant.Slot, w.first, w.end, d.Reads, func(leaf *verify.Leaf, payload, _ []byte) error {
+		if err := w.q.Progress.At(ctx, leaf.Index-w.first, w.end-w.first); err != nil {
+			return err
 		}
+		return d.Add(leaf, payload)
+	})
+	if err != nil {
+		return nil, err
 	}
 	inv, err := d.Finish(w.period(), nil)
 	return inv, errors.Join(failed, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -58,13 +59,18 @@ type house struct {
 	unknown        nhi.Digest
 }
 
-func newHouse(t testing.TB) *house {
+func newHouse(t testing.TB, configs ...func(*ledger.Config)) *house {
 	t.Helper()
 	m := meter.New()
 	f := ledgertest.NewWith(t, ledgertest.Options{
-		Level:  2,
-		Kinds:  slices.Concat(m.Kinds(), customer.New(m).Kinds(), catalog.New().Kinds(), []ledger.Kind{{Name: "approval.request", Handler: recorded{}}}),
-		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
+		Level: 2,
+		Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), catalog.New().Kinds(), []ledger.Kind{{Name: "approval.request", Handler: recorded{}}}),
+		Config: func(c *ledger.Config) {
+			c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
+			for _, change := range configs {
+				change(c)
+			}
+		},
 	})
 	book, err := price.ParseBook([]byte(bookText))
 	if err != nil {
@@ -392,11 +398,49 @@ func TestQueryRefuses(t *testing.T) {
 	}{
 		{"unknown account", t.Context(), Question{Account: nhi.ID{9}}, ErrNoAccount},
 		{"unknown link", t.Context(), Question{Link: nhi.LinkID{9}}, ErrNoLink},
+		{"more than a call reads", t.Context(), Question{most: 1}, ErrLong},
+		{"the same as a stream", t.Context(), Question{most: 1, Progress: func(_, _ uint64) error { return nil }}, nil},
+		{"a stream whose time is over", t.Context(), Question{Progress: func(_, _ uint64) error { return scan.ErrTooLong }}, scan.ErrTooLong},
 		{"nobody waits", gone, Question{}, context.Canceled},
 	} {
 		c.q.Book = h.book
 		if _, err := Query(c.ctx, s, tenant, c.q, h.Now); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 		}
+	}
+}
+
+// A reversed report costs nothing, whenever it was reversed. A proof can only leave out what its own log reverses.
+func TestReversedCosts(t *testing.T) {
+	h := newHouse(t)
+	do := func(name string, body any) uint64 {
+		s := h.Event(h.Authority, name, body)
+		s.Event.Account = h.red
+		return h.Accepted(h.Submit(s)...).Index
+	}
+	use := func(n uint64) uint64 {
+		return do(kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "llm_tokens_input", N: n}}})
+	}
+	use(2)
+	do(kind.Reverse, kind.ReverseBody{Index: use(20), Reason: "at once"})
+	wrong := use(200)
+	to := h.seal()
+	do(kind.Reverse, kind.ReverseBody{Index: wrong, Reason: "later"})
+	if a := h.ask(Question{Account: h.red, To: to}); a.Amount.String() != "1" || a.ReversedLater != 1 {
+		t.Errorf("got %s without %d reports, want 1 without 1", a.Amount, a.ReversedLater)
+	}
+	s := h.Read()
+	defer s.Close()
+	tenant, err := s.Tenant(h.Tenant)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := Figure(t.Context(), s, tenant, Question{Account: h.red, From: h.begin, To: to, Book: h.book}, "", h.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head, err := invoice.EncodeProof(f, h.book)
+	if problem := h.prove(append(head, h.log(to)...)); err != nil || problem != "" || f.Amount != "101" {
+		t.Errorf("got %s, %v, %q, want 101 proved", f.Amount, err, problem)
 	}
 }

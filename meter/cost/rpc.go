@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -35,14 +36,15 @@ type Exports interface {
 }
 
 // RegisterService registers CostService.
-func RegisterService(r grpc.ServiceRegistrar, logs Logs, exports Exports) {
-	cretov1.RegisterCostServiceServer(r, &service{logs: logs, exports: exports})
+func RegisterService(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue) {
+	cretov1.RegisterCostServiceServer(r, &service{logs: logs, exports: exports, scans: scans})
 }
 
 type service struct {
 	cretov1.UnsafeCostServiceServer
 	logs    Logs
 	exports Exports
+	scans   *scan.Queue
 }
 
 var _ cretov1.CostServiceServer = (*service)(nil)
@@ -69,6 +71,8 @@ func toStatus(err error) error {
 		return status.Error(codes.NotFound, ErrNoAccount.Error())
 	case errors.Is(err, ErrNoLink):
 		return status.Error(codes.NotFound, ErrNoLink.Error())
+	case errors.Is(err, ErrLong):
+		return status.Error(codes.OutOfRange, ErrLong.Error())
 	case errors.Is(err, ErrTooWide), errors.Is(err, invoice.ErrTooMany), errors.Is(err, invoice.ErrFigureSize):
 		return status.Error(codes.OutOfRange, ErrTooWide.Error())
 	}
@@ -101,10 +105,23 @@ func question(req interface {
 
 // QueryCost says what was spent, by product, account and delegation.
 func (s *service) QueryCost(ctx context.Context, req *cretov1.QueryCostRequest) (*cretov1.QueryCostResponse, error) {
+	return s.queryCost(ctx, req, nil)
+}
+
+// StreamCost is QueryCost for a window of any size.
+func (s *service) StreamCost(req *cretov1.QueryCostRequest, stream grpc.ServerStreamingServer[cretov1.QueryCostResponse]) error {
+	news := func(p *cretov1.Progress) *cretov1.QueryCostResponse { return &cretov1.QueryCostResponse{Progress: p} }
+	return scan.Answer(s.scans, stream, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryCostResponse, error) {
+		return s.queryCost(stream.Context(), req, p)
+	})
+}
+
+func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, progress scan.Progress) (*cretov1.QueryCostResponse, error) {
 	tenant, q, err := question(req)
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	q.Progress = progress
 	res := &cretov1.QueryCostResponse{Currency: q.Book.Currency}
 	err = s.logs.Snapshot(ctx, tenant, req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		a, err := Query(ctx, snap, t, q, info.GetTimeNs())
@@ -140,6 +157,7 @@ func bookProblem(v ledger.View, q Question, now int64) string {
 func (a *Answer) fill(res *cretov1.QueryCostResponse, b *price.Book) {
 	sum := b.Hash()
 	res.Amount, res.Rounded, res.BookSha256, res.Exact = a.Amount.String(), b.Text(a.Amount), sum[:], a.Whole
+	res.ReversedLater = a.ReversedLater
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"
 	}
@@ -191,7 +209,11 @@ func (s *service) GetCostProof(req *cretov1.GetCostProofRequest, stream grpc.Ser
 		if q.To > info.GetTimeNs() {
 			return &kind.InvalidError{Field: "to", Reason: "is not before " + time.Unix(0, info.GetTimeNs()).UTC().Format(time.RFC3339Nano) + ": what is still to come cannot be proved"}
 		}
-		f, err := Figure(ctx, snap, t, q, req.GetMeter(), info.GetTimeNs())
+		news := func(done, total uint64) *cretov1.ExportChunk { return &cretov1.ExportChunk{Done: done, Total: total} }
+		f, err := scan.Run(s.scans, stream, tenant[:], news, func(p scan.Progress) (*invoice.Figure, error) {
+			q.Progress = p
+			return Figure(ctx, snap, t, q, req.GetMeter(), info.GetTimeNs())
+		})
 		if err == nil {
 			head, err = invoice.EncodeProof(f, q.Book)
 		}
@@ -203,7 +225,7 @@ func (s *service) GetCostProof(req *cretov1.GetCostProofRequest, stream grpc.Ser
 	return s.exports.Export(&cretov1.ExportRequest{Tenant: tenant[:], FromTimeNs: q.From, ToTimeNs: q.To, WithPayloads: true}, &headed{stream, head})
 }
 
-// headed sends something before the first chunk of an export. As long as an export can be refused nothing is sent, so that clients try again.
+// headed sends something before the first chunk of an export. As long as an export can be refused nothing of the file is sent, so that clients try again.
 type headed struct {
 	grpc.ServerStreamingServer[cretov1.ExportChunk]
 	head []byte

@@ -178,3 +178,10 @@ func TestParseResponse(t *testing.T) {
 		t.Errorf("without usage: got %v, want %v", err, ErrUnknown)
 	}
 }
+
+func TestAttributesInPlaceOfAnAnswer(t *testing.T) {
+	c, err := ParseResponse([]byte(`{"gen_ai.provider.name": "p", "gen_ai.usage.output_tokens": 9, "gen_ai.usage.reasoning.output_tokens": 4}`))
+	if want := (Call{Provider: "p", Tokens: Tokens{Output: 5, Reasoning: 4}}); err != nil || *c != want {
+		t.Errorf("got %+v, %v, want %+v", c, err, want)
+	}
+}

@@ -42,7 +42,7 @@ func FromAttributes(attributes map[string]any) (*Call, error) {
 		return nil, fmt.Errorf("read span: %w", a.err)
 	}
 	if a.counts == 0 {
-		return nil, fmt.Errorf("read span: %w", ErrUnknown)
+		return nil, fmt.Errorf("find usage: %w", ErrUnknown)
 	}
 	var err error
 	if c.Tokens.Input, err = without("cached input", input, uint64(in.Cached), uint64(in.CacheWrite)); err != nil {

@@ -1,12 +1,14 @@
 package genai
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 )
 
-// ParseResponse finds the usage object and the model in a provider's whole answer, as it came. It does not say whose it is.
+// ParseResponse finds the usage object and the model in a provider's whole answer, as it came. It does not say whose it is. An object
+// without usage is read as the attributes of a span.
 func ParseResponse(answer []byte) (*Call, error) {
 	var r struct {
 		Model         string          `json:"model"`
@@ -22,7 +24,13 @@ func ParseResponse(answer []byte) (*Call, error) {
 		usage = r.UsageMetadata
 	}
 	if len(usage) == 0 {
-		return nil, fmt.Errorf("parse answer: %w", ErrUnknown)
+		var attributes map[string]any
+		d := json.NewDecoder(bytes.NewReader(answer))
+		d.UseNumber()
+		if err := d.Decode(&attributes); err != nil {
+			return nil, fmt.Errorf("parse answer: %w", err)
+		}
+		return FromAttributes(attributes)
 	}
 	t, err := Parse(usage)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,10 +91,16 @@ var patient = map[string]bool{
 	cretov1.LedgerService_GetProof_FullMethodName:         true,
 }
 
+// ErrTokenText means that what was given as a token cannot be one.
+var ErrTokenText = errors.New("the token is not one line of printable ASCII")
+
 // Dial prepares connections to a cluster; the first call makes them. It fails only on options that can never work.
 func Dial(_ context.Context, o Options) (*Client, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("dial: no address")
+	}
+	if strings.ContainsFunc(o.Token, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return nil, fmt.Errorf("dial: %w", ErrTokenText)
 	}
 	tlsConfig, err := o.credentials()
 	if err != nil {

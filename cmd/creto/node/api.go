@@ -64,10 +64,7 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 // fedMeters are the meters that events over HTTP feed. They are read behind a barrier: whoever was told that a meter is defined can use it at any node.
 func (s *Server) fedMeters(ctx context.Context, tenant nhi.ID) (out map[string][]catalog.Definition, err error) {
 	err = s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
-		v, err := snap.View(t)
-		if err == nil {
-			out = catalog.Sources(snap, v)
-		}
+		out, err = s.domains.Sources.Sources(snap, t)
 		return err
 	})
 	return out, toStatus(ctx, s.log, "meters of events", err)

@@ -81,16 +81,19 @@ var methods = map[string]rule{
 	cretov1.RetentionService_ListErasures_FullMethodName:     of(roles.LedgerRead),
 	cretov1.RetentionService_GetKeyEncryption_FullMethodName: accessOperator,
 
-	cretov1.MeterService_GetQuota_FullMethodName:        of(roles.MeterRead),
-	cretov1.MeterService_QueryUsage_FullMethodName:      of(roles.MeterRead),
-	cretov1.MeterService_QueryDelegation_FullMethodName: of(roles.MeterRead),
-	cretov1.MeterService_ListAccounts_FullMethodName:    of(roles.MeterRead),
-	cretov1.MeterService_GetLease_FullMethodName:        of(roles.MeterRead),
+	cretov1.MeterService_GetQuota_FullMethodName:         of(roles.MeterRead),
+	cretov1.MeterService_QueryUsage_FullMethodName:       of(roles.MeterRead),
+	cretov1.MeterService_StreamUsage_FullMethodName:      of(roles.MeterRead),
+	cretov1.MeterService_QueryDelegation_FullMethodName:  of(roles.MeterRead),
+	cretov1.MeterService_StreamDelegation_FullMethodName: of(roles.MeterRead),
+	cretov1.MeterService_ListAccounts_FullMethodName:     of(roles.MeterRead),
+	cretov1.MeterService_GetLease_FullMethodName:         of(roles.MeterRead),
 
 	cretov1.CatalogService_ListMeters_FullMethodName:      of(roles.MeterRead),
 	cretov1.CatalogService_GetMeter_FullMethodName:        of(roles.MeterRead),
 	cretov1.CatalogService_ListDefinitions_FullMethodName: of(roles.MeterRead),
 	cretov1.CatalogService_QueryMeter_FullMethodName:      of(roles.MeterRead),
+	cretov1.CatalogService_StreamMeter_FullMethodName:     of(roles.MeterRead),
 
 	cretov1.CustomerService_ListCustomers_FullMethodName:     of(roles.MeterRead),
 	cretov1.CustomerService_GetCustomer_FullMethodName:       of(roles.MeterRead),
@@ -115,6 +118,7 @@ var methods = map[string]rule{
 
 	// Charges tell models apart, and a proof holds all events of its window.
 	cretov1.CostService_QueryCost_FullMethodName:    of(roles.MeterSplit),
+	cretov1.CostService_StreamCost_FullMethodName:   of(roles.MeterSplit),
 	cretov1.CostService_GetCostProof_FullMethodName: of(roles.LedgerExport),
 
 	cretov1.OversightService_GetPolicy_FullMethodName:     of(roles.PolicyRead),

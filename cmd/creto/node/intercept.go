@@ -37,6 +37,7 @@ var largeMethods = map[string]bool{
 	cretov1.GatewayService_Record_FullMethodName: true,
 	// A price book comes with them.
 	cretov1.CostService_QueryCost_FullMethodName:    true,
+	cretov1.CostService_StreamCost_FullMethodName:   true,
 	cretov1.CostService_GetCostProof_FullMethodName: true,
 }
 

@@ -40,6 +40,29 @@ func (r *Reader) Row(raw []byte) ([]byte, bool, error) {
 	return v, true, nil
 }
 
+// RowFunc returns a copy of a row.
+type RowFunc func(raw []byte) ([]byte, bool, error)
+
+// Ascending calls fn with what does the work of Row for keys that begin with prefix, and much faster if they are asked for in order.
+func (r *Reader) Ascending(prefix []byte, fn func(RowFunc) error) (err error) {
+	it, err := r.Iterator(prefix)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if cerr := r.damaged(it.Close()); err == nil {
+			err = cerr
+		}
+	}()
+	return fn(func(raw []byte) ([]byte, bool, error) {
+		if !it.SeekGE(raw) || !bytes.Equal(it.Key(), raw) {
+			return nil, false, r.damaged(it.Error())
+		}
+		v, err := it.ValueAndErr()
+		return bytes.Clone(v), true, r.damaged(err)
+	})
+}
+
 // Get returns a copy of a row, as a view of the state does.
 func (r *Reader) Get(raw []byte) ([]byte, bool) {
 	v, ok, err := r.Row(raw)

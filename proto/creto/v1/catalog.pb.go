@@ -489,7 +489,9 @@ type QueryMeterRequest struct {
 	Filters     []*MeterFilter `protobuf:"bytes,8,rep,name=filters,proto3" json:"filters,omitempty"`
 	Consistency Consistency    `protobuf:"varint,9,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	// By whose clocks windows begin, as IANA names time zones; empty: the tenant's.
-	Zone          string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Only events of this agent; empty: all.
+	Agent         []byte `protobuf:"bytes,11,opt,name=agent,proto3" json:"agent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +596,13 @@ func (x *QueryMeterRequest) GetZone() string {
 	return ""
 }
 
+func (x *QueryMeterRequest) GetAgent() []byte {
+	if x != nil {
+		return x.Agent
+	}
+	return nil
+}
+
 type MeterRow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	FromTimeNs int64                  `protobuf:"varint,1,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
@@ -690,8 +699,10 @@ type QueryMeterResponse struct {
 	// False: events of the window were pruned, and are missing.
 	Whole bool      `protobuf:"varint,3,opt,name=whole,proto3" json:"whole,omitempty"`
 	Read  *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
-	// Where the answer ends, if the window has more events than one question reads: ask again from there. 0: it is all there is.
-	UntilTimeNs   int64 `protobuf:"varint,5,opt,name=until_time_ns,json=untilTimeNs,proto3" json:"until_time_ns,omitempty"`
+	// Where the answer ends, if the window has more events than one question reads: ask again from there, or by StreamMeter. 0: it is all there is.
+	UntilTimeNs int64 `protobuf:"varint,5,opt,name=until_time_ns,json=untilTimeNs,proto3" json:"until_time_ns,omitempty"`
+	// Of StreamMeter only.
+	Progress      *Progress `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +770,13 @@ func (x *QueryMeterResponse) GetUntilTimeNs() int64 {
 		return x.UntilTimeNs
 	}
 	return 0
+}
+
+func (x *QueryMeterResponse) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
 }
 
 type ListDefinitionsRequest struct {
@@ -1089,7 +1107,7 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\aretired\x18\r \x01(\bR\aretired\"C\n" +
 	"\vMeterFilter\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
-	"\x06values\x18\x02 \x03(\tR\x06values\"\xb9\x03\n" +
+	"\x06values\x18\x02 \x03(\tR\x06values\"\xd8\x03\n" +
 	"\x11QueryMeterRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x04name\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x04name\x12(\n" +
@@ -1103,7 +1121,8 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\afilters\x18\b \x03(\v2\x15.creto.v1.MeterFilterB\b\xbaH\x05\x92\x01\x02\x10\bR\afilters\x12A\n" +
 	"\vconsistency\x18\t \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12\x1b\n" +
 	"\x04zone\x18\n" +
-	" \x01(\tB\a\xbaH\x04r\x02\x18@R\x04zone\"\xa2\x01\n" +
+	" \x01(\tB\a\xbaH\x04r\x02\x18@R\x04zone\x12\x1d\n" +
+	"\x05agent\x18\v \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\"\xa2\x01\n" +
 	"\bMeterRow\x12 \n" +
 	"\ffrom_time_ns\x18\x01 \x01(\x03R\n" +
 	"fromTimeNs\x12\x1c\n" +
@@ -1112,13 +1131,14 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\x05group\x18\x03 \x03(\tR\x05group\x12\x14\n" +
 	"\x05value\x18\x04 \x01(\tR\x05value\x12\x14\n" +
 	"\x05exact\x18\x05 \x01(\bR\x05exact\x12\x14\n" +
-	"\x05count\x18\x06 \x01(\x04R\x05count\"\xc5\x01\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\"\xf5\x01\n" +
 	"\x12QueryMeterResponse\x12%\n" +
 	"\x05meter\x18\x01 \x01(\v2\x0f.creto.v1.MeterR\x05meter\x12&\n" +
 	"\x04rows\x18\x02 \x03(\v2\x12.creto.v1.MeterRowR\x04rows\x12\x14\n" +
 	"\x05whole\x18\x03 \x01(\bR\x05whole\x12&\n" +
 	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\"\n" +
-	"\runtil_time_ns\x18\x05 \x01(\x03R\vuntilTimeNs\"\x9f\x01\n" +
+	"\runtil_time_ns\x18\x05 \x01(\x03R\vuntilTimeNs\x12.\n" +
+	"\bprogress\x18\x06 \x01(\v2\x12.creto.v1.ProgressR\bprogress\"\x9f\x01\n" +
 	"\x16ListDefinitionsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12$\n" +
 	"\x05names\x18\x02 \x03(\tB\x0e\xbaH\v\x92\x01\b\x10@\"\x04r\x02\x18@R\x05names\x12 \n" +
@@ -1141,13 +1161,14 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\rformer_scales\x18\t \x03(\v2\x15.creto.v1.FormerScaleR\fformerScales\"F\n" +
 	"\vFormerScale\x12!\n" +
 	"\fbefore_index\x18\x01 \x01(\x04R\vbeforeIndex\x12\x14\n" +
-	"\x05scale\x18\x02 \x01(\rR\x05scale2\xbd\x02\n" +
+	"\x05scale\x18\x02 \x01(\rR\x05scale2\x89\x03\n" +
 	"\x0eCatalogService\x12G\n" +
 	"\n" +
 	"ListMeters\x12\x1b.creto.v1.ListMetersRequest\x1a\x1c.creto.v1.ListMetersResponse\x12A\n" +
 	"\bGetMeter\x12\x19.creto.v1.GetMeterRequest\x1a\x1a.creto.v1.GetMeterResponse\x12G\n" +
 	"\n" +
-	"QueryMeter\x12\x1b.creto.v1.QueryMeterRequest\x1a\x1c.creto.v1.QueryMeterResponse\x12V\n" +
+	"QueryMeter\x12\x1b.creto.v1.QueryMeterRequest\x1a\x1c.creto.v1.QueryMeterResponse\x12J\n" +
+	"\vStreamMeter\x12\x1b.creto.v1.QueryMeterRequest\x1a\x1c.creto.v1.QueryMeterResponse0\x01\x12V\n" +
 	"\x0fListDefinitions\x12 .creto.v1.ListDefinitionsRequest\x1a!.creto.v1.ListDefinitionsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
@@ -1179,6 +1200,7 @@ var file_creto_v1_catalog_proto_goTypes = []any{
 	(*FormerScale)(nil),             // 12: creto.v1.FormerScale
 	(Consistency)(0),                // 13: creto.v1.Consistency
 	(*ReadInfo)(nil),                // 14: creto.v1.ReadInfo
+	(*Progress)(nil),                // 15: creto.v1.Progress
 }
 var file_creto_v1_catalog_proto_depIdxs = []int32{
 	13, // 0: creto.v1.ListMetersRequest.consistency:type_name -> creto.v1.Consistency
@@ -1193,23 +1215,26 @@ var file_creto_v1_catalog_proto_depIdxs = []int32{
 	4,  // 9: creto.v1.QueryMeterResponse.meter:type_name -> creto.v1.Meter
 	7,  // 10: creto.v1.QueryMeterResponse.rows:type_name -> creto.v1.MeterRow
 	14, // 11: creto.v1.QueryMeterResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 12: creto.v1.ListDefinitionsResponse.definitions:type_name -> creto.v1.MeterDefinition
-	14, // 13: creto.v1.ListDefinitionsResponse.read:type_name -> creto.v1.ReadInfo
-	5,  // 14: creto.v1.MeterDefinition.filters:type_name -> creto.v1.MeterFilter
-	12, // 15: creto.v1.MeterDefinition.former_scales:type_name -> creto.v1.FormerScale
-	0,  // 16: creto.v1.CatalogService.ListMeters:input_type -> creto.v1.ListMetersRequest
-	2,  // 17: creto.v1.CatalogService.GetMeter:input_type -> creto.v1.GetMeterRequest
-	6,  // 18: creto.v1.CatalogService.QueryMeter:input_type -> creto.v1.QueryMeterRequest
-	9,  // 19: creto.v1.CatalogService.ListDefinitions:input_type -> creto.v1.ListDefinitionsRequest
-	1,  // 20: creto.v1.CatalogService.ListMeters:output_type -> creto.v1.ListMetersResponse
-	3,  // 21: creto.v1.CatalogService.GetMeter:output_type -> creto.v1.GetMeterResponse
-	8,  // 22: creto.v1.CatalogService.QueryMeter:output_type -> creto.v1.QueryMeterResponse
-	10, // 23: creto.v1.CatalogService.ListDefinitions:output_type -> creto.v1.ListDefinitionsResponse
-	20, // [20:24] is the sub-list for method output_type
-	16, // [16:20] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	15, // 12: creto.v1.QueryMeterResponse.progress:type_name -> creto.v1.Progress
+	11, // 13: creto.v1.ListDefinitionsResponse.definitions:type_name -> creto.v1.MeterDefinition
+	14, // 14: creto.v1.ListDefinitionsResponse.read:type_name -> creto.v1.ReadInfo
+	5,  // 15: creto.v1.MeterDefinition.filters:type_name -> creto.v1.MeterFilter
+	12, // 16: creto.v1.MeterDefinition.former_scales:type_name -> creto.v1.FormerScale
+	0,  // 17: creto.v1.CatalogService.ListMeters:input_type -> creto.v1.ListMetersRequest
+	2,  // 18: creto.v1.CatalogService.GetMeter:input_type -> creto.v1.GetMeterRequest
+	6,  // 19: creto.v1.CatalogService.QueryMeter:input_type -> creto.v1.QueryMeterRequest
+	6,  // 20: creto.v1.CatalogService.StreamMeter:input_type -> creto.v1.QueryMeterRequest
+	9,  // 21: creto.v1.CatalogService.ListDefinitions:input_type -> creto.v1.ListDefinitionsRequest
+	1,  // 22: creto.v1.CatalogService.ListMeters:output_type -> creto.v1.ListMetersResponse
+	3,  // 23: creto.v1.CatalogService.GetMeter:output_type -> creto.v1.GetMeterResponse
+	8,  // 24: creto.v1.CatalogService.QueryMeter:output_type -> creto.v1.QueryMeterResponse
+	8,  // 25: creto.v1.CatalogService.StreamMeter:output_type -> creto.v1.QueryMeterResponse
+	10, // 26: creto.v1.CatalogService.ListDefinitions:output_type -> creto.v1.ListDefinitionsResponse
+	22, // [22:27] is the sub-list for method output_type
+	17, // [17:22] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_catalog_proto_init() }

@@ -22,6 +22,7 @@ const (
 	CatalogService_ListMeters_FullMethodName      = "/creto.v1.CatalogService/ListMeters"
 	CatalogService_GetMeter_FullMethodName        = "/creto.v1.CatalogService/GetMeter"
 	CatalogService_QueryMeter_FullMethodName      = "/creto.v1.CatalogService/QueryMeter"
+	CatalogService_StreamMeter_FullMethodName     = "/creto.v1.CatalogService/StreamMeter"
 	CatalogService_ListDefinitions_FullMethodName = "/creto.v1.CatalogService/ListDefinitions"
 )
 
@@ -37,6 +38,8 @@ type CatalogServiceClient interface {
 	GetMeter(ctx context.Context, in *GetMeterRequest, opts ...grpc.CallOption) (*GetMeterResponse, error)
 	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
 	QueryMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (*QueryMeterResponse, error)
+	// StreamMeter is QueryMeter for a window of any size: messages of progress, then the answer.
+	StreamMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryMeterResponse], error)
 	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
 	ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error)
 }
@@ -79,6 +82,25 @@ func (c *catalogServiceClient) QueryMeter(ctx context.Context, in *QueryMeterReq
 	return out, nil
 }
 
+func (c *catalogServiceClient) StreamMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryMeterResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &CatalogService_ServiceDesc.Streams[0], CatalogService_StreamMeter_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[QueryMeterRequest, QueryMeterResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CatalogService_StreamMeterClient = grpc.ServerStreamingClient[QueryMeterResponse]
+
 func (c *catalogServiceClient) ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListDefinitionsResponse)
@@ -101,6 +123,8 @@ type CatalogServiceServer interface {
 	GetMeter(context.Context, *GetMeterRequest) (*GetMeterResponse, error)
 	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
 	QueryMeter(context.Context, *QueryMeterRequest) (*QueryMeterResponse, error)
+	// StreamMeter is QueryMeter for a window of any size: messages of progress, then the answer.
+	StreamMeter(*QueryMeterRequest, grpc.ServerStreamingServer[QueryMeterResponse]) error
 	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
 	ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error)
 	mustEmbedUnimplementedCatalogServiceServer()
@@ -121,6 +145,9 @@ func (UnimplementedCatalogServiceServer) GetMeter(context.Context, *GetMeterRequ
 }
 func (UnimplementedCatalogServiceServer) QueryMeter(context.Context, *QueryMeterRequest) (*QueryMeterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueryMeter not implemented")
+}
+func (UnimplementedCatalogServiceServer) StreamMeter(*QueryMeterRequest, grpc.ServerStreamingServer[QueryMeterResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamMeter not implemented")
 }
 func (UnimplementedCatalogServiceServer) ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDefinitions not implemented")
@@ -200,6 +227,17 @@ func _CatalogService_QueryMeter_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CatalogService_StreamMeter_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(QueryMeterRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(CatalogServiceServer).StreamMeter(m, &grpc.GenericServerStream[QueryMeterRequest, QueryMeterResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CatalogService_StreamMeterServer = grpc.ServerStreamingServer[QueryMeterResponse]
+
 func _CatalogService_ListDefinitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListDefinitionsRequest)
 	if err := dec(in); err != nil {
@@ -242,6 +280,12 @@ var CatalogService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _CatalogService_ListDefinitions_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "StreamMeter",
+			Handler:       _CatalogService_StreamMeter_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "creto/v1/catalog.proto",
 }

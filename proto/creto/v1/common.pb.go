@@ -210,6 +210,61 @@ func (x *Quantity) GetN() uint64 {
 	return 0
 }
 
+// Progress says how far a long query has come. A message that has it has nothing else: the answer follows.
+type Progress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Rows that were read.
+	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	// 0: not known.
+	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_creto_v1_common_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_common_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_creto_v1_common_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Progress) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *Progress) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 var File_creto_v1_common_proto protoreflect.FileDescriptor
 
 const file_creto_v1_common_proto_rawDesc = "" +
@@ -223,7 +278,10 @@ const file_creto_v1_common_proto_rawDesc = "" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"9\n" +
 	"\bQuantity\x12\x1f\n" +
 	"\x05meter\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x05meter\x12\f\n" +
-	"\x01n\x18\x02 \x01(\x04R\x01n*_\n" +
+	"\x01n\x18\x02 \x01(\x04R\x01n\"4\n" +
+	"\bProgress\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -242,11 +300,12 @@ func file_creto_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_creto_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_creto_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_creto_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_creto_v1_common_proto_goTypes = []any{
 	(Consistency)(0), // 0: creto.v1.Consistency
 	(*ReadInfo)(nil), // 1: creto.v1.ReadInfo
 	(*Quantity)(nil), // 2: creto.v1.Quantity
+	(*Progress)(nil), // 3: creto.v1.Progress
 }
 var file_creto_v1_common_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -267,7 +326,7 @@ func file_creto_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_common_proto_rawDesc), len(file_creto_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -135,8 +135,12 @@ type QueryCostResponse struct {
 	Why        string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	BookSha256 []byte `protobuf:"bytes,9,opt,name=book_sha256,json=bookSha256,proto3" json:"book_sha256,omitempty"`
 	// Why the book is not the one in force for the window; empty: it is.
-	BookProblem   string    `protobuf:"bytes,10,opt,name=book_problem,json=bookProblem,proto3" json:"book_problem,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
+	BookProblem string    `protobuf:"bytes,10,opt,name=book_problem,json=bookProblem,proto3" json:"book_problem,omitempty"`
+	Read        *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
+	// Of StreamCost only.
+	Progress *Progress `protobuf:"bytes,12,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Reports that were taken back after the window. They are left out here; the window's invoice and proof have them.
+	ReversedLater uint64 `protobuf:"varint,13,opt,name=reversed_later,json=reversedLater,proto3" json:"reversed_later,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +250,20 @@ func (x *QueryCostResponse) GetRead() *ReadInfo {
 		return x.Read
 	}
 	return nil
+}
+
+func (x *QueryCostResponse) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *QueryCostResponse) GetReversedLater() uint64 {
+	if x != nil {
+		return x.ReversedLater
+	}
+	return 0
 }
 
 // ProductCost is what one product has cost.
@@ -672,7 +690,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
 	"to_time_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
 	"\x04book\x18\x06 \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book\x12A\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\x85\x03\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xdc\x03\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -686,7 +704,9 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"bookSha256\x12!\n" +
 	"\fbook_problem\x18\n" +
 	" \x01(\tR\vbookProblem\x12&\n" +
-	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"o\n" +
+	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
+	"\bprogress\x18\f \x01(\v2\x12.creto.v1.ProgressR\bprogress\x12%\n" +
+	"\x0ereversed_later\x18\r \x01(\x04R\rreversedLater\"o\n" +
 	"\vProductCost\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\tR\x06amount\x12.\n" +
@@ -721,9 +741,11 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"fromTimeNs\x12%\n" +
 	"\n" +
 	"to_time_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
-	"\x04book\x18\a \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book2\x9b\x01\n" +
+	"\x04book\x18\a \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book2\xe4\x01\n" +
 	"\vCostService\x12D\n" +
-	"\tQueryCost\x12\x1a.creto.v1.QueryCostRequest\x1a\x1b.creto.v1.QueryCostResponse\x12F\n" +
+	"\tQueryCost\x12\x1a.creto.v1.QueryCostRequest\x1a\x1b.creto.v1.QueryCostResponse\x12G\n" +
+	"\n" +
+	"StreamCost\x12\x1a.creto.v1.QueryCostRequest\x1a\x1b.creto.v1.QueryCostResponse0\x01\x12F\n" +
 	"\fGetCostProof\x12\x1d.creto.v1.GetCostProofRequest\x1a\x15.creto.v1.ExportChunk0\x01B7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
@@ -749,24 +771,28 @@ var file_creto_v1_cost_proto_goTypes = []any{
 	(*GetCostProofRequest)(nil), // 6: creto.v1.GetCostProofRequest
 	(Consistency)(0),            // 7: creto.v1.Consistency
 	(*ReadInfo)(nil),            // 8: creto.v1.ReadInfo
-	(*ExportChunk)(nil),         // 9: creto.v1.ExportChunk
+	(*Progress)(nil),            // 9: creto.v1.Progress
+	(*ExportChunk)(nil),         // 10: creto.v1.ExportChunk
 }
 var file_creto_v1_cost_proto_depIdxs = []int32{
-	7, // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
-	2, // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
-	4, // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
-	5, // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
-	8, // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
-	3, // 5: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
-	0, // 6: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
-	6, // 7: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
-	1, // 8: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
-	9, // 9: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7,  // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
+	2,  // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
+	4,  // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
+	5,  // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
+	8,  // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
+	9,  // 5: creto.v1.QueryCostResponse.progress:type_name -> creto.v1.Progress
+	3,  // 6: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
+	0,  // 7: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
+	0,  // 8: creto.v1.CostService.StreamCost:input_type -> creto.v1.QueryCostRequest
+	6,  // 9: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
+	1,  // 10: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
+	1,  // 11: creto.v1.CostService.StreamCost:output_type -> creto.v1.QueryCostResponse
+	10, // 12: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cost_proto_init() }

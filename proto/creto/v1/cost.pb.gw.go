@@ -80,6 +80,38 @@ func local_request_CostService_QueryCost_0(ctx context.Context, marshaler runtim
 	return msg, metadata, err
 }
 
+func request_CostService_StreamCost_0(ctx context.Context, marshaler runtime.Marshaler, client CostServiceClient, req *http.Request, pathParams map[string]string) (CostService_StreamCostClient, runtime.ServerMetadata, error) {
+	var (
+		protoReq QueryCostRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	val, ok := pathParams["tenant"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "tenant")
+	}
+	protoReq.Tenant, err = runtime.Bytes(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	stream, err := client.StreamCost(ctx, &protoReq)
+	if err != nil {
+		return nil, metadata, err
+	}
+	header, err := stream.Header()
+	if err != nil {
+		return nil, metadata, err
+	}
+	metadata.HeaderMD = header
+	return stream, metadata, nil
+}
+
 func request_CostService_GetCostProof_0(ctx context.Context, marshaler runtime.Marshaler, client CostServiceClient, req *http.Request, pathParams map[string]string) (CostService_GetCostProofClient, runtime.ServerMetadata, error) {
 	var (
 		protoReq GetCostProofRequest
@@ -137,6 +169,13 @@ func RegisterCostServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux
 			return
 		}
 		forward_CostService_QueryCost_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+
+	mux.Handle(http.MethodPost, pattern_CostService_StreamCost_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		err := status.Error(codes.Unimplemented, "streaming calls are not yet supported in the in-process transport")
+		_, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+		return
 	})
 
 	mux.Handle(http.MethodPost, pattern_CostService_GetCostProof_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
@@ -202,6 +241,23 @@ func RegisterCostServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux
 		}
 		forward_CostService_QueryCost_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_CostService_StreamCost_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.CostService/StreamCost", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/cost/stream"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_CostService_StreamCost_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_CostService_StreamCost_0(annotatedContext, mux, outboundMarshaler, w, req, func() (proto.Message, error) { return resp.Recv() }, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPost, pattern_CostService_GetCostProof_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -224,10 +280,12 @@ func RegisterCostServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux
 
 var (
 	pattern_CostService_QueryCost_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "tenants", "tenant", "cost"}, ""))
+	pattern_CostService_StreamCost_0   = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 2, 4}, []string{"v1", "tenants", "tenant", "cost", "stream"}, ""))
 	pattern_CostService_GetCostProof_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 2, 4}, []string{"v1", "tenants", "tenant", "cost", "proof"}, ""))
 )
 
 var (
 	forward_CostService_QueryCost_0    = runtime.ForwardResponseMessage
+	forward_CostService_StreamCost_0   = runtime.ForwardResponseStream
 	forward_CostService_GetCostProof_0 = runtime.ForwardResponseStream
 )

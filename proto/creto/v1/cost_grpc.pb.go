@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	CostService_QueryCost_FullMethodName    = "/creto.v1.CostService/QueryCost"
+	CostService_StreamCost_FullMethodName   = "/creto.v1.CostService/StreamCost"
 	CostService_GetCostProof_FullMethodName = "/creto.v1.CostService/GetCostProof"
 )
 
@@ -31,6 +32,8 @@ const (
 type CostServiceClient interface {
 	// QueryCost says what a part of the account tree has cost in a window: by product, by account and by delegation, each cost once in each.
 	QueryCost(ctx context.Context, in *QueryCostRequest, opts ...grpc.CallOption) (*QueryCostResponse, error)
+	// StreamCost is QueryCost for a window of any size: messages of progress, then the answer.
+	StreamCost(ctx context.Context, in *QueryCostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryCostResponse], error)
 	// GetCostProof streams a file that proves one figure of QueryCost to whoever has the trust file: docs/formats.md, 8.
 	GetCostProof(ctx context.Context, in *GetCostProofRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportChunk], error)
 }
@@ -53,9 +56,28 @@ func (c *costServiceClient) QueryCost(ctx context.Context, in *QueryCostRequest,
 	return out, nil
 }
 
+func (c *costServiceClient) StreamCost(ctx context.Context, in *QueryCostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryCostResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &CostService_ServiceDesc.Streams[0], CostService_StreamCost_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[QueryCostRequest, QueryCostResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CostService_StreamCostClient = grpc.ServerStreamingClient[QueryCostResponse]
+
 func (c *costServiceClient) GetCostProof(ctx context.Context, in *GetCostProofRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportChunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &CostService_ServiceDesc.Streams[0], CostService_GetCostProof_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &CostService_ServiceDesc.Streams[1], CostService_GetCostProof_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +102,8 @@ type CostService_GetCostProofClient = grpc.ServerStreamingClient[ExportChunk]
 type CostServiceServer interface {
 	// QueryCost says what a part of the account tree has cost in a window: by product, by account and by delegation, each cost once in each.
 	QueryCost(context.Context, *QueryCostRequest) (*QueryCostResponse, error)
+	// StreamCost is QueryCost for a window of any size: messages of progress, then the answer.
+	StreamCost(*QueryCostRequest, grpc.ServerStreamingServer[QueryCostResponse]) error
 	// GetCostProof streams a file that proves one figure of QueryCost to whoever has the trust file: docs/formats.md, 8.
 	GetCostProof(*GetCostProofRequest, grpc.ServerStreamingServer[ExportChunk]) error
 	mustEmbedUnimplementedCostServiceServer()
@@ -94,6 +118,9 @@ type UnimplementedCostServiceServer struct{}
 
 func (UnimplementedCostServiceServer) QueryCost(context.Context, *QueryCostRequest) (*QueryCostResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueryCost not implemented")
+}
+func (UnimplementedCostServiceServer) StreamCost(*QueryCostRequest, grpc.ServerStreamingServer[QueryCostResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamCost not implemented")
 }
 func (UnimplementedCostServiceServer) GetCostProof(*GetCostProofRequest, grpc.ServerStreamingServer[ExportChunk]) error {
 	return status.Error(codes.Unimplemented, "method GetCostProof not implemented")
@@ -137,6 +164,17 @@ func _CostService_QueryCost_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CostService_StreamCost_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(QueryCostRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(CostServiceServer).StreamCost(m, &grpc.GenericServerStream[QueryCostRequest, QueryCostResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CostService_StreamCostServer = grpc.ServerStreamingServer[QueryCostResponse]
+
 func _CostService_GetCostProof_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(GetCostProofRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -161,6 +199,11 @@ var CostService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "StreamCost",
+			Handler:       _CostService_StreamCost_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "GetCostProof",
 			Handler:       _CostService_GetCostProof_Handler,

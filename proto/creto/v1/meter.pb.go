@@ -895,8 +895,10 @@ type QueryUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*UsageRow            `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// True: sums are exact as of read.tree_size, for the very window that was asked for.
-	Exact         bool      `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	Exact bool      `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	Read  *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// Of StreamUsage only.
+	Progress      *Progress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -948,6 +950,13 @@ func (x *QueryUsageResponse) GetExact() bool {
 func (x *QueryUsageResponse) GetRead() *ReadInfo {
 	if x != nil {
 		return x.Read
+	}
+	return nil
+}
+
+func (x *QueryUsageResponse) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
 	}
 	return nil
 }
@@ -1544,9 +1553,11 @@ func (x *DelegatedUsage) GetTotalCount() uint64 {
 type QueryDelegationResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Each link behind the one above it.
-	Rows          []*DelegatedUsage `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	Exact         bool              `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
-	Read          *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	Rows  []*DelegatedUsage `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
+	Exact bool              `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	Read  *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// Of StreamDelegation only.
+	Progress      *Progress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1598,6 +1609,13 @@ func (x *QueryDelegationResponse) GetExact() bool {
 func (x *QueryDelegationResponse) GetRead() *ReadInfo {
 	if x != nil {
 		return x.Read
+	}
+	return nil
+}
+
+func (x *QueryDelegationResponse) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
 	}
 	return nil
 }
@@ -1695,11 +1713,12 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\alink_id\x18\x05 \x01(\fR\x06linkId\x12\x14\n" +
 	"\x05meter\x18\x06 \x01(\tR\x05meter\x12\x10\n" +
 	"\x03sum\x18\a \x01(\x04R\x03sum\x12\x14\n" +
-	"\x05count\x18\b \x01(\x04R\x05count\"z\n" +
+	"\x05count\x18\b \x01(\x04R\x05count\"\xaa\x01\n" +
 	"\x12QueryUsageResponse\x12&\n" +
 	"\x04rows\x18\x01 \x03(\v2\x12.creto.v1.UsageRowR\x04rows\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x7f\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
+	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress\"\x7f\n" +
 	"\x13ListAccountsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
@@ -1755,16 +1774,19 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x05total\x18\t \x01(\x04R\x05total\x12\x1f\n" +
 	"\vtotal_count\x18\n" +
 	" \x01(\x04R\n" +
-	"totalCount\"\x85\x01\n" +
+	"totalCount\"\xb5\x01\n" +
 	"\x17QueryDelegationResponse\x12,\n" +
 	"\x04rows\x18\x01 \x03(\v2\x18.creto.v1.DelegatedUsageR\x04rows\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\x84\x03\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
+	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress2\xab\x04\n" +
 	"\fMeterService\x12A\n" +
 	"\bGetQuota\x12\x19.creto.v1.GetQuotaRequest\x1a\x1a.creto.v1.GetQuotaResponse\x12G\n" +
 	"\n" +
-	"QueryUsage\x12\x1b.creto.v1.QueryUsageRequest\x1a\x1c.creto.v1.QueryUsageResponse\x12V\n" +
-	"\x0fQueryDelegation\x12 .creto.v1.QueryDelegationRequest\x1a!.creto.v1.QueryDelegationResponse\x12M\n" +
+	"QueryUsage\x12\x1b.creto.v1.QueryUsageRequest\x1a\x1c.creto.v1.QueryUsageResponse\x12J\n" +
+	"\vStreamUsage\x12\x1b.creto.v1.QueryUsageRequest\x1a\x1c.creto.v1.QueryUsageResponse0\x01\x12V\n" +
+	"\x0fQueryDelegation\x12 .creto.v1.QueryDelegationRequest\x1a!.creto.v1.QueryDelegationResponse\x12Y\n" +
+	"\x10StreamDelegation\x12 .creto.v1.QueryDelegationRequest\x1a!.creto.v1.QueryDelegationResponse0\x01\x12M\n" +
 	"\fListAccounts\x12\x1d.creto.v1.ListAccountsRequest\x1a\x1e.creto.v1.ListAccountsResponse\x12A\n" +
 	"\bGetLease\x12\x19.creto.v1.GetLeaseRequest\x1a\x1a.creto.v1.GetLeaseResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
@@ -1801,6 +1823,7 @@ var file_creto_v1_meter_proto_goTypes = []any{
 	(*QueryDelegationResponse)(nil), // 16: creto.v1.QueryDelegationResponse
 	(Consistency)(0),                // 17: creto.v1.Consistency
 	(*ReadInfo)(nil),                // 18: creto.v1.ReadInfo
+	(*Progress)(nil),                // 19: creto.v1.Progress
 }
 var file_creto_v1_meter_proto_depIdxs = []int32{
 	17, // 0: creto.v1.GetQuotaRequest.consistency:type_name -> creto.v1.Consistency
@@ -1812,27 +1835,33 @@ var file_creto_v1_meter_proto_depIdxs = []int32{
 	17, // 6: creto.v1.QueryUsageRequest.consistency:type_name -> creto.v1.Consistency
 	7,  // 7: creto.v1.QueryUsageResponse.rows:type_name -> creto.v1.UsageRow
 	18, // 8: creto.v1.QueryUsageResponse.read:type_name -> creto.v1.ReadInfo
-	10, // 9: creto.v1.ListAccountsResponse.accounts:type_name -> creto.v1.Account
-	18, // 10: creto.v1.ListAccountsResponse.read:type_name -> creto.v1.ReadInfo
-	18, // 11: creto.v1.GetLeaseResponse.read:type_name -> creto.v1.ReadInfo
-	17, // 12: creto.v1.QueryDelegationRequest.consistency:type_name -> creto.v1.Consistency
-	15, // 13: creto.v1.QueryDelegationResponse.rows:type_name -> creto.v1.DelegatedUsage
-	18, // 14: creto.v1.QueryDelegationResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 15: creto.v1.MeterService.GetQuota:input_type -> creto.v1.GetQuotaRequest
-	6,  // 16: creto.v1.MeterService.QueryUsage:input_type -> creto.v1.QueryUsageRequest
-	14, // 17: creto.v1.MeterService.QueryDelegation:input_type -> creto.v1.QueryDelegationRequest
-	9,  // 18: creto.v1.MeterService.ListAccounts:input_type -> creto.v1.ListAccountsRequest
-	12, // 19: creto.v1.MeterService.GetLease:input_type -> creto.v1.GetLeaseRequest
-	5,  // 20: creto.v1.MeterService.GetQuota:output_type -> creto.v1.GetQuotaResponse
-	8,  // 21: creto.v1.MeterService.QueryUsage:output_type -> creto.v1.QueryUsageResponse
-	16, // 22: creto.v1.MeterService.QueryDelegation:output_type -> creto.v1.QueryDelegationResponse
-	11, // 23: creto.v1.MeterService.ListAccounts:output_type -> creto.v1.ListAccountsResponse
-	13, // 24: creto.v1.MeterService.GetLease:output_type -> creto.v1.GetLeaseResponse
-	20, // [20:25] is the sub-list for method output_type
-	15, // [15:20] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	19, // 9: creto.v1.QueryUsageResponse.progress:type_name -> creto.v1.Progress
+	10, // 10: creto.v1.ListAccountsResponse.accounts:type_name -> creto.v1.Account
+	18, // 11: creto.v1.ListAccountsResponse.read:type_name -> creto.v1.ReadInfo
+	18, // 12: creto.v1.GetLeaseResponse.read:type_name -> creto.v1.ReadInfo
+	17, // 13: creto.v1.QueryDelegationRequest.consistency:type_name -> creto.v1.Consistency
+	15, // 14: creto.v1.QueryDelegationResponse.rows:type_name -> creto.v1.DelegatedUsage
+	18, // 15: creto.v1.QueryDelegationResponse.read:type_name -> creto.v1.ReadInfo
+	19, // 16: creto.v1.QueryDelegationResponse.progress:type_name -> creto.v1.Progress
+	0,  // 17: creto.v1.MeterService.GetQuota:input_type -> creto.v1.GetQuotaRequest
+	6,  // 18: creto.v1.MeterService.QueryUsage:input_type -> creto.v1.QueryUsageRequest
+	6,  // 19: creto.v1.MeterService.StreamUsage:input_type -> creto.v1.QueryUsageRequest
+	14, // 20: creto.v1.MeterService.QueryDelegation:input_type -> creto.v1.QueryDelegationRequest
+	14, // 21: creto.v1.MeterService.StreamDelegation:input_type -> creto.v1.QueryDelegationRequest
+	9,  // 22: creto.v1.MeterService.ListAccounts:input_type -> creto.v1.ListAccountsRequest
+	12, // 23: creto.v1.MeterService.GetLease:input_type -> creto.v1.GetLeaseRequest
+	5,  // 24: creto.v1.MeterService.GetQuota:output_type -> creto.v1.GetQuotaResponse
+	8,  // 25: creto.v1.MeterService.QueryUsage:output_type -> creto.v1.QueryUsageResponse
+	8,  // 26: creto.v1.MeterService.StreamUsage:output_type -> creto.v1.QueryUsageResponse
+	16, // 27: creto.v1.MeterService.QueryDelegation:output_type -> creto.v1.QueryDelegationResponse
+	16, // 28: creto.v1.MeterService.StreamDelegation:output_type -> creto.v1.QueryDelegationResponse
+	11, // 29: creto.v1.MeterService.ListAccounts:output_type -> creto.v1.ListAccountsResponse
+	13, // 30: creto.v1.MeterService.GetLease:output_type -> creto.v1.GetLeaseResponse
+	24, // [24:31] is the sub-list for method output_type
+	17, // [17:24] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_meter_proto_init() }

@@ -19,11 +19,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MeterService_GetQuota_FullMethodName        = "/creto.v1.MeterService/GetQuota"
-	MeterService_QueryUsage_FullMethodName      = "/creto.v1.MeterService/QueryUsage"
-	MeterService_QueryDelegation_FullMethodName = "/creto.v1.MeterService/QueryDelegation"
-	MeterService_ListAccounts_FullMethodName    = "/creto.v1.MeterService/ListAccounts"
-	MeterService_GetLease_FullMethodName        = "/creto.v1.MeterService/GetLease"
+	MeterService_GetQuota_FullMethodName         = "/creto.v1.MeterService/GetQuota"
+	MeterService_QueryUsage_FullMethodName       = "/creto.v1.MeterService/QueryUsage"
+	MeterService_StreamUsage_FullMethodName      = "/creto.v1.MeterService/StreamUsage"
+	MeterService_QueryDelegation_FullMethodName  = "/creto.v1.MeterService/QueryDelegation"
+	MeterService_StreamDelegation_FullMethodName = "/creto.v1.MeterService/StreamDelegation"
+	MeterService_ListAccounts_FullMethodName     = "/creto.v1.MeterService/ListAccounts"
+	MeterService_GetLease_FullMethodName         = "/creto.v1.MeterService/GetLease"
 )
 
 // MeterServiceClient is the client API for MeterService service.
@@ -36,8 +38,12 @@ type MeterServiceClient interface {
 	GetQuota(ctx context.Context, in *GetQuotaRequest, opts ...grpc.CallOption) (*GetQuotaResponse, error)
 	// QueryUsage returns exact sums and counts for a window of consensus time.
 	QueryUsage(ctx context.Context, in *QueryUsageRequest, opts ...grpc.CallOption) (*QueryUsageResponse, error)
+	// StreamUsage is QueryUsage for a window of any size: messages of progress, then the answer.
+	StreamUsage(ctx context.Context, in *QueryUsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryUsageResponse], error)
 	// QueryDelegation returns usage by delegation chain, each link with what was used under it directly and altogether.
 	QueryDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (*QueryDelegationResponse, error)
+	// StreamDelegation is QueryDelegation for a window of any size: messages of progress, then the answer.
+	StreamDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryDelegationResponse], error)
 	ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error)
 	GetLease(ctx context.Context, in *GetLeaseRequest, opts ...grpc.CallOption) (*GetLeaseResponse, error)
 }
@@ -70,6 +76,25 @@ func (c *meterServiceClient) QueryUsage(ctx context.Context, in *QueryUsageReque
 	return out, nil
 }
 
+func (c *meterServiceClient) StreamUsage(ctx context.Context, in *QueryUsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryUsageResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MeterService_ServiceDesc.Streams[0], MeterService_StreamUsage_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[QueryUsageRequest, QueryUsageResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MeterService_StreamUsageClient = grpc.ServerStreamingClient[QueryUsageResponse]
+
 func (c *meterServiceClient) QueryDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (*QueryDelegationResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(QueryDelegationResponse)
@@ -79,6 +104,25 @@ func (c *meterServiceClient) QueryDelegation(ctx context.Context, in *QueryDeleg
 	}
 	return out, nil
 }
+
+func (c *meterServiceClient) StreamDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryDelegationResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MeterService_ServiceDesc.Streams[1], MeterService_StreamDelegation_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[QueryDelegationRequest, QueryDelegationResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MeterService_StreamDelegationClient = grpc.ServerStreamingClient[QueryDelegationResponse]
 
 func (c *meterServiceClient) ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -110,8 +154,12 @@ type MeterServiceServer interface {
 	GetQuota(context.Context, *GetQuotaRequest) (*GetQuotaResponse, error)
 	// QueryUsage returns exact sums and counts for a window of consensus time.
 	QueryUsage(context.Context, *QueryUsageRequest) (*QueryUsageResponse, error)
+	// StreamUsage is QueryUsage for a window of any size: messages of progress, then the answer.
+	StreamUsage(*QueryUsageRequest, grpc.ServerStreamingServer[QueryUsageResponse]) error
 	// QueryDelegation returns usage by delegation chain, each link with what was used under it directly and altogether.
 	QueryDelegation(context.Context, *QueryDelegationRequest) (*QueryDelegationResponse, error)
+	// StreamDelegation is QueryDelegation for a window of any size: messages of progress, then the answer.
+	StreamDelegation(*QueryDelegationRequest, grpc.ServerStreamingServer[QueryDelegationResponse]) error
 	ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error)
 	GetLease(context.Context, *GetLeaseRequest) (*GetLeaseResponse, error)
 	mustEmbedUnimplementedMeterServiceServer()
@@ -130,8 +178,14 @@ func (UnimplementedMeterServiceServer) GetQuota(context.Context, *GetQuotaReques
 func (UnimplementedMeterServiceServer) QueryUsage(context.Context, *QueryUsageRequest) (*QueryUsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueryUsage not implemented")
 }
+func (UnimplementedMeterServiceServer) StreamUsage(*QueryUsageRequest, grpc.ServerStreamingServer[QueryUsageResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamUsage not implemented")
+}
 func (UnimplementedMeterServiceServer) QueryDelegation(context.Context, *QueryDelegationRequest) (*QueryDelegationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueryDelegation not implemented")
+}
+func (UnimplementedMeterServiceServer) StreamDelegation(*QueryDelegationRequest, grpc.ServerStreamingServer[QueryDelegationResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamDelegation not implemented")
 }
 func (UnimplementedMeterServiceServer) ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListAccounts not implemented")
@@ -196,6 +250,17 @@ func _MeterService_QueryUsage_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MeterService_StreamUsage_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(QueryUsageRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MeterServiceServer).StreamUsage(m, &grpc.GenericServerStream[QueryUsageRequest, QueryUsageResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MeterService_StreamUsageServer = grpc.ServerStreamingServer[QueryUsageResponse]
+
 func _MeterService_QueryDelegation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(QueryDelegationRequest)
 	if err := dec(in); err != nil {
@@ -213,6 +278,17 @@ func _MeterService_QueryDelegation_Handler(srv interface{}, ctx context.Context,
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _MeterService_StreamDelegation_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(QueryDelegationRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MeterServiceServer).StreamDelegation(m, &grpc.GenericServerStream[QueryDelegationRequest, QueryDelegationResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MeterService_StreamDelegationServer = grpc.ServerStreamingServer[QueryDelegationResponse]
 
 func _MeterService_ListAccounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListAccountsRequest)
@@ -278,6 +354,17 @@ var MeterService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _MeterService_GetLease_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "StreamUsage",
+			Handler:       _MeterService_StreamUsage_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "StreamDelegation",
+			Handler:       _MeterService_StreamDelegation_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "creto/v1/meter.proto",
 }

@@ -62,6 +62,8 @@ http:
       get: /v1/tenants/{tenant}/meters/{name}
     - selector: creto.v1.CatalogService.QueryMeter
       get: /v1/tenants/{tenant}/meters/{name}/usage
+    - selector: creto.v1.CatalogService.StreamMeter
+      get: /v1/tenants/{tenant}/meters/{name}/usage/stream
     - selector: creto.v1.CustomerService.ListCustomers
       get: /v1/tenants/{tenant}/customers
     - selector: creto.v1.CustomerService.GetCustomer
@@ -103,6 +105,9 @@ http:
     - selector: creto.v1.CostService.QueryCost
       post: /v1/tenants/{tenant}/cost
       body: "*"
+    - selector: creto.v1.CostService.StreamCost
+      post: /v1/tenants/{tenant}/cost/stream
+      body: "*"
     - selector: creto.v1.CostService.GetCostProof
       post: /v1/tenants/{tenant}/cost/proof
       body: "*"
@@ -110,8 +115,12 @@ http:
     # Usage and quotas
     - selector: creto.v1.MeterService.QueryDelegation
       get: /v1/tenants/{tenant}/delegations/usage
+    - selector: creto.v1.MeterService.StreamDelegation
+      get: /v1/tenants/{tenant}/delegations/usage/stream
     - selector: creto.v1.MeterService.QueryUsage
       get: /v1/tenants/{tenant}/usage
+    - selector: creto.v1.MeterService.StreamUsage
+      get: /v1/tenants/{tenant}/usage/stream
     - selector: creto.v1.MeterService.ListAccounts
       get: /v1/tenants/{tenant}/accounts
     - selector: creto.v1.MeterService.GetQuota

@@ -1,6 +1,7 @@
 package domains
 
 import (
+	"runtime"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -9,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/meter/stripe"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -23,6 +25,8 @@ import (
 type Domains struct {
 	Meter     *meter.Meter
 	Catalog   catalog.Catalog
+	Sources   *catalog.Cache // which meters events over HTTP feed
+	Scans     *scan.Queue    // of long queries, on all listeners
 	Customers *customer.Customers
 	Billing   billing.Billing
 	Stripe    *stripe.Stripe
@@ -36,6 +40,8 @@ func New() *Domains {
 	return &Domains{
 		Meter:     m,
 		Catalog:   catalog.New(),
+		Sources:   new(catalog.Cache),
+		Scans:     scan.NewQueue(runtime.GOMAXPROCS(0) / 4),
 		Customers: customer.New(m),
 		Billing:   billing.New(),
 		Stripe:    stripe.New(m),

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -32,6 +33,9 @@ type sources map[string][]catalog.Definition
 // Usage implements Codes.
 func (s sources) Usage(code string, properties map[string]any) (Used, error) {
 	meters := s[code]
+	if len(meters) == 0 && code == spanType {
+		return spanUsage(properties)
+	}
 	if len(meters) == 0 {
 		return Plain{}.Usage(code, properties)
 	}
@@ -52,6 +56,28 @@ func (s sources) Usage(code string, properties map[string]any) (Used, error) {
 		if !slices.ContainsFunc(meters, func(d catalog.Definition) bool { return asks(&d, name) }) {
 			delete(u.Dims, name)
 		}
+	}
+	return u, nil
+}
+
+// spanType is the type of events whose properties are the attributes of a span, by OpenTelemetry's GenAI conventions.
+const spanType = "gen_ai"
+
+// spanUsage returns a call's tokens in the standard meters. Only provider and model are kept besides: other attributes may hold prompts.
+func spanUsage(attributes map[string]any) (Used, error) {
+	call, err := genai.FromAttributes(attributes)
+	if err != nil {
+		return Used{}, err
+	}
+	u := Used{Dims: make(map[string]string)}
+	for _, d := range call.Dims() {
+		u.Dims[d.Name] = d.Value
+	}
+	for _, q := range call.Tokens.Quantities() {
+		u.Quantities = append(u.Quantities, &cretov1.Quantity{Meter: q.Meter, N: q.N})
+	}
+	if len(u.Quantities) == 0 { // a call without tokens must not fail its batch
+		u.Quantities = []*cretov1.Quantity{{Meter: kind.TokensInput}}
 	}
 	return u, nil
 }

@@ -3,6 +3,7 @@ package rest
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -136,5 +137,20 @@ func TestLagoAmount(t *testing.T) {
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.event, diff)
 		}
+	}
+}
+
+func TestSpansFeedTheStandardMeters(t *testing.T) {
+	span := map[string]any{"gen_ai.request.model": "m", "gen_ai.usage.input_tokens": "100", "gen_ai.usage.cache_read.input_tokens": "30", "gen_ai.input.messages": "secret"}
+	u, err := sources{}.Usage("gen_ai", span)
+	got := fmt.Sprint(u.Dims)
+	for _, q := range u.Quantities {
+		got += fmt.Sprintf(" %s=%d", q.GetMeter(), q.GetN())
+	}
+	if want := "map[model:m] llm_tokens_cache_read=30 llm_tokens_input=70"; err != nil || got != want {
+		t.Errorf("got %s, %v, want %s", got, err, want)
+	}
+	if _, err := (sources{}).Usage("gen_ai", nil); err == nil {
+		t.Error("a span without counts was taken")
 	}
 }

@@ -22,7 +22,7 @@ const readToken = "creto-read-"
 // texts are the parameters that are text whatever they look like, without case and underscores: a customer's id elsewhere may well be 64
 // hexadecimal digits, and the name of a meter 26 letters.
 var texts = map[string]bool{
-	"about": true, "book": true, "cursor": true, "externalcustomerid": true, "externalsubscriptionid": true, "groupby": true, "kind": true, "meter": true, "meters": true, "name": true, "number": true,
+	"about": true, "book": true, "cursor": true, "externalcustomerid": true, "externalsubscriptionid": true, "groupby": true, "kind": true, "meter": true, "meters": true, "name": true, "names": true, "number": true,
 	"outcome": true, "state": true, "type": true, "whilestate": true, "window": true, "zone": true,
 }
 

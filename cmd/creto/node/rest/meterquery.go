@@ -203,9 +203,11 @@ func (h *handler) answer(by *reader, meter string, q *meterQuestion) (*meterAnsw
 	if err != nil {
 		return nil, nil, err
 	}
+	ctx, cancel := context.WithTimeout(by.ctx, queryTime)
+	defer cancel()
 	out := &meterAnswer{From: q.From, To: q.To, WindowSize: q.WindowSize, Data: []meterResult{}}
 	ask := func(subject *string) error {
-		rows, err := wholeMeter(by.ctx, cretov1.NewCatalogServiceClient(h.Conn), req)
+		rows, err := wholeMeter(ctx, cretov1.NewCatalogServiceClient(h.Conn), req)
 		if err != nil {
 			return err
 		}
