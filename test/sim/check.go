@@ -231,14 +231,14 @@ func (w *world) agree() {
 			w.boot(m)
 		}
 		index, same := uint64(0), true
-		for _, m := range w.nodes() {
+		for i, m := range w.nodes() {
 			p := m.running()
 			if p == nil {
 				same = false
 				break
 			}
 			at := p.log.AppliedIndex()
-			same = same && (index == 0 || at == index)
+			same = same && (i == 0 || at == index)
 			index = at
 		}
 		if same || w.broken() || !w.settled() {
