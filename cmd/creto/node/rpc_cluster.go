@@ -243,8 +243,8 @@ func (c *clusterService) ChangeMember(ctx context.Context, req *cretov1.ChangeMe
 			return nil, err
 		}
 	}
-	// Not forwarded: another leader has to look for itself.
-	rs, err := s.edge.SubmitHere(ctx, nhi.ID{}, subs)
+	// Not forwarded: another leader has to look for itself. And not given up with its caller: the next change has to see what became of it.
+	rs, err := s.edge.SubmitHere(context.WithoutCancel(ctx), nhi.ID{}, subs)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,8 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 			Hint: "install the new version there and start it, or remove the node; then try again",
 		}
 	}
-	r, err := propose(ctx, s.raft, &ledger.Command{Type: ledger.CommandActivate, Time: s.now(), Active: level, Order: order})
+	// The lock is held until it is decided, whether or not the caller waits.
+	r, err := propose(context.WithoutCancel(ctx), s.raft, &ledger.Command{Type: ledger.CommandActivate, Time: s.now(), Active: level, Order: order})
 	if err != nil {
 		return nil, err
 	}
