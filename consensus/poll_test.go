@@ -137,3 +137,72 @@ func TestReadWaitsForWhatIsCommitted(t *testing.T) {
 		}
 	})
 }
+
+// Members without a vote elect nobody, so their terms say nothing.
+func TestPollAsksVotersOnly(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil, nil)
+		defer c.stopAll()
+		l := c.leader()
+		voters := l.node.servers()
+		for _, id := range []string{"x", "y"} {
+			m := c.prepare(id, nil)
+			m.cfg.Join = true
+			c.start(id)
+			if err := l.node.AddNonvoter(t.Context(), id, c.addrOf(m)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.agree(c.propose(l, "before"))
+		for _, s := range voters {
+			c.net.Isolate(s.ID, s.ID != l.id)
+		}
+		if index, err := l.node.ReadIndex(t.Context()); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("got index %d, %v, want ErrNotLeader", index, err)
+		}
+	})
+}
+
+// barrenTransport delivers no entries while it is told so, and everything else.
+type barrenTransport struct {
+	rawTransport
+	on *atomic.Bool
+}
+
+func (b barrenTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if b.on.Load() && !isHeartbeat(args) {
+		return errMemTimeout
+	}
+	return b.rawTransport.AppendEntries(id, addr, args, resp)
+}
+
+// A new leader has a majority in its term before it knows what its predecessor has acknowledged.
+func TestPollWaitsForAnEntryOfItsTerm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var barren atomic.Bool
+		c := newCluster(t, 3, nil, func(cfg *Config) {
+			cfg.wrapTransport = func(inner rawTransport) rawTransport { return barrenTransport{inner, &barren} }
+		})
+		defer c.stopAll()
+		old := c.leader()
+		acknowledged := c.propose(old, "acknowledged")
+		barren.Store(true)
+		c.net.Isolate(old.id, true)
+		var next *member
+		c.eventually("a successor", func() bool {
+			for _, m := range c.members {
+				if m != old && m.node.raft.State() == raft.Leader {
+					next = m
+				}
+			}
+			return next != nil
+		})
+		voters := make(electorate)
+		defer voters.keep(nil)
+		if index, ok := next.node.poll(t.Context(), voters); ok {
+			t.Errorf("got index %d before any entry of the term is committed; %d was acknowledged", index, acknowledged)
+		}
+		barren.Store(false)
+		c.leader(old.id)
+	})
+}

@@ -200,6 +200,8 @@ mutation reads-need-no-quorum ./consensus 'TestRaft05ReadIgnoresOldAnswers|TestA
 mutation poll-counts-any-term ./consensus 'TestPollCountsOnlyItsTerm' consensus/poll.go 'if theirs == term {' 'if theirs >= term {'
 mutation poll-needs-half ./consensus 'TestPollNeedsAMajorityAndNoEntry' consensus/poll.go 'agreed <= len(servers)/2' 'agreed < len(servers)/2'
 mutation poll-reads-what-is-applied ./consensus 'TestReadWaitsForWhatIsCommitted' consensus/poll.go 'index = n.raft.CommitIndex()' 'index = n.applied.Load()'
+mutation poll-asks-everybody ./consensus 'TestPollAsksVotersOnly' consensus/poll.go 'return !s.Voter' 'return false'
+mutation poll-of-a-new-leader ./consensus 'TestPollWaitsForAnEntryOfItsTerm' consensus/poll.go 'term := n.appliedTerm.Load()' 'term := n.raft.CurrentTerm()'
 mutation consistency-is-not-checked ./ledger/verify 'TestTlog09Consistency|TestTlog09MerkleTraps' ledger/verify/merkle.go \
 	'		return fmt.Errorf("%w: consistency of sizes %d and %d", ErrProof, size1, size2)' '		return nil'
 mutation consistency-from-nothing ./ledger/verify 'TestTlog09Consistency|TestTlog09MerkleTraps' ledger/verify/merkle.go \

@@ -1,6 +1,7 @@
 package fsck
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -398,7 +399,24 @@ func TestTlog25ExitDrill(t *testing.T) {
 			}
 		}
 	}
+	snap := f.Read()
+	defer snap.Close()
+	whose, err := snap.Tenant(tenant)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proof, err := snap.EventProof(whose, size-1, f.Anchor())
+	if err != nil {
+		t.Fatal(err)
+	}
+	exported, err := proof.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
 	site.Close()
+	if _, err := verify.VerifyAny(bytes.NewReader(exported), f.Trust(), verify.Options{}); err != nil {
+		t.Errorf("a proof from before: %v", err)
+	}
 	plain := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer plain.Close()
 	for name, l := range logs {
