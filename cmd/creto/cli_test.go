@@ -106,7 +106,7 @@ var views = []any{
 	stripeView{}, featureView{}, stripeCustomerView{}, lineView{}, problemView{},
 	spentView{}, asOf{}, chargeCost{}, accountCost{}, linkCost{}, proofView{},
 	raiseView{}, raisedView{}, creditView{}, creditedView{}, shareView{}, sharedView{},
-	bookRow{}, issuedRow{}, enforcerRow{}, creditRow{}, rerateView{}, paperView{}, paperLine{},
+	bookRow{}, issuedRow{}, enforcerRow{}, creditRow{}, rerateView{}, paperView{}, paperLine{}, balanceLine{}, fundRow{}, fundView{}, fundEntry{},
 	tenantView{}, limitsView{}, limitsSet{}, tokenView{}, trustView{}, usageRow{}, valueView{}, verified{}, versionInfo{}, voteView{}, votedView{},
 	agentTokenView{},
 	watchedView{}, refusedView{}, thresholdView{}, usedRow{},
@@ -123,7 +123,7 @@ func jsonNames(t reflect.Type) []string {
 			out = append(out, jsonNames(f.Type)...)
 			continue
 		}
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "-" {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "-" && f.IsExported() {
 			out = append(out, name)
 		}
 	}

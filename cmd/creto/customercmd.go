@@ -130,8 +130,8 @@ func (a *app) customerUpdateCmd() *cobra.Command {
 	var drop []string
 	c := &cobra.Command{
 		Use: "update CUSTOMER", Short: "Change a customer's names, zone and ids at other systems",
-		Long: `Change a customer. Names, addresses and texts of ids that are not given anew stay beside the leaf where they were given; ids of other systems
-go on counting until they are dropped. Account and currency cannot change.`,
+		Long: `Change a customer. Name, addresses and tax number that are not given anew are copied to the new leaf if you may read them, so that invoices
+keep them; to erase them, erase each of these leaves. Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
 		Example: "  creto customer update CUSTOMER --external-id cus_82 --drop-external-id cus_81",
 		Args:    exactly("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -153,6 +153,19 @@ go on counting until they are dropped. Account and currency cannot change.`,
 				if zone != "" {
 					b.Zone = zone
 				}
+				was, err := personalOf(ctx, w.client, tenant[:], old.GetSinceIndex())
+				if err != nil {
+					return err
+				}
+				keep := func(flag string, is *string, was string) {
+					if !c.Flags().Changed(flag) {
+						*is = was
+					}
+				}
+				keep("name", &p.Name, was.Name)
+				keep("email", &p.Email, was.Email)
+				keep("address", &p.Address, was.Address)
+				keep("tax-id", &p.TaxID, was.TaxID)
 				gone := externalDigests(tenant, drop)
 				var known []nhi.Digest
 				for _, e := range old.GetExternalIds() {

@@ -216,6 +216,9 @@ func (a *app) checkAdjustments(o *invoiceOptions, inv *invoice.Invoice) error {
 		if err != nil {
 			return err
 		}
+		if is, want := fmt.Sprint(f.Adjusts.Funds), fmt.Sprint(again.Adjusts.Funds); is != want {
+			return &failure{code: exitMalformed, err: fmt.Errorf("the invoice is wrong: %q returns %s to funds, computed is %s", f.Name, is, want)}
+		}
 		if again.Price != f.Price {
 			return &failure{code: exitMalformed, err: fmt.Errorf("the invoice is wrong: %q is %s, computed is %s", f.Name, f.Price, again.Price)}
 		}

@@ -27,17 +27,18 @@ const maxInvoice = 256 << 20
 
 // invoiceView is what people want to see of an invoice at once.
 type invoiceView struct {
-	File     string `json:"file,omitempty"`
-	From     string `json:"from"`
-	To       string `json:"to"`
-	Net      string `json:"net"`
-	Total    string `json:"total"`
-	Currency string `json:"currency"`
-	Items    int    `json:"items"`
-	Unpriced int    `json:"unpriced"`
-	Verdict  string `json:"verdict"` // of the log that it was made of
-	Book     string `json:"book"`    // in force, not in force, not checked
-	State    string `json:"state"`   // preview, draft, issued, paid, disputed, void, not issued, not checked
+	File     string        `json:"file,omitempty"`
+	From     string        `json:"from"`
+	To       string        `json:"to"`
+	Net      string        `json:"net"`
+	Total    string        `json:"total"`
+	Currency string        `json:"currency"`
+	Items    int           `json:"items"`
+	Unpriced int           `json:"unpriced"`
+	Verdict  string        `json:"verdict"`            // of the log that it was made of
+	Book     string        `json:"book"`               // in force, not in force, not checked
+	State    string        `json:"state"`              // preview, draft, issued, paid, disputed, void, not issued, not checked
+	Balances []balanceLine `json:"balances,omitempty"` // of wallets and contracts
 }
 
 func (v invoiceView) quietID() string { return v.Total }
@@ -47,6 +48,9 @@ type invoiceOptions struct {
 	log, book, from, to, out string
 	customer                 string
 	taxes, add, adjust       []string
+	discounts                []string
+	taxHook                  string
+	interim                  bool
 	leaveReversed            bool
 	details                  invoice.Details
 }
@@ -57,7 +61,7 @@ func (a *app) invoiceCmd() *cobra.Command {
 		a.invoiceMoveCmd(kind.InvoicePay, "pay", "Say that an invoice was paid", ""),
 		a.invoiceMoveCmd(kind.InvoiceDispute, "dispute", "Say that a customer disputes an invoice, or has called its money back", ""),
 		a.invoiceMoveCmd(kind.InvoiceVoid, "void", "Make an invoice void, so that its period can be billed again",
-			"Make an invoice void, so that its period can be billed again. It keeps its number. One that was paid or credited stays: give back the rest with a credit note."))
+			"Make an invoice void, so that its period can be billed again. It keeps its number, and gives back what it drew from wallets and contracts.\nOne that was paid or credited stays: give back the rest with a credit note."))
 }
 
 const invoiceHelp = `An invoice is made of two files: the log of a period, which proves that no event is missing from it and none was added, and a price book.
@@ -101,6 +105,9 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 	f.StringVar(&o.customer, "customer", "", "bill this customer alone: what was used where it pays, and its plans' fees")
 	f.StringVar(&o.out, "out", "", "file to write the invoice to, JSON; must not exist")
 	f.StringArrayVar(&o.taxes, "tax", nil, "NAME=PERCENT to add, such as VAT=19; repeat it")
+	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
+	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: NAME=PERCENT% or NAME=AMOUNT off fees and usage; repeat it")
+	f.BoolVar(&o.interim, "interim", false, "with --customer: the billing period goes on, and what is due at its end waits for its last invoice")
 	f.StringArrayVar(&o.add, "add", nil, "with --customer: another line, NAME=AMOUNT before taxes; repeat it")
 	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
 	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "make it though an adjustment for reversed usage of an earlier period is missing")
@@ -171,20 +178,31 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 		if terms, err = a.termsOf(ctx, &o, book, meters); err != nil {
 			return err
 		}
+		if terms.Discounts, err = parseDiscounts(o.discounts); err != nil {
+			return err
+		}
 		if err := addLines(terms, o.add); err != nil {
 			return err
 		}
 		if err := a.addAdjustments(ctx, &o, terms); err != nil {
 			return err
 		}
-	} else if len(o.add)+len(o.adjust) > 0 {
-		return usageError(errors.New("--add and --adjust are for the invoice of one customer"), "name it with --customer")
+	} else if len(o.add)+len(o.adjust)+len(o.discounts) > 0 || o.interim {
+		return usageError(errors.New("--add, --adjust, --discount and --interim are for the invoice of one customer"), "name it with --customer")
 	}
 	inv, verdict, err := a.computeInvoice(o.log, book, meters, taxes, terms)
 	if err != nil {
 		return err
 	}
-	inv.Details = o.details
+	if inv.Details = o.details; o.taxHook != "" {
+		more, err := askTaxes(ctx, o.taxHook, inv, a.err)
+		if err == nil {
+			err = inv.Tax(book, append(taxes, more...))
+		}
+		if err != nil {
+			return localError(fmt.Errorf("ask %s for taxes: %w", o.taxHook, err), "it has to print "+taxExample+", or [] for none")
+		}
+	}
 	if o.out != "" {
 		b, err := json.MarshalIndent(inv, "", "  ")
 		if err != nil {
@@ -223,7 +241,7 @@ func draftState(inv *invoice.Invoice) string {
 }
 
 func viewInvoice(file string, inv *invoice.Invoice, v verdict, book, state string) invoiceView {
-	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(v), book, state}
+	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(v), book, state, balancesOf(inv)}
 }
 
 // bookStanding says whether an invoice's price book was in force for its period, and warns if not. Without a cluster to ask, nobody knows.
@@ -274,19 +292,6 @@ func refOf(inv *invoice.Invoice) (r invoiceRef, err error) {
 	}
 	r.from, r.to = from.UnixNano(), to.UnixNano()
 	return r, nil
-}
-
-func parseTaxes(list []string) ([]price.Tax, error) {
-	var out []price.Tax
-	for _, t := range list {
-		name, percent, ok := strings.Cut(t, "=")
-		d, err := price.Parse(percent)
-		if !ok || name == "" || err != nil || d.Sign() < 0 {
-			return nil, usageError(fmt.Errorf("--tax %q is not NAME=PERCENT", t))
-		}
-		out = append(out, price.Tax{Name: name, Percent: d})
-	}
-	return out, nil
 }
 
 // computeInvoice verifies a log and prices it. The invoice is one only if the log's proof holds.

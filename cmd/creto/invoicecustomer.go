@@ -47,7 +47,7 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions, book *price.Book, 
 	}}); err != nil {
 		return nil, err
 	}
-	t := &invoice.Terms{Customer: customer.String(), Usage: []invoice.Source{}}
+	t := &invoice.Terms{Customer: customer.String(), Usage: []invoice.Source{}, Interim: o.interim}
 	return t, a.call(ctx, func(ctx context.Context, cl *creto.Client) error {
 		r, err := cretov1.NewCustomerServiceClient(cl).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: h.Tenant[:], Id: customer[:]})
 		if err != nil {
@@ -66,12 +66,16 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions, book *price.Book, 
 		if err := a.addSources(ctx, cl, h.Tenant, customer, used, t); err != nil {
 			return err
 		}
-		until, err := billedBefore(ctx, cl, h, customer, r.GetCustomer().GetZone())
+		last, err := billedBefore(ctx, cl, h, customer, r.GetCustomer().GetZone())
 		if err != nil {
 			return err
 		}
-		if until != 0 {
-			t.Billed = &invoice.Billed{From: rfc3339(h.From), To: rfc3339(until)}
+		until := last.GetToNs()
+		if last != nil {
+			t.Billed = &invoice.Billed{From: rfc3339(h.From), To: rfc3339(until), Interim: last.GetInterim()}
+		}
+		if t.Funds, err = fundsOf(ctx, cl, h.Tenant[:], customer[:], &cretov1.OpenFunds{ToNs: h.To}); err != nil {
+			return err
 		}
 		hash := book.Hash()
 		return a.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t)
@@ -166,8 +170,12 @@ func (a *app) addFees(ctx context.Context, cl *creto.Client, h *verify.Completen
 				}
 			}
 			for _, f := range r.GetFees() {
+				name, whole := f.GetName(), money(f.GetAmount(), currency)
+				if f.GetRefund() {
+					name, whole = name+", unused days", "-"+whole
+				}
 				t.Fees = append(t.Fees, invoice.Fee{
-					Subscription: idOf(s.GetId()), Plan: f.GetPlan(), Name: f.GetName(), Price: money(f.GetAmount(), currency), Days: int(f.GetDays()), Of: int(f.GetOfDays()),
+					Subscription: idOf(s.GetId()), Plan: f.GetPlan(), Name: name, Price: whole, Days: int(f.GetDays()), Of: int(f.GetOfDays()),
 					From: rfc3339(f.GetFromNs()), To: rfc3339(f.GetToNs()),
 				})
 			}
@@ -191,3 +199,21 @@ func includedOf(units map[string]uint64) (list []invoice.Included) {
 }
 
 func rfc3339(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
+
+// parseDiscounts reads NAME=PERCENT% and NAME=AMOUNT.
+func parseDiscounts(list []string) (out []invoice.Discount, err error) {
+	for _, text := range list {
+		i := strings.LastIndexByte(text, '=')
+		number, percent := strings.CutSuffix(text[i+1:], "%")
+		d, err := price.Parse(number)
+		switch {
+		case i <= 0 || err != nil || d.Sign() <= 0 || percent && price.Int(100).Less(d):
+			return nil, usageError(fmt.Errorf("--discount %q is not NAME=PERCENT%% or NAME=AMOUNT, above zero", text))
+		case percent:
+			out = append(out, invoice.Discount{Name: text[:i], Percent: d})
+		default:
+			out = append(out, invoice.Discount{Name: text[:i], Amount: d})
+		}
+	}
+	return out, nil
+}

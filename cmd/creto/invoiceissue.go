@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -58,24 +57,18 @@ func issuedRowOf(i *cretov1.Invoice) issuedRow {
 		Total: money(i.GetTotal(), i.GetCurrency()), Credited: money(i.GetCredited(), i.GetCurrency()), Currency: i.GetCurrency(),
 		Issued: instantNs(i.GetIssuedNs()), Reason: i.GetReason(), SHA256: hexOf(i.GetSha256()),
 	}
+	if i.GetRefund() {
+		r.Total = "-" + r.Total
+	}
 	for _, n := range i.GetCreditNotes() {
 		r.Notes = append(r.Notes, creditRow{n.GetNumber(), i.GetNumber(), money(n.GetAmount(), i.GetCurrency()), n.GetReason(), instantNs(n.GetIssuedNs())})
 	}
 	return r
 }
 
-// smallest is how many of a currency's smallest units make one.
-func smallest(currency string) price.Decimal {
-	n := price.Int(1)
-	for range price.CurrencyPlaces(currency) {
-		n = n.Mul(price.Int(10))
-	}
-	return n
-}
-
 // money writes an amount in the smallest unit as people do.
 func money(n uint64, currency string) string {
-	return price.MustParse(strconv.FormatUint(n, 10)).Quo(smallest(currency)).Fixed(price.CurrencyPlaces(currency))
+	return price.Major(n, currency).Fixed(price.CurrencyPlaces(currency))
 }
 
 // parseMoney is the inverse of money: an amount above or equal to zero that can be paid to the last digit.
@@ -84,11 +77,7 @@ func parseMoney(s, currency string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := strconv.ParseUint(d.Mul(smallest(currency)).String(), 10, 63)
-	if err != nil {
-		return 0, fmt.Errorf("%s %s is not an amount that can be paid", s, currency)
-	}
-	return n, nil
+	return price.Minor(d, currency)
 }
 
 func (a *app) invoiceIssueCmd() *cobra.Command {
@@ -98,6 +87,7 @@ func (a *app) invoiceIssueCmd() *cobra.Command {
 		Use: "issue FILE", Short: "Give an invoice a number, and put it on the ledger",
 		Long: `Give an invoice the next number of its series, and put its hash on the ledger. Number and date are written into the file. The price book has
 to be in force for the period, and no other invoice may bill the customer for a part of it. Issued twice, a file keeps its number.
+The customer's wallets and contracts are drawn down in the same step; if one has changed since the invoice was made, make it again.
 
 An invoice that leaves out usage because its book has no price for it is refused: no later invoice has that usage. With --leave-unpriced it is issued all
 the same, and "creto invoice rerate" says what to add to a later one.
@@ -188,12 +178,18 @@ func issueBody(inv *invoice.Invoice) (*kind.InvoiceBody, error) {
 	if err != nil {
 		return nil, localError(fmt.Errorf("read invoice: customer: %w", err))
 	}
-	total, err := parseMoney(inv.Total, inv.Currency)
+	funds, err := inv.Drawdowns()
+	if err != nil {
+		return nil, localError(err)
+	}
+	amount, refund := strings.CutPrefix(inv.Total, "-")
+	total, err := parseMoney(amount, inv.Currency)
 	if err != nil {
 		return nil, localError(fmt.Errorf("total of the invoice: %w", err))
 	}
 	return &kind.InvoiceBody{
 		SHA256: inv.Hash(), Customer: customer, From: ref.from, To: ref.to, First: inv.Log.First, End: inv.Log.End, Book: ref.book, Currency: inv.Currency, Total: total,
+		Funds: funds, Interim: inv.Terms.Interim, Refund: refund,
 	}, nil
 }
 
@@ -222,7 +218,7 @@ func issueOnce(ctx context.Context, w *actor, body *kind.InvoiceBody) (*cretov1.
 	}
 	return &cretov1.Invoice{
 		Number: n.Number, Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,
-		State: "issued", IssuedNs: done.Time.UnixNano(), IssuedIndex: done.Index,
+		Interim: body.Interim, Refund: body.Refund, State: "issued", IssuedNs: done.Time.UnixNano(), IssuedIndex: done.Index,
 	}, nil
 }
 
@@ -362,7 +358,7 @@ func (a *app) invoiceCreditCmd() *cobra.Command {
 func sameBill(inv *invoice.Invoice, known *cretov1.Invoice) bool {
 	b, err := issueBody(inv)
 	return err == nil && b.Customer.String() == idOf(known.GetCustomer()) && b.Total == known.GetTotal() && b.Currency == known.GetCurrency() &&
-		b.From == known.GetFromNs() && b.To == known.GetToNs() && string(b.Book[:]) == string(known.GetBook())
+		b.From == known.GetFromNs() && b.To == known.GetToNs() && string(b.Book[:]) == string(known.GetBook()) && b.Interim == known.GetInterim() && b.Refund == known.GetRefund()
 }
 
 // ledgerState says how an invoice stands on the ledger. What is known there under its number has to be exactly this invoice.
@@ -378,10 +374,13 @@ func (a *app) ledgerState(ctx context.Context, inv *invoice.Invoice) (string, er
 		return "", err
 	}
 	var known *cretov1.Invoice
+	var funds string // in what they differ
 	err = a.call(ctx, func(ctx context.Context, cl *creto.Client) error {
 		of := &cretov1.GetInvoiceRequest_Number{Number: inv.Details.Number}
 		r, err := cretov1.NewBillingServiceClient(cl).GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: ref.tenant[:], Which: of})
-		known = r.GetInvoice()
+		if known = r.GetInvoice(); err == nil && sameBill(inv, known) {
+			funds, err = checkFunds(ctx, cl, ref.tenant[:], inv, known)
+		}
 		return err
 	})
 	hash := inv.Hash()
@@ -395,6 +394,9 @@ func (a *app) ledgerState(ctx context.Context, inv *invoice.Invoice) (string, er
 	case string(known.GetSha256()) != string(hash[:]) || !sameBill(inv, known):
 		return "", &failure{code: exitMalformed, err: fmt.Errorf("the ledger knows another invoice %s: of %s %s, with the hash %x", inv.Details.Number,
 			money(known.GetTotal(), known.GetCurrency()), known.GetCurrency(), known.GetSha256()), hints: []string{"ask who issued it for the file that was issued"}}
+	case funds != "":
+		return "", &failure{code: exitMalformed, err: fmt.Errorf("the ledger has other wallets or contracts than the invoice says: %s", funds),
+			hints: []string{"see their history: creto wallet show, creto contract show"}}
 	}
 	return known.GetState(), nil
 }

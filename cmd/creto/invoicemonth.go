@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,56 +13,71 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// billedUntil returns until when earlier invoices of a customer have billed a log's time, if all of it is within one month: the next one goes
-// on there, because tiers and a minimum are for a month and not for an invoice. 0: none has, or all of it is billed, which the ledger refuses.
-func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (until int64, err error) {
-	at := time.Unix(0, from).In(loc)
-	month := time.Date(at.Year(), at.Month(), 1, 0, 0, 0, 0, loc)
-	if month.AddDate(0, 1, 0).UnixNano() < to {
-		return 0, nil
+// sameCycle returns the earlier invoices of the billing period that a log's time belongs to, in their order. An interim invoice and the one after it
+// are of one period, wherever that begins; otherwise it is the month of the calendar, if the log lies within one.
+func sameCycle(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (cycle []*cretov1.Invoice) {
+	issued = slices.DeleteFunc(slices.Clone(issued), func(i *cretov1.Invoice) bool { return i.GetState() == "void" || i.GetFromNs() >= to })
+	slices.SortFunc(issued, func(a, b *cretov1.Invoice) int { return cmp.Compare(a.GetFromNs(), b.GetFromNs()) })
+	monthEnd := func(ns int64) int64 {
+		at := time.Unix(0, ns).In(loc)
+		return time.Date(at.Year(), at.Month()+1, 1, 0, 0, 0, 0, loc).UnixNano()
 	}
-	issued = slices.DeleteFunc(slices.Clone(issued), func(i *cretov1.Invoice) bool {
-		return i.GetState() == "void" || i.GetFromNs() < month.UnixNano() || i.GetFromNs() >= to
-	})
-	if len(issued) == 0 {
-		return 0, nil
+	goesOn := func(until int64) bool {
+		return len(cycle) > 0 && (cycle[len(cycle)-1].GetInterim() || until <= monthEnd(cycle[0].GetFromNs()))
 	}
-	slices.SortFunc(issued, func(a, b *cretov1.Invoice) int { return int(min(1, max(-1, a.GetFromNs()-b.GetFromNs()))) })
-	first := issued[0]
-	until = first.GetToNs()
-	for _, i := range issued[1:] {
-		if i.GetFromNs() != until {
+	for _, i := range issued {
+		if !goesOn(i.GetToNs()) {
+			cycle = nil
+		}
+		cycle = append(cycle, i)
+	}
+	if !goesOn(to) || !cycle[len(cycle)-1].GetInterim() && to > monthEnd(from) {
+		return nil
+	}
+	return cycle
+}
+
+// billedUntil returns the last of the invoices that have billed the beginning of a log's time: the next one goes on there, because tiers and a
+// minimum are for a billing period and not for an invoice. nil: none has, or all of it is billed, which the ledger refuses.
+func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (*cretov1.Invoice, error) {
+	cycle := sameCycle(issued, from, to, loc)
+	if len(cycle) == 0 {
+		return nil, nil
+	}
+	first, last := cycle[0], cycle[0]
+	for _, i := range cycle[1:] {
+		if i.GetFromNs() != last.GetToNs() {
 			break // a gap, which this invoice fills
 		}
-		until = i.GetToNs()
+		last = i
 	}
 	switch {
-	case from < until && to <= until:
-		return 0, nil
+	case to <= last.GetToNs():
+		return nil, nil
 	case from != first.GetFromNs():
-		return 0, usageError(fmt.Errorf("invoice %s bills this customer for a part of the same month, and the log does not begin with it: tiers and minimum would begin anew", first.GetNumber()),
+		return nil, usageError(fmt.Errorf("invoice %s bills this customer for a part of the same billing period, and the log does not begin with it: tiers and minimum would begin anew", first.GetNumber()),
 			fmt.Sprintf("fetch the log from there on, and the invoice goes on where the other ended: creto ledger export --from %s --to %s --payloads --out FILE",
-				instantNs(first.GetFromNs()), instantNs(to)))
+				rfc3339(first.GetFromNs()), rfc3339(to)))
 	}
-	return until, nil
+	return last, nil
 }
 
 // billedBefore asks the ledger for what billedUntil needs.
-func billedBefore(ctx context.Context, cl *creto.Client, h *verify.CompletenessHeader, customer nhi.ID, zone string) (until int64, err error) {
+func billedBefore(ctx context.Context, cl *creto.Client, h *verify.CompletenessHeader, customer nhi.ID, zone string) (*cretov1.Invoice, error) {
 	if zone == "" {
 		r, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: h.Tenant[:]})
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		zone = r.GetZone()
 	}
 	loc, err := time.LoadLocation(zone)
 	if err != nil {
-		return 0, localError(fmt.Errorf("time zone of the customer: %w", err))
+		return nil, localError(fmt.Errorf("time zone of the customer: %w", err))
 	}
 	issued, err := issuedTo(ctx, cl, h.Tenant, customer)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	return billedUntil(issued, h.From, h.To, loc)
 }

@@ -83,6 +83,11 @@ With --payers the ledger is asked anew whose usage it is: after an id was taken 
 			if number == "" {
 				number = "NUMBER"
 			}
+			for _, c := range changes {
+				if fund, ok := strings.CutPrefix(c.Line, invoice.LineBalance); ok {
+					a.say("besides, %s would have been left at %s instead of %s: `creto wallet top-up` gives credit back, --add bills what was not drawn", fund, c.Is, c.Was)
+				}
+			}
 			if more, less := strings.CutPrefix(total.Difference, "-"); less {
 				left := price.MustParse(more).Sub(credited)
 				if left.Sign() <= 0 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/invoice/pdf"
+	"github.com/creto-systems/creto/meter/price"
 )
 
 //go:embed invoice.html
@@ -24,7 +25,7 @@ var invoicePage string
 // invoiceForms are the forms in which an invoice can be shown.
 var invoiceForms = map[string]func(w io.Writer, inv *invoice.Invoice) error{
 	"html": func(w io.Writer, inv *invoice.Invoice) error {
-		t, err := template.New("invoice").Parse(invoicePage)
+		t, err := template.New("invoice").Funcs(template.FuncMap{"short": invoice.Short}).Parse(invoicePage)
 		if err != nil {
 			return err
 		}
@@ -77,19 +78,20 @@ func (a *app) invoiceShowCmd() *cobra.Command {
 
 // paperView is what people read of an invoice. JSON names are a contract.
 type paperView struct {
-	Number   string      `json:"number,omitempty"`
-	Issued   string      `json:"issued,omitempty"`
-	Due      string      `json:"due,omitempty"`
-	Seller   string      `json:"seller,omitempty"`
-	Buyer    string      `json:"buyer,omitempty"`
-	From     string      `json:"from"`
-	To       string      `json:"to"`
-	Lines    []paperLine `json:"lines"`
-	Net      string      `json:"net"`
-	Taxes    []paperLine `json:"taxes,omitempty"`
-	Total    string      `json:"total"`
-	Currency string      `json:"currency"`
-	Note     string      `json:"note,omitempty"`
+	Number   string        `json:"number,omitempty"`
+	Issued   string        `json:"issued,omitempty"`
+	Due      string        `json:"due,omitempty"`
+	Seller   string        `json:"seller,omitempty"`
+	Buyer    string        `json:"buyer,omitempty"`
+	From     string        `json:"from"`
+	To       string        `json:"to"`
+	Lines    []paperLine   `json:"lines"`
+	Net      string        `json:"net"`
+	Taxes    []paperLine   `json:"taxes,omitempty"`
+	Total    string        `json:"total"`
+	Currency string        `json:"currency"`
+	Balances []balanceLine `json:"balances,omitempty"`
+	Note     string        `json:"note,omitempty"`
 }
 
 func (v paperView) quietID() string { return v.Total }
@@ -115,7 +117,7 @@ func paperOf(inv *invoice.Invoice) paperView {
 	d := inv.Details
 	v := paperView{
 		Number: d.Number, Issued: d.Issued, Due: d.Due, Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
-		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Note: d.Note,
+		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note,
 	}
 	for _, f := range feesOf(inv) {
 		v.Lines = append(v.Lines, paperLine{Amount: f.Amount, Item: f.Name})
@@ -123,10 +125,30 @@ func paperOf(inv *invoice.Invoice) paperView {
 	for _, i := range inv.Items {
 		v.Lines = append(v.Lines, paperLine{i.Amount, i.Charge, i.Units, i.Meter})
 	}
+	for _, l := range inv.Lines {
+		v.Lines = append(v.Lines, paperLine{Amount: l.Amount, Item: l.Title()})
+	}
 	for _, t := range inv.Taxes {
 		v.Taxes = append(v.Taxes, paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %"})
 	}
 	return v
+}
+
+// balanceLine says how an invoice moves a wallet or a contract.
+type balanceLine struct {
+	Fund    string `json:"fund"`
+	Closing string `json:"closing"`
+	Text    string `json:"text"`
+}
+
+// String is the line in a table.
+func (l balanceLine) String() string { return l.Text }
+
+func balancesOf(inv *invoice.Invoice) (lines []balanceLine) {
+	for _, b := range inv.Balances {
+		lines = append(lines, balanceLine{b.Fund, b.Closing.Fixed(price.CurrencyPlaces(inv.Currency)), b.Text(inv.Currency)})
+	}
+	return lines
 }
 
 // plainCell keeps a spreadsheet from reading text of others as a formula.
@@ -148,6 +170,9 @@ func writeShares(w io.Writer, inv *invoice.Invoice) error {
 			_ = out.Write([]string{plainCell(i.Charge), i.Meter, s.Account, s.Agent, s.Link, s.Units, fmt.Sprint(s.Events), s.Amount, inv.Currency})
 		}
 	}
+	for _, l := range inv.Lines {
+		_ = out.Write([]string{plainCell(l.Title()), "", "", "", "", "", "", l.Amount, inv.Currency})
+	}
 	out.Flush()
 	return out.Error()
 }
@@ -158,6 +183,11 @@ func feesOf(inv *invoice.Invoice) []invoice.Fee {
 		return nil
 	}
 	return inv.Terms.Fees
+}
+
+// focusCategories are the values of ChargeCategory, by the kind of a line.
+var focusCategories = map[string]string{
+	invoice.LineDiscount: "Credit", invoice.LineCredit: "Credit", invoice.LinePurchase: "Purchase", invoice.LineTrueUp: "Purchase", invoice.LineOverage: "Adjustment",
 }
 
 func writeFocus(w io.Writer, inv *invoice.Invoice) error {
@@ -182,8 +212,11 @@ func writeFocus(w io.Writer, inv *invoice.Invoice) error {
 	}
 	for _, i := range inv.Items {
 		for _, s := range i.Shares {
-			line(s.Amount, inv.From, inv.To, "Usage", i.Charge, i.Meter, s, i.Meter)
+			line(s.Amount, inv.From, inv.To, "Usage", i.Charge, i.Meter, s, plainCell(cmp.Or(i.Unit, i.Meter)))
 		}
+	}
+	for _, l := range inv.Lines {
+		line(l.Amount, inv.From, inv.To, focusCategories[l.Kind], l.Title(), l.Name, invoice.Share{}, "")
 	}
 	for _, t := range inv.Taxes {
 		line(t.Amount, inv.From, inv.To, "Tax", t.Name, t.Name, invoice.Share{}, "")

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -98,21 +100,22 @@ const priceHelp = `Two people put a price book in force, with publish and approv
       ceiling: true                  # prices what no other charge covers
       tiers: [{price: 20, per: 1000000}]
 
-Besides price, a tier has up_to, flat, percent and packages; a charge has mode (graduated or volume), free, convert, event, discount,
+Besides price, a tier has up_to, flat, percent and packages; a charge has unit, mode (graduated or volume), free, convert, event, discount,
 commitment, minimum and maximum. Usage that nothing covers is listed, never free.`
 
 func (a *app) priceSimulateCmd() *cobra.Command {
-	var book, usage, trace string
+	var book, usage, trace, log string
 	var dims []string
 	c := &cobra.Command{
 		Use: "simulate", Short: "Say what usage would cost by a price book",
 		Long: "Say what usage would cost by a price book, charge by charge. --usage is a list of {meter: NAME, of: {NAME: VALUE}, units: N}, YAML or JSON.\n" +
+			"--log is what was really used, from creto ledger export --payloads; its meters count by their definitions.\n" +
 			"--trace is recorded LLM traffic, TIMESTAMP,ContextTokens,GeneratedTokens: usage of " + kind.TokensInput + " and " + kind.TokensOutput + ".",
-		Example: "  creto price simulate --book prices.yaml --usage june.yaml\n  creto price simulate --book prices.yaml --trace trace.csv --dim model=small -o json",
+		Example: "  creto price simulate --book prices.yaml --usage june.yaml\n  creto price simulate --book next-year.yaml --log june.creto-complete\n  creto price simulate --book prices.yaml --trace trace.csv --dim model=small -o json",
 		Args:    noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if book == "" || (usage == "") == (trace == "") {
-				return usageError(errors.New("give --book, and either --usage or --trace"))
+		RunE: func(c *cobra.Command, _ []string) error {
+			if given := slices.DeleteFunc([]string{usage, trace, log}, func(s string) bool { return s == "" }); book == "" || len(given) != 1 {
+				return usageError(errors.New("give --book, and one of --usage, --trace and --log"))
 			}
 			of, err := parseOf(dims)
 			if err != nil {
@@ -121,6 +124,9 @@ func (a *app) priceSimulateCmd() *cobra.Command {
 			b, err := a.readBook(book)
 			if err != nil {
 				return err
+			}
+			if log != "" {
+				return a.simulateLog(c.Context(), b, log)
 			}
 			var use []price.Usage
 			if trace != "" {
@@ -141,9 +147,27 @@ func (a *app) priceSimulateCmd() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&book, "book", "", "price book, YAML or JSON")
 	f.StringVar(&usage, "usage", "", "what was used, YAML or JSON")
+	f.StringVar(&log, "log", "", "completeness `file` of past usage instead, with payloads")
 	f.StringVar(&trace, "trace", "", "recorded traffic instead: TIMESTAMP,ContextTokens,GeneratedTokens")
 	f.StringArrayVar(&dims, "dim", nil, "NAME=VALUE of all traffic of --trace, such as model=small; repeat it")
 	return c
+}
+
+// simulateLog prices a tenant's past usage as its invoice would.
+func (a *app) simulateLog(ctx context.Context, b *price.Book, log string) error {
+	meters, err := a.metersOf(ctx, log, b, nil)
+	if err != nil {
+		return err
+	}
+	inv, _, err := a.computeInvoice(log, b, meters, nil, nil)
+	if err != nil {
+		return err
+	}
+	rated, err := inv.Rated(b)
+	if err != nil {
+		return localError(err)
+	}
+	return a.showCost(b, rated)
 }
 
 // showCost prints an invoice: for people a table with bars, for programs every step.

@@ -13,24 +13,25 @@ import (
 // level is the feature level that brings price books and invoices.
 const level = 2
 
-// Billing decides about price books and invoices. It holds nothing of its own.
-type Billing struct{}
+// Billing decides about price books, invoices and funds. It holds nothing of its own.
+type Billing struct{ meter *meter.Meter }
 
 var _ ledger.Handler = Billing{}
 
-// New returns a Billing.
-func New() Billing { return Billing{} }
+// New returns a Billing that knows time zones through m.
+func New(m *meter.Meter) Billing { return Billing{m} }
 
 // Kinds returns the kinds it decides, for the ledger's table.
-func (b Billing) Kinds() []ledger.Kind {
+func (h Billing) Kinds() []ledger.Kind {
 	ask := func(name string, check func(*nhi.Event) error) ledger.Kind {
-		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: b, Cedar: true, InApply: true, Check: check}
+		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: check}
 	}
 	book := checkBody(kind.DecodeBookBody)
 	move := checkBody(kind.DecodeMoveBody)
 	return []ledger.Kind{
 		ask(kind.BookPropose, book), ask(kind.BookActivate, book), ask(kind.InvoiceIssue, checkBody(kind.DecodeInvoiceBody)),
 		ask(kind.InvoicePay, move), ask(kind.InvoiceDispute, move), ask(kind.InvoiceVoid, move), ask(kind.InvoiceCredit, checkBody(kind.DecodeCreditNoteBody)),
+		ask(kind.FundOpen, checkBody(kind.DecodeFundBody)), ask(kind.FundTopUp, checkBody(kind.DecodeTopUpBody)), ask(kind.FundClose, checkBody(kind.DecodeFundCloseBody)),
 	}
 }
 
@@ -46,7 +47,7 @@ func (Billing) Name() string { return "billing" }
 
 // Tables are those its decisions write.
 func (Billing) Tables() []ledger.Table {
-	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit}
+	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit, TableFund, TableOpen}
 }
 
 // Expire is never called: when a book begins to hold stands in its row.
@@ -55,7 +56,7 @@ func (Billing) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 }
 
 // Decide decides about an event of one of its kinds.
-func (Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	switch ev.Kind {
 	case kind.BookPropose:
 		return proposeBook(v, ev)
@@ -68,11 +69,17 @@ func (Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	}
 	switch ev.Kind {
 	case kind.InvoiceIssue:
-		return issue(v, ev, at)
+		return h.issue(v, ev, at)
 	case kind.InvoicePay, kind.InvoiceDispute, kind.InvoiceVoid:
-		return move(v, ev)
+		return move(v, ev, at)
 	case kind.InvoiceCredit:
 		return credit(v, ev, at)
+	case kind.FundOpen:
+		return h.openFund(v, ev, at)
+	case kind.FundTopUp:
+		return topUp(v, ev, at)
+	case kind.FundClose:
+		return closeFund(v, ev, at)
 	}
 	return meter.Refuse(verify.OutcomeUnsupported, "billing knows nothing of this kind")
 }

@@ -27,7 +27,7 @@ func newWorld(t testing.TB) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: level, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New().Kinds()),
+		Level: level, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New(m).Kinds()),
 		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
 	})}
 	w.ada, w.ben = w.person("ada", roles.Billing), w.person("ben", roles.Billing)

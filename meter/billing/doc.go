@@ -1,5 +1,5 @@
 // Package billing keeps what people have agreed on about money: which price books are in force, and which invoices were issued, paid,
-// credited or made void.
+// credited or made void, and what is left in wallets and contracts.
 //
 // The two calls you need are [New], whose [Billing.Kinds] the server gives to the ledger, and [LookupBook], which returns a price book by
 // its hash and until when it holds. [BilledFor] says which invoice bills a customer for a time.
@@ -10,6 +10,7 @@
 //   - Of the books with one id, at most one holds at any time.
 //   - The numbers of a series have no gaps, and none is given twice.
 //   - No moment of a customer is billed by two invoices that are not void, and credit notes never exceed their invoice.
+//   - Credit is drawn once, together with the invoice that draws it, and comes back when that is void.
 //
-// It reads no price and adds up nothing: books and invoices are files, and the ledger knows their hashes.
+// It reads no price and adds up no usage: books and invoices are files, and the ledger knows their hashes.
 package billing

@@ -2,6 +2,7 @@ package billing
 
 import (
 	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -17,6 +18,7 @@ type Fee struct {
 	Fee      kind.Fee
 	Days, Of int
 	From, To int64 // ns: the subscription's period
+	Refund   bool  // the days were charged in advance, and are given back
 }
 
 // Dues are what a subscription costs in a time, whatever is used, and what it includes.
@@ -36,7 +38,7 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 	if from = max(from, first.Start); from >= to {
 		return d
 	}
-	if now, _ := chargedDays(v, loc, id, from, to); len(now) > 0 {
+	if now, _ := chargedDays(v, loc, id, from, to, Forever); len(now) > 0 {
 		d.Book = now[len(now)-1].plan.Book
 	}
 	for at := from; at < to; {
@@ -46,7 +48,11 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 		}
 		p := s.PeriodAt(loc, plan.Months, at)
 		begins, ends := max(p.Start, s.Start) >= from, p.End <= to
-		charged, of := chargedDays(v, loc, id, p.Start, p.End)
+		charged, of := chargedDays(v, loc, id, p.Start, p.End, to)
+		if !begins {
+			was, _ := chargedDays(v, loc, id, p.Start, p.End, from)
+			d.Fees = append(d.Fees, prorations(was, charged, of, p.Start, p.End)...)
+		}
 		for n, c := range charged {
 			for _, f := range c.plan.Fees {
 				days := c.days
@@ -58,7 +64,7 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 					days = of
 				}
 				if f.Arrears && ends || !f.Arrears && begins {
-					d.Fees = append(d.Fees, Fee{c.plan.Name, f, days, of, p.Start, p.End})
+					d.Fees = append(d.Fees, Fee{c.plan.Name, f, days, of, p.Start, p.End, false})
 				}
 			}
 		}
@@ -67,7 +73,7 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 			if m = s.PeriodAt(loc, 1, at); max(m.Start, s.Start) < from {
 				continue
 			}
-			charged, _ := chargedDays(v, loc, id, m.Start, m.End)
+			charged, _ := chargedDays(v, loc, id, m.Start, m.End, Forever)
 			for _, c := range charged {
 				for _, i := range c.plan.Included {
 					d.Included = append(d.Included, kind.Included{Meter: i.Meter, Amount: share(i.Amount, c.days, of)})
@@ -77,6 +83,30 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 		at = p.End
 	}
 	return d
+}
+
+// prorations corrects fees in advance for a period in which the subscription has changed since they were billed: days that a plan has lost are given
+// back, and those that one has gained are charged.
+func prorations(was, is []planDays, of int, start, end int64) (fees []Fee) {
+	var gained []planDays
+	for n, c := range slices.Concat(was, is) {
+		if n < len(was) {
+			c.days = -c.days
+		}
+		if i := slices.IndexFunc(gained, func(g planDays) bool { return g.leaf == c.leaf }); i >= 0 {
+			gained[i].days += c.days
+		} else {
+			gained = append(gained, c)
+		}
+	}
+	for _, c := range gained {
+		for _, f := range c.plan.Fees {
+			if c.days != 0 && !f.Once && !f.Arrears {
+				fees = append(fees, Fee{c.plan.Name, f, max(c.days, -c.days), of, start, end, c.days < 0})
+			}
+		}
+	}
+	return fees
 }
 
 func termsAt(v ledger.View, id nhi.ID, at int64) (*customer.Subscription, *kind.PlanBody, bool) {
@@ -97,7 +127,8 @@ type planDays struct {
 
 // chargedDays returns which plans a period is charged by, and how many days it has. A day belongs to the terms that it begins with; days of
 // a trial or a pause belong to none. With a change that charges the running period in full, the first plan of the period has all of them.
-func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end int64) (list []planDays, of int) {
+// Changes from the instant known on do not count: the terms before it are taken to last.
+func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known int64) (list []planDays, of int) {
 	full, all := false, 0
 	first := time.Unix(0, start).In(loc)
 	midnight := func(n int) int64 {
@@ -105,9 +136,9 @@ func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end int64)
 	}
 	for ; midnight(of) < end; of++ {
 		begins, ends := max(midnight(of), start), midnight(of+1)
-		s, plan, ok := termsAt(v, id, begins)
+		s, plan, ok := termsAt(v, id, min(begins, known-1))
 		if !ok { // the day on which it starts
-			s, plan, ok = termsAt(v, id, ends-1)
+			s, plan, ok = termsAt(v, id, min(ends, known)-1)
 		}
 		if !ok || s.TrialEnd >= ends {
 			continue

@@ -38,6 +38,9 @@ func (w *world) dues(id nhi.ID, from, to time.Time) string {
 	w.WithView(w.Tenant, func(v ledger.View) {
 		d := DuesOf(v, time.UTC, id, from.UnixNano(), to.UnixNano())
 		for _, f := range d.Fees {
+			if f.Refund {
+				f.Days = -f.Days
+			}
 			out = append(out, fmt.Sprintf("%s %d/%d", f.Fee.Name, f.Days, f.Of))
 		}
 		for _, i := range d.Included {
@@ -162,4 +165,25 @@ func TestPayerFor(t *testing.T) {
 	lease := w.Accepted(w.Submit(reserve)...).Index
 	want("a lease that was settled without its account", Source{Lease: lease}, lease, ledgertest.ID("a"))
 	want("a lease that never was", Source{Lease: 1 << 40}, lease, nhi.ID{})
+}
+
+// A fee in advance is billed as the subscription stood when the invoice's time ended. What changes later by days is on the invoice of the change.
+func TestProrationOfFeesInAdvance(t *testing.T) {
+	w := newWorld(t)
+	date := func(m time.Month, day int) time.Time { return time.Date(2026, m, day, 0, 0, 0, 0, time.UTC) }
+	mid := func(b *kind.SubscriptionBody) { b.Anchor = 15 }
+	up, gone, full := w.subscribe("up", date(1, 15), mid), w.subscribe("gone", date(1, 15), mid), w.subscribe("full", date(1, 15), mid)
+	w.ok(w.Authority, kind.PlanSet, kind.PlanBody{Name: "max", Version: 1, Currency: "EUR", Months: 1, Fees: []kind.Fee{{Name: "max", Amount: 6200}}})
+	w.Now = date(2, 4).Add(time.Hour).UnixNano()
+	w.ok(w.Authority, kind.SubscriptionSet, kind.SubscriptionBody{ID: up, Plan: "max", Change: kind.ChangeProrated})
+	w.ok(w.Authority, kind.SubscriptionCancel, kind.StandingBody{Subscription: gone, Change: kind.ChangeProrated})
+	w.ok(w.Authority, kind.SubscriptionCancel, kind.StandingBody{Subscription: full, Change: kind.ChangeNow})
+	for id, want := range map[nhi.ID]string{up: "base -10/31, max 10/31, support 21/31, max 28/28", gone: "base -10/31, support 21/31", full: "support 31/31"} {
+		if got := w.dues(id, date(1, 1), date(2, 1)); !strings.HasPrefix(got, "base 31/31, setup 31/31") {
+			t.Errorf("January: got %q, want all of the fees in advance", got)
+		}
+		if got := w.dues(id, date(2, 1), date(3, 1)); got != want {
+			t.Errorf("February: got %q, want %q", got, want)
+		}
+	}
 }

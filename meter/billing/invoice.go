@@ -69,7 +69,7 @@ func BilledFor(v ledger.View, customer nhi.ID, from, to int64) (number string, o
 	return number, ok
 }
 
-func issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeInvoiceBody(ev.Body)
 	if err != nil {
 		return meter.RefuseBody(err)
@@ -99,13 +99,17 @@ func issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		series = kind.InvoiceSeries
 	}
 	number, taken := next(v, series)
+	drawn := h.drawDown(v, b, number, at)
+	if !drawn.Outcome.Accepted() {
+		return drawn
+	}
 	index := v.NextIndex()
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
-		Writes: []ledger.Write{
+		Writes: append(drawn.Writes,
 			taken, invoices.Put([]byte(number), index, &Invoice{Body: *b, State: Issued, Issued: index, Time: at.Time}),
 			put(TableBilled, billedKey(b.Customer, b.From), &Billed{To: b.To, Number: number}),
-		},
+		),
 	}
 }
 
@@ -125,6 +129,8 @@ func credit(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		return noInvoice()
 	case row.State == Void:
 		return meter.Refuse(verify.OutcomeClosed, "the invoice is void: nothing is owed by it")
+	case row.Body.Refund:
+		return meter.Refuse(verify.OutcomeConflict, "the invoice gives money back itself: the customer owes nothing by it")
 	case b.Amount > row.Body.Total-row.Credited:
 		return meter.Refuse(verify.OutcomeConflict, fmt.Sprintf("the amount is above what is left of the invoice: %d of %d, in the smallest unit of %s",
 			row.Body.Total-row.Credited, row.Body.Total, row.Body.Currency))

@@ -195,3 +195,11 @@ func TestInvoicesInAnyOrder(t *testing.T) {
 		})
 	})
 }
+
+// An invoice that pays the customer takes no credit note, which would pay it twice.
+func TestRefundIsNotCredited(t *testing.T) {
+	w, b := withBook(t)
+	refund := bill(w.customer("acme"), b, 0, 30, 500)
+	refund.Refund = true
+	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: w.numberOf(w.ok(w.ada, kind.InvoiceIssue, refund)), Amount: 1, Reason: "r"})
+}

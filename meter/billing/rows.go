@@ -20,12 +20,18 @@ const (
 	TableInvoice ledger.Table = 0x63 // number ‖ 0 ‖ index → Invoice
 	TableBilled  ledger.Table = 0x64 // customer ‖ beginning of a period → Billed; none of a void invoice
 	TableCredit  ledger.Table = 0x65 // invoice's number ‖ 0 ‖ index → Credit
+
+	TableFund ledger.Table = 0x66 // id ‖ 0 ‖ index → Fund
+	TableOpen ledger.Table = 0x67 // customer ‖ 0 ‖ index → its open funds
 )
 
 var (
 	books    = versions.Table[Book](TableBook)
 	invoices = versions.Table[Invoice](TableInvoice)
 	credits  = versions.Table[Credit](TableCredit)
+
+	funds     = versions.Table[Fund](TableFund)
+	openFunds = versions.Table[openRow](TableOpen)
 )
 
 // Book is what the ledger knows of a price book.

@@ -80,7 +80,7 @@ func (s *service) ListFees(ctx context.Context, req *cretov1.ListFeesRequest) (*
 		}
 		for _, f := range d.Fees {
 			res.Fees = append(res.Fees, &cretov1.DueFee{
-				Plan: f.Plan, Name: f.Fee.Name, Amount: f.Fee.Amount, Days: uint32(f.Days), OfDays: uint32(f.Of), FromNs: f.From, ToNs: f.To,
+				Plan: f.Plan, Name: f.Fee.Name, Amount: f.Fee.Amount, Days: uint32(f.Days), OfDays: uint32(f.Of), FromNs: f.From, ToNs: f.To, Refund: f.Refund,
 			})
 		}
 		for _, i := range d.Included {

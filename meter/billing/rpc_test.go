@@ -3,6 +3,7 @@ package billing
 import (
 	"bytes"
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -136,5 +137,42 @@ func TestTermsService(t *testing.T) {
 	p, err = s.ListPayers(t.Context(), &cretov1.ListPayersRequest{Tenant: tenant, EndIndex: 100, Sources: []*cretov1.UsageSource{{ExternalId: nobody}, {Account: account[:]}}})
 	if err != nil || len(p.Payers) != 2 || len(p.Payers[0].Customer) != 0 || !bytes.Equal(p.Payers[1].Customer, who[:]) {
 		t.Errorf("got %v, %v, want nobody and the customer", p, err)
+	}
+}
+
+func TestFundsService(t *testing.T) {
+	w := newWorld(t)
+	s, tenant, acme := &service{meter: meter.New(), reads: worldReads{w}}, w.Tenant[:], w.customer("acme")
+	monthly, plain := wallet("monthly", acme), wallet("plain", acme)
+	monthly.Start, monthly.Months = day(30).UnixNano(), 1
+	opened := w.ok(w.ada, kind.FundOpen, monthly)
+	w.ok(w.ada, kind.FundOpen, plain)
+	w.ok(w.ada, kind.FundOpen, wallet("other's", w.customer("other")))
+	w.ok(w.ada, kind.FundTopUp, kind.TopUpBody{Fund: plain.ID, Amount: 5, Reason: "why"})
+
+	got, err := s.GetFund(t.Context(), &cretov1.GetFundRequest{Tenant: tenant, Id: plain.ID[:]})
+	if err != nil || got.Read == nil || got.Fund.Balance != 105 || len(got.History) != 2 || got.History[0].Note != "why" || got.History[1].Balance != 100 {
+		t.Errorf("got %v, %v, want 105 after 100", got, err)
+	}
+	if _, err := s.GetFund(t.Context(), &cretov1.GetFundRequest{Tenant: tenant, Id: plain.ID[:], Index: &opened.Index}); status.Code(err) != codes.NotFound {
+		t.Errorf("before it was opened: got %v, want NotFound", err)
+	}
+	open := &cretov1.OpenFunds{ToNs: day(89).UnixNano(), Index: &opened.Index}
+	l, err := s.ListFunds(t.Context(), &cretov1.ListFundsRequest{Tenant: tenant, Customer: acme[:], Open: open})
+	if err != nil || len(l.Funds) != 1 || !slices.Equal(l.Funds[0].RenewalsNs, []int64{day(58).UnixNano(), day(89).UnixNano()}) {
+		t.Errorf("got %v, %v, want one that renews on 28 February and 31 March", l, err)
+	}
+	if _, err := s.ListFunds(t.Context(), &cretov1.ListFundsRequest{Tenant: tenant, Open: open}); status.Code(err) != codes.InvalidArgument {
+		t.Errorf("nobody's open funds: got %v, want InvalidArgument", err)
+	}
+	req, n := &cretov1.ListFundsRequest{Tenant: tenant, Customer: acme[:], PageSize: 1}, 0
+	for more := true; more; more = req.Cursor != "" {
+		if l, err = s.ListFunds(t.Context(), req); err != nil {
+			t.Fatal(err)
+		}
+		n, req.Cursor = n+len(l.Funds), l.NextCursor
+	}
+	if n != 2 {
+		t.Errorf("got %d funds of the customer, want 2", n)
 	}
 }

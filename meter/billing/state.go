@@ -42,7 +42,7 @@ var moves = [...]struct {
 	{kind.InvoiceVoid, Disputed, Void},
 }
 
-func move(v ledger.View, ev *ledger.Event) ledger.Decision {
+func move(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeMoveBody(ev.Body)
 	if err != nil {
 		return meter.RefuseBody(err)
@@ -74,7 +74,11 @@ func move(v ledger.View, ev *ledger.Event) ledger.Decision {
 		if b.Reason == "" {
 			return meter.Refuse(verify.OutcomeInvalid, "say why the invoice is void")
 		}
-		writes = append(writes, ledger.Write{Table: TableBilled, Key: billedKey(row.Body.Customer, row.Body.From), Delete: true})
+		back := giveBack(v, row, b.Number, at)
+		if !back.Outcome.Accepted() {
+			return back
+		}
+		writes = append(back.Writes, ledger.Write{Table: TableBilled, Key: billedKey(row.Body.Customer, row.Body.From), Delete: true})
 	}
 	return ledger.Decision{Writes: append(writes, invoices.Put([]byte(b.Number), index, &changed))}
 }

@@ -17,6 +17,14 @@ type Adjustment struct {
 	SHA256   string   `json:"sha256"`           // of the earlier invoice
 	Reversed []uint64 `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
 	Before   []uint64 `json:"before,omitempty"` // those that the periods in between took back, and adjusted
+	Funds    []Return `json:"funds,omitempty"`
+}
+
+// Return is by how much less the earlier invoice would have left a fund's running term spent, and exceeded.
+type Return struct {
+	Fund  string        `json:"fund"`
+	Spent price.Decimal `json:"spent,omitzero"`
+	Over  price.Decimal `json:"over,omitzero"`
 }
 
 // Adjust returns the line that corrects an earlier invoice: what that comes to without the reversed leaves, less what it comes to with
@@ -34,22 +42,51 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 		return Fee{}, fmt.Errorf("adjust invoice %s: %w: %s", earlier.Details.Number, ErrNotItsFiles, d)
 	}
 	var net [2]price.Decimal
+	var balances [2][]Balance
 	for i, without := range [...][]uint64{before, slices.Concat(before, reversed)} {
 		t := *earlier.Terms
 		t.Fees, t.Without = slices.DeleteFunc(slices.Clone(t.Fees), func(f Fee) bool { return f.Adjusts != nil }), without
+		t.Funds = slices.Clone(t.Funds)
+		for i := range t.Funds {
+			t.Funds[i].TopUpBelow = price.Decimal{} // credit that was sold stays sold
+		}
 		inv, err := compute(&t)
 		if err == nil {
+			balances[i] = inv.Balances
 			net[i], err = price.Parse(inv.Net)
 		}
 		if err != nil {
 			return Fee{}, err
 		}
 	}
+	var returns []Return
+	for i, was := range balances[0] {
+		is := balances[1][i]
+		if r := (Return{was.Fund, price.Shortfall(was.Spent, is.Spent), price.Shortfall(was.Over, is.Over)}); !r.Spent.IsZero() || !r.Over.IsZero() {
+			returns = append(returns, r)
+		}
+	}
 	sum := earlier.Hash()
 	return Fee{
 		Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1,
-		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), Reversed: reversed, Before: before},
+		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), Reversed: reversed, Before: before, Funds: returns},
 	}, nil
+}
+
+// adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.
+func (a *account) adjust(fees []Fee) {
+	var zero price.Decimal
+	for _, f := range fees {
+		if f.Adjusts == nil {
+			continue
+		}
+		for _, r := range f.Adjusts.Funds {
+			if r.Fund == a.Fund {
+				a.giveBack(price.Max(zero, r.Spent))
+				a.Over = price.Shortfall(a.Over, price.Max(zero, r.Over))
+			}
+		}
+	}
 }
 
 // adjust applies the adjustments among an invoice's fees to its net amount, and returns what is left of that. They take it to zero at

@@ -20,11 +20,12 @@ type Change struct {
 
 // The lines of Changes that are no charge's.
 const (
-	LineNet   = "net"
-	LineTotal = "total"
+	LineBalance = "balance of " // and a fund's id
+	LineNet     = "net"
+	LineTotal   = "total"
 )
 
-// Changes compares an invoice with the same one by another price book: the charges that differ, in the order of the invoices, then the net
+// Changes compares an invoice with the same one by another price book: the charges and balances that differ, in the order of the invoices, then the net
 // amount and the total. A charge that only one of them has is 0 in the other.
 func Changes(was, is *Invoice) ([]Change, error) {
 	if was.Tenant != is.Tenant || was.From != is.From || was.To != is.To || was.Log != is.Log || was.Currency != is.Currency || customerOf(was) != customerOf(is) {
@@ -46,12 +47,18 @@ func Changes(was, is *Invoice) ([]Change, error) {
 	for _, i := range is.Items {
 		line("charge " + i.Charge).is = i.Amount
 	}
+	for _, b := range was.Balances {
+		line(LineBalance + b.Fund).was = b.Closing.String()
+	}
+	for _, b := range is.Balances {
+		line(LineBalance + b.Fund).is = b.Closing.String()
+	}
 	*line(LineNet), *line(LineTotal) = pair{was.Net, is.Net}, pair{was.Total, is.Total}
 	var out []Change
 	for _, name := range order {
 		p := lines[name]
-		a, err := price.Parse(p.was)
-		b, berr := price.Parse(p.is)
+		a, err := price.ParseAmount(p.was)
+		b, berr := price.ParseAmount(p.is)
 		if err = errors.Join(err, berr); err != nil {
 			return nil, fmt.Errorf("read amount of %s: %w", name, err)
 		}

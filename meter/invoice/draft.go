@@ -1,6 +1,7 @@
 package invoice
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -23,6 +24,9 @@ const (
 	maxGroups = 1 << 20 // of meter, dimensions, account, agent and chain
 	maxSingle = 1 << 20 // events that a charge prices one by one, and different values that are counted
 )
+
+// DimKind is the dimension that chooses among the prices of a tier's by_kind.
+const DimKind = "kind"
 
 // Errors of a draft.
 var (
@@ -54,6 +58,7 @@ type Draft struct {
 
 	terms  *Terms              // nil: all usage is billed
 	trials map[Origin][2]int64 // of terms: whose usage counts, but for that in a trial
+	cuts   []time.Time         // of terms: when funds start, renew or end
 
 	costs func(Cost) // see Split
 
@@ -74,7 +79,8 @@ type group struct {
 	events uint64
 	each   []price.Event        // with single
 	all    *aggregate.Aggregate // instead of units, if the meter is no sum
-	meter  *meterOf             // nil: it has no price
+	when   weights
+	meter  *meterOf // nil: it has no price
 }
 
 // NewDraft returns an empty draft.
@@ -89,7 +95,9 @@ func NewDraft(b *price.Book) *Draft {
 			d.meters[c.Meter] = m
 		}
 		m.dims = append(append(m.dims, slices.Sorted(maps.Keys(c.Where))...), c.GroupBy...)
-		m.single = m.single || c.Single()
+		if m.single = m.single || c.Ordered(); c.ByKind() {
+			m.dims = append(m.dims, DimKind)
+		}
 	}
 	for _, m := range d.meters {
 		slices.Sort(m.dims)
@@ -250,6 +258,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 		g = &group{of: of, meter: m}
 		d.groups[k] = g
 	}
+	d.weigh(g, leaf, u)
 	if g.events++; !m.additive() {
 		return d.aggregate(g, u)
 	}
@@ -266,7 +275,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 		if err != nil {
 			return err
 		}
-		g.each = append(g.each, price.Event{Units: m.priced(units)})
+		g.each = append(g.each, price.Event{Units: m.priced(units), Order: leaf.Index})
 	}
 	return nil
 }
@@ -279,6 +288,8 @@ type charged struct {
 	shares map[groupKey]*share
 
 	included price.Decimal // units that were taken off because they cost nothing
+	when     weights
+	moment   price.Moment // at which it is priced
 }
 
 type share struct {
@@ -316,6 +327,7 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 		}
 		inv.Terms = &t
 	}
+	costs := d.spread("", net, nil, p)
 	var billed map[*price.Charge]*charged
 	if d.before != nil {
 		if billed, err = d.goOn(inv, p); err != nil {
@@ -328,7 +340,7 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 			continue
 		}
 		if c == nil {
-			c = &charged{charge: was.charge} // all that was billed is taken back
+			c = &charged{charge: was.charge, moment: d.moment()} // all that was billed is taken back
 		}
 		item, exact, err := c.item(b, was, d.costs)
 		if err != nil {
@@ -338,19 +350,24 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 			continue
 		}
 		net = net.Add(exact)
-		inv.Items = append(inv.Items, item)
+		inv.Items, costs = append(inv.Items, item), append(costs, d.spread(item.Meter, exact, c.when, p)...)
+	}
+	if net, err = d.settle(inv, p, costs, net); err != nil {
+		return nil, err
 	}
 	if net, err = d.adjust(inv.Terms, net); err != nil {
 		return nil, err
 	}
-	total := b.Round(net)
 	inv.Net = b.Text(net)
-	for i, amount := range b.Taxes(net, taxes) {
-		total = total.Add(amount)
-		inv.Taxes = append(inv.Taxes, Tax{taxes[i].Name, taxes[i].Percent.String(), b.Text(amount)})
+	return inv, inv.Tax(b, taxes)
+}
+
+// moment says whether the billing period has ended with the draft's time.
+func (d *Draft) moment() price.Moment {
+	if d.terms != nil && d.terms.Interim {
+		return price.Running
 	}
-	inv.Total = b.Text(total)
-	return inv, nil
+	return price.Ended
 }
 
 // due returns what charges are owed for: their usage, without what is included, and those that cost something in any case.
@@ -367,7 +384,7 @@ func (d *Draft) due(by map[*price.Charge]*charged) (map[*price.Charge]*charged, 
 		c := by[charge]
 		if c == nil {
 			if charge.Idle() && (d.terms == nil || d.terms.Subscribed) {
-				by[charge] = &charged{charge: charge}
+				by[charge] = &charged{charge: charge, moment: d.moment()}
 			}
 			continue
 		}
@@ -407,10 +424,15 @@ func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 		}
 		x := by[c]
 		if x == nil {
-			x = &charged{charge: c, place: make(map[string]int), shares: make(map[groupKey]*share)}
+			x = &charged{charge: c, moment: d.moment(), place: make(map[string]int), shares: make(map[groupKey]*share)}
 			by[c] = x
 		}
 		x.add(k, g, units)
+	}
+	for _, x := range by { // the first events are the first in time, whoever's they are
+		for _, part := range x.parts {
+			slices.SortStableFunc(part.Events, func(a, b price.Event) int { return cmp.Compare(a.Order, b.Order) })
+		}
 	}
 	return by, nil
 }
@@ -450,10 +472,18 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 		c.place[name] = i
 		c.parts = append(c.parts, price.Part{Name: name})
 	}
-	if c.charge.Single() && g.all == nil {
-		c.parts[i].Events = append(c.parts[i].Events, g.each...)
-	} else {
-		c.parts[i].Events = append(c.parts[i].Events, price.Event{Units: units, Count: int(min(g.events, 1<<31-1))})
+	events, byKind := g.each, c.charge.ByKind()
+	if !c.charge.Ordered() || g.all != nil {
+		events = []price.Event{{Units: units, Count: int(min(g.events, 1<<31-1))}}
+	}
+	for _, e := range events {
+		if byKind {
+			e.Kind = g.of[DimKind]
+		}
+		c.parts[i].Events = append(c.parts[i].Events, e)
+	}
+	for span, n := range g.when {
+		c.when.add(span, n)
 	}
 	k.dims = "" // a share is of the whole item
 	s := c.shares[k]
@@ -466,7 +496,7 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 
 // item prices a charge. What it came to when a part of the month was billed, if it was, is taken off.
 func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, price.Decimal, error) {
-	bill, err := b.Price(c.charge, c.parts, price.Ended)
+	bill, err := b.Price(c.charge, c.parts, c.moment)
 	if err != nil {
 		return Item{}, price.Decimal{}, err
 	}
@@ -479,7 +509,7 @@ func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, pri
 		item.Steps = append(item.Steps, s)
 	}
 	if was != nil {
-		billed, err := b.Price(was.charge, was.parts, price.Ended)
+		billed, err := b.Price(was.charge, was.parts, was.moment)
 		if err != nil {
 			return Item{}, price.Decimal{}, err
 		}

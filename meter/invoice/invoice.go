@@ -1,6 +1,7 @@
 package invoice
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/price"
 )
 
 // Version of the document.
@@ -28,6 +30,8 @@ type Invoice struct {
 	Terms    *Terms            `json:"terms,omitempty"`  // of one customer; without them, everything that was used is billed
 	Items    []Item            `json:"items"`
 	Unpriced []Unknown         `json:"unpriced,omitempty"`
+	Lines    []Line            `json:"lines,omitempty"`    // of discounts and funds
+	Balances []Balance         `json:"balances,omitempty"` // of the funds in the terms
 	Net      string            `json:"net"`
 	Taxes    []Tax             `json:"taxes,omitempty"`
 	Total    string            `json:"total"`
@@ -108,6 +112,53 @@ type Tax struct {
 	Name    string `json:"name"`
 	Percent string `json:"percent"`
 	Amount  string `json:"amount"`
+}
+
+// Tax sets the taxes on the net amount, and the total.
+func (inv *Invoice) Tax(b *price.Book, taxes []price.Tax) error {
+	total, err := price.ParseAmount(inv.Net)
+	if err != nil {
+		return err
+	}
+	inv.Taxes = nil
+	for i, amount := range b.Taxes(total, taxes) {
+		total = total.Add(amount)
+		inv.Taxes = append(inv.Taxes, Tax{taxes[i].Name, taxes[i].Percent.String(), b.Text(amount)})
+	}
+	inv.Total = b.Text(total)
+	return nil
+}
+
+// Rated returns what the invoice says about usage, as its book's Rate would.
+func (inv *Invoice) Rated(b *price.Book) (out price.Invoice, err error) {
+	number := func(text string) price.Decimal {
+		d, bad := price.ParseAmount(cmp.Or(text, "0"))
+		err = cmp.Or(err, bad)
+		return d
+	}
+	for _, i := range inv.Items {
+		bill := price.Bill{Exact: number(i.Amount), Amount: b.Round(number(i.Amount))}
+		for _, s := range i.Steps {
+			bill.Lines = append(bill.Lines, price.Line{Part: s.Part, Step: price.Step(s.Step), Tier: s.Tier, Units: number(s.Units), Amount: number(s.Amount)})
+		}
+		out.Items, out.Exact = append(out.Items, price.Item{Charge: i.Charge, Bill: bill}), out.Exact.Add(bill.Exact)
+	}
+	for _, u := range inv.Unpriced {
+		if u.Owed() {
+			out.Unpriced = append(out.Unpriced, &price.UnpricedError{Meter: u.Meter, Of: u.Of})
+		}
+	}
+	out.Amount = b.Round(out.Exact)
+	return out, err
+}
+
+// Short rounds an exact number to what a page has room for.
+func Short(exact string) string {
+	d, err := price.ParseAmount(exact)
+	if err != nil {
+		return exact
+	}
+	return d.Round(6, price.HalfUp).String()
 }
 
 // Details are what people write on an invoice. Nothing is computed from them.

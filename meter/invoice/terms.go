@@ -26,6 +26,10 @@ type Terms struct {
 	Subscribed bool `json:"subscribed,omitempty"`
 	// Billed is set if earlier invoices have billed a part of the same month: then this one goes on where they ended.
 	Billed *Billed `json:"billed,omitempty"`
+	// Interim says that the billing period goes on after this invoice: minimums, true-ups of charges, volume prices and fixed prices in arrears wait.
+	Interim   bool       `json:"interim,omitempty"`
+	Discounts []Discount `json:"discounts,omitempty"` // each of what those before it leave
+	Funds     []Fund     `json:"funds,omitempty"`
 	// Without are leaves that Adjust leaves out. No invoice has any.
 	Without []uint64 `json:"-"`
 }
@@ -36,6 +40,7 @@ type Billed struct {
 	To         string     `json:"to"`
 	Included   []Included `json:"included,omitempty"` // as it was for that part
 	Subscribed bool       `json:"subscribed,omitempty"`
+	Interim    bool       `json:"interim,omitempty"`
 }
 
 // Source is an account, an id of another system that usage names instead, by its digest, or a lease that was settled without an account.
@@ -101,6 +106,9 @@ func (d *Draft) Bill(t *Terms) error {
 	for _, index := range t.Without {
 		d.Omit(index)
 	}
+	if err := d.cut(t.Funds); err != nil {
+		return err
+	}
 	if t.Billed == nil {
 		return nil
 	}
@@ -112,7 +120,7 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.before.Define(d.defined); err != nil {
 		return err
 	}
-	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Without: t.Without})
+	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: t.Without})
 }
 
 func (s *Source) origin() (o Origin, err error) {

@@ -152,6 +152,8 @@ func TestMoneyBodiesAreBounded(t *testing.T) {
 	refused("leaves", func() { i.End = i.First - 1 })
 	refused("book", func() { i.Book = nhi.Digest{} })
 	refused("total", func() { i.Total = MaxAmount + 1 })
+	refused("funds", func() { i.Funds = make([]Drawdown, 2) })
+	refused("funds", func() { i.Funds = []Drawdown{{Added: MaxBalance + 1}} })
 	refused("series", func() { i.Series = "inv" })
 	refused("series", func() { i.Series = strings.Repeat("A", MaxSeries+1) })
 	refused("number", func() { m.Number = "" })
@@ -164,7 +166,7 @@ func TestMoneyBodiesAreBounded(t *testing.T) {
 // FuzzMoneyBodies: no decoder panics, and what one accepts it encodes to the same bytes.
 func FuzzMoneyBodies(f *testing.F) {
 	b, i, m, c := money()
-	for _, x := range []any{b, i, m, c, Numbered{Number: "INV-000001"}} {
+	for _, x := range []any{b, i, m, c, contract(), Numbered{Number: "INV-000001"}} {
 		f.Add(canon.MustMarshal(x))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -172,6 +174,9 @@ func FuzzMoneyBodies(f *testing.F) {
 		again(t, b, DecodeInvoiceBody)
 		again(t, b, DecodeMoveBody)
 		again(t, b, DecodeCreditNoteBody)
+		again(t, b, DecodeFundBody)
+		again(t, b, DecodeTopUpBody)
+		again(t, b, DecodeFundCloseBody)
 		again(t, b, DecodeNumbered)
 	})
 }

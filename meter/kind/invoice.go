@@ -37,6 +37,9 @@ type InvoiceBody struct {
 	Currency string     `cbor:"8,keyasint"` // ISO 4217
 	Total    uint64     `cbor:"9,keyasint"` // in the currency's smallest unit
 	Series   string     `cbor:"10,keyasint,omitempty"`
+	Funds    []Drawdown `cbor:"11,keyasint,omitempty"` // one for each that the customer has open, ascending
+	Interim  bool       `cbor:"12,keyasint,omitempty"` // the next invoice goes on with the same billing period
+	Refund   bool       `cbor:"13,keyasint,omitempty"` // the total is owed to the customer
 }
 
 // Encode returns the canonical body.
@@ -68,7 +71,7 @@ func (b *InvoiceBody) Check() error {
 	case !number(b.Series, MaxSeries):
 		return invalid("series", "is not of the form [A-Z0-9-]{0,16}")
 	}
-	return nil
+	return checkDrawdowns(b.Funds)
 }
 
 // number says whether a text can be a number, or the series of one.

@@ -24,7 +24,7 @@ func (r *rating) commit(cost Decimal) (Decimal, error) {
 		}
 		return cost, nil
 	}
-	over, err := overage(m.Overage, cost.Sub(agreed))
+	over, err := Overage(m.Overage, cost.Sub(agreed))
 	if err != nil {
 		return Decimal{}, err
 	}

@@ -1,5 +1,11 @@
 package price
 
+import (
+	"fmt"
+	"math/big"
+	"strconv"
+)
+
 // Text writes an amount with as many digits after the point as the book's amounts have.
 func (b *Book) Text(amount Decimal) string { return b.Round(amount).Fixed(b.places()) }
 
@@ -23,4 +29,20 @@ func CurrencyPlaces(code string) int {
 	default:
 		return 2
 	}
+}
+
+// Major returns an amount that is given in a currency's smallest unit.
+func Major(n uint64, currency string) Decimal {
+	d := BigInt(new(big.Int).SetUint64(n))
+	d.d.Exponent = -int32(CurrencyPlaces(currency))
+	return d
+}
+
+// Minor is the inverse of Major, for an amount from zero on that can be paid to the last digit.
+func Minor(amount Decimal, currency string) (uint64, error) {
+	n, err := strconv.ParseUint(amount.Quo(Major(1, currency)).String(), 10, 63)
+	if err != nil {
+		return 0, fmt.Errorf("%s %s is not an amount that can be paid", amount, currency)
+	}
+	return n, nil
 }

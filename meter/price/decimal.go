@@ -14,6 +14,8 @@ const (
 	maxDigits   = 40 // significant digits
 	maxExponent = 30 // largest power of ten of the first digit, and of the last digit below one
 	maxText     = 100
+
+	maxAmountText = 500
 )
 
 // Decimal is an exact decimal number, a value like an int: operations return new ones. The zero value is 0.
@@ -42,6 +44,16 @@ func Parse(s string) (Decimal, error) {
 	return Decimal{*d}, nil
 }
 
+// ParseAmount reads an exact amount as String writes it, which after a division has more digits than Parse takes.
+func ParseAmount(s string) (Decimal, error) {
+	if len(s) <= maxAmountText && strings.TrimLeft(s, "-.0123456789") == "" {
+		if d, _, err := apd.NewFromString(s); err == nil {
+			return Decimal{*d}, nil
+		}
+	}
+	return Decimal{}, &NumberError{Text: s}
+}
+
 // MustParse is Parse for constants of a program; it panics where Parse has an error.
 func MustParse(s string) Decimal {
 	d, err := Parse(s)
@@ -53,6 +65,11 @@ func MustParse(s string) Decimal {
 
 // Int returns n as a decimal.
 func Int(n int64) Decimal { return Decimal{*apd.New(n, 0)} }
+
+// BigInt returns n as a decimal.
+func BigInt(n *big.Int) Decimal {
+	return Decimal{*apd.NewWithBigInt(new(apd.BigInt).SetMathBigInt(n), 0)}
+}
 
 // must holds what bounds promise: the exact context has no error for finite numbers whose exponents are far from its limits.
 func must(_ apd.Condition, err error) {

@@ -1,7 +1,17 @@
 package price
 
+import "slices"
+
 // Single reports whether the charge has to see single events, or their number.
 func (c *Charge) Single() bool { return c.Event != nil || c.Free != nil && c.Free.Events != nil }
+
+// ByKind reports whether a price of the charge depends on the kind of an event.
+func (c *Charge) ByKind() bool {
+	return slices.ContainsFunc(c.Tiers, func(t Tier) bool { return t.ByKind != nil })
+}
+
+// Ordered reports whether the charge has to see events one by one, in the order in which they happened.
+func (c *Charge) Ordered() bool { return c.Single() || c.ByKind() }
 
 // single prices events one by one: free ones first, then each by the tiers, with its fee, least and most.
 func (r *rating) single(events []Event, idle bool) (total Decimal, err error) {

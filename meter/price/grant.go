@@ -33,9 +33,9 @@ func (g *Grant) covers(meter string) bool {
 	return len(g.Meters) == 0 || slices.Contains(g.Meters, meter)
 }
 
-// order is in which grants are drawn: what is rolled over, then by priority, then gifts, then what fewer meters can use, then what
+// BurnOrder is in which grants are drawn: what is rolled over, then by priority, then gifts, then what fewer meters can use, then what
 // ends first, then what began first. The id decides between equals, so the order is never open.
-func order(a, b Grant) int {
+func BurnOrder(a, b Grant) int {
 	return cmp.Or(
 		first(a.Rolled, b.Rolled),
 		cmp.Compare(a.Priority, b.Priority),
@@ -75,7 +75,7 @@ func end(t time.Time) int64 {
 // Draw takes an amount that a meter used from the grants that can be drawn on at an instant. It returns all grants in the order in
 // which they are drawn, and what none of them covers. The list given is not changed.
 func Draw(grants []Grant, at time.Time, meter string, amount Decimal) (left []Grant, over Decimal) {
-	left = slices.SortedStableFunc(slices.Values(grants), order)
+	left = slices.SortedStableFunc(slices.Values(grants), BurnOrder)
 	over = amount
 	for i := range left {
 		g := &left[i]

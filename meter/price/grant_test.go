@@ -62,23 +62,6 @@ func TestNewPeriods(t *testing.T) {
 	}
 }
 
-func TestContract(t *testing.T) {
-	c := Contract{
-		Commits: []Grant{{ID: "gpu", Left: d("50"), Meters: []string{"gpu"}}, {ID: "all", Left: d("100")}},
-		Overage: []Tier{{UpTo: p("10"), Price: p("1")}, {Price: p("1.5")}},
-		Least:   d("300"),
-	}
-	s, err := c.Settle(now, []Spend{{"cpu", d("30")}, {"gpu", d("150")}}, d("20"), true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := map[string]string{"covered": s.Covered.String(), "overage": s.Overage.String(), "true-up": s.TrueUp.String()}
-	// 180 spent, 150 committed; of the 30 beyond, 10 at list price and 20 at half as much again.
-	if diff := cmp.Diff(map[string]string{"covered": "150", "overage": "40", "true-up": "90"}, got); diff != "" {
-		t.Errorf("settlement (-want +got):\n%s", diff)
-	}
-}
-
 func TestDue(t *testing.T) {
 	th := Thresholds{Steps: []Decimal{d("2"), d("5"), d("7")}, Every: p("10")}
 	for _, c := range []struct{ spent, billed, want string }{

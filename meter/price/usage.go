@@ -17,6 +17,7 @@ type Event struct {
 	// Units alone decide which tiers they fill.
 	Charged *Decimal
 	Kind    string // chooses a price in Tier.ByKind
+	Order   uint64 // for callers that have to sort events: they are priced in the order of their list
 }
 
 // Total returns a part in which units were used, whatever the events were.

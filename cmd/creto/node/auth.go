@@ -109,6 +109,8 @@ var methods = map[string]rule{
 	cretov1.BillingService_GetInvoice_FullMethodName:   of(roles.MeterRead),
 	cretov1.BillingService_ListPayers_FullMethodName:   of(roles.MeterRead),
 	cretov1.BillingService_ListFees_FullMethodName:     of(roles.MeterRead),
+	cretov1.BillingService_ListFunds_FullMethodName:    of(roles.MeterRead),
+	cretov1.BillingService_GetFund_FullMethodName:      of(roles.MeterRead),
 
 	cretov1.StripeService_GetStripe_FullMethodName:           of(roles.MeterRead),
 	cretov1.StripeService_ListStripeCustomers_FullMethodName: of(roles.MeterRead),

@@ -248,6 +248,8 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "BillingService.ListBooks", as: token, req: &cretov1.ListBooksRequest{Tenant: tenant}},
 		{row: "BillingService.GetBook", as: token, req: &cretov1.GetBookRequest{Tenant: tenant, Sha256: make([]byte, 32)}},
 		{row: "BillingService.ListFees", as: token, req: &cretov1.ListFeesRequest{Tenant: tenant, Subscription: id, ToNs: now}},
+		{row: "BillingService.ListFunds", as: token, req: &cretov1.ListFundsRequest{Tenant: tenant}},
+		{row: "BillingService.GetFund", as: token, req: &cretov1.GetFundRequest{Tenant: tenant, Id: id}},
 		{row: "BillingService.ListPayers", as: token, req: &cretov1.ListPayersRequest{Tenant: tenant}},
 		{row: "BillingService.ListInvoices", as: token, req: &cretov1.ListInvoicesRequest{Tenant: tenant}},
 		{row: "BillingService.GetInvoice", as: token, req: &cretov1.GetInvoiceRequest{Tenant: tenant, Which: &cretov1.GetInvoiceRequest_Number{Number: "INV-1"}}},

@@ -51,6 +51,7 @@ var needsMore = map[string]string{
 	cretov1.BillingService_GetBook_FullMethodName:         "meter/billing: TestBooksService",
 	cretov1.BillingService_GetInvoice_FullMethodName:      "meter/billing: TestInvoicesService",
 	cretov1.BillingService_ListFees_FullMethodName:        "meter/billing: TestTermsService",
+	cretov1.BillingService_GetFund_FullMethodName:         "meter/billing: TestFundsService",
 	cretov1.OversightService_GetApproval_FullMethodName:   "TestApproval",
 	cretov1.OversightService_AwaitApproval_FullMethodName: "TestApproval",
 	cretov1.RetentionService_GetErasure_FullMethodName:    "TestErasureAndRotationOfACluster",

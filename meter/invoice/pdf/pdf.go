@@ -158,7 +158,10 @@ func (p *page) items(inv *invoice.Invoice) {
 		if i.Included != "" {
 			about += ", " + i.Included + " included in the plan"
 		}
-		p.item(i.Charge, about, i.Units, i.Amount)
+		p.item(i.Charge, about, strings.TrimSpace(invoice.Short(i.Units)+" "+i.Unit), invoice.Short(i.Amount))
+	}
+	for _, l := range inv.Lines {
+		p.item(l.Title(), "", "", l.Amount)
 	}
 }
 
@@ -208,10 +211,13 @@ func (p *page) sums(inv *invoice.Invoice) {
 	p.columns("Total", "", inv.Total+" "+inv.Currency, "T")
 }
 
-// rest is what is not in the total, what people have noted, and what the invoice was made of.
+// rest is the balances of funds, what is not in the total, what people have noted, and what the invoice was made of.
 func (p *page) rest(inv *invoice.Invoice) {
 	p.Ln(6)
 	p.style("", 9, 0)
+	for _, b := range inv.Balances {
+		p.MultiCell(width, line, p.text(b.Text(inv.Currency)), "", "L", false)
+	}
 	for i, u := range inv.Unpriced {
 		if i == 0 {
 			p.MultiCell(width, line, "Not in the total, because the price book does not cover it:", "", "L", false)

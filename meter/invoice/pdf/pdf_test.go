@@ -57,3 +57,14 @@ func TestGlyphs(t *testing.T) {
 		}
 	}
 }
+
+// Lines of funds and their balances are on the page.
+func TestFundsAreShown(t *testing.T) {
+	lined, balanced := sample(1), sample(1)
+	lined.Lines, balanced.Balances = []invoice.Line{{Name: "漢"}}, []invoice.Balance{{Name: "漢"}}
+	for _, inv := range []*invoice.Invoice{lined, balanced} {
+		if _, shown := errors.AsType[*GlyphError](Write(new(bytes.Buffer), inv)); !shown {
+			t.Errorf("the font was not asked for the name in %v %v", inv.Lines, inv.Balances)
+		}
+	}
+}

@@ -725,7 +725,11 @@ type Invoice struct {
 	IssuedNs    int64  `protobuf:"varint,15,opt,name=issued_ns,json=issuedNs,proto3" json:"issued_ns,omitempty"`
 	SinceIndex  uint64 `protobuf:"varint,16,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	// The newest first, at most 100.
-	CreditNotes   []*CreditNote `protobuf:"bytes,17,rep,name=credit_notes,json=creditNotes,proto3" json:"credit_notes,omitempty"`
+	CreditNotes []*CreditNote `protobuf:"bytes,17,rep,name=credit_notes,json=creditNotes,proto3" json:"credit_notes,omitempty"`
+	// The next invoice goes on with the same billing period.
+	Interim bool `protobuf:"varint,18,opt,name=interim,proto3" json:"interim,omitempty"`
+	// The total is owed to the customer.
+	Refund        bool `protobuf:"varint,19,opt,name=refund,proto3" json:"refund,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +881,20 @@ func (x *Invoice) GetCreditNotes() []*CreditNote {
 		return x.CreditNotes
 	}
 	return nil
+}
+
+func (x *Invoice) GetInterim() bool {
+	if x != nil {
+		return x.Interim
+	}
+	return false
+}
+
+func (x *Invoice) GetRefund() bool {
+	if x != nil {
+		return x.Refund
+	}
+	return false
 }
 
 type CreditNote struct {
@@ -1345,11 +1363,13 @@ type DueFee struct {
 	Plan  string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// For a whole period, in the currency's smallest unit.
-	Amount        uint64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
-	Days          uint32 `protobuf:"varint,4,opt,name=days,proto3" json:"days,omitempty"`
-	OfDays        uint32 `protobuf:"varint,5,opt,name=of_days,json=ofDays,proto3" json:"of_days,omitempty"`
-	FromNs        int64  `protobuf:"varint,6,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
-	ToNs          int64  `protobuf:"varint,7,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	Amount uint64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	Days   uint32 `protobuf:"varint,4,opt,name=days,proto3" json:"days,omitempty"`
+	OfDays uint32 `protobuf:"varint,5,opt,name=of_days,json=ofDays,proto3" json:"of_days,omitempty"`
+	FromNs int64  `protobuf:"varint,6,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	ToNs   int64  `protobuf:"varint,7,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	// The days were charged in advance, and are given back.
+	Refund        bool `protobuf:"varint,8,opt,name=refund,proto3" json:"refund,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1433,6 +1453,729 @@ func (x *DueFee) GetToNs() int64 {
 	return 0
 }
 
+func (x *DueFee) GetRefund() bool {
+	if x != nil {
+		return x.Refund
+	}
+	return false
+}
+
+type ListFundsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Of this customer alone; empty: all.
+	Customer []byte `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor   string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// With a customer: those that its next invoice settles, all in one page.
+	Open          *OpenFunds `protobuf:"bytes,5,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFundsRequest) Reset() {
+	*x = ListFundsRequest{}
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFundsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFundsRequest) ProtoMessage() {}
+
+func (x *ListFundsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFundsRequest.ProtoReflect.Descriptor instead.
+func (*ListFundsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListFundsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListFundsRequest) GetCustomer() []byte {
+	if x != nil {
+		return x.Customer
+	}
+	return nil
+}
+
+func (x *ListFundsRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListFundsRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ListFundsRequest) GetOpen() *OpenFunds {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+type OpenFunds struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the invoice's period ends.
+	ToNs int64 `protobuf:"varint,1,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	// As of this leaf; absent: now.
+	Index         *uint64 `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenFunds) Reset() {
+	*x = OpenFunds{}
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenFunds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenFunds) ProtoMessage() {}
+
+func (x *OpenFunds) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenFunds.ProtoReflect.Descriptor instead.
+func (*OpenFunds) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *OpenFunds) GetToNs() int64 {
+	if x != nil {
+		return x.ToNs
+	}
+	return 0
+}
+
+func (x *OpenFunds) GetIndex() uint64 {
+	if x != nil && x.Index != nil {
+		return *x.Index
+	}
+	return 0
+}
+
+type ListFundsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their ids. A page may be empty with more to come.
+	Funds         []*Fund   `protobuf:"bytes,1,rep,name=funds,proto3" json:"funds,omitempty"`
+	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
+	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFundsResponse) Reset() {
+	*x = ListFundsResponse{}
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFundsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFundsResponse) ProtoMessage() {}
+
+func (x *ListFundsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFundsResponse.ProtoReflect.Descriptor instead.
+func (*ListFundsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ListFundsResponse) GetFunds() []*Fund {
+	if x != nil {
+		return x.Funds
+	}
+	return nil
+}
+
+func (x *ListFundsResponse) GetNextCursor() string {
+	if x != nil {
+		return x.NextCursor
+	}
+	return ""
+}
+
+func (x *ListFundsResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+type GetFundRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// As of this leaf; absent: now.
+	Index         *uint64 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFundRequest) Reset() {
+	*x = GetFundRequest{}
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFundRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFundRequest) ProtoMessage() {}
+
+func (x *GetFundRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFundRequest.ProtoReflect.Descriptor instead.
+func (*GetFundRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *GetFundRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *GetFundRequest) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *GetFundRequest) GetIndex() uint64 {
+	if x != nil && x.Index != nil {
+		return *x.Index
+	}
+	return 0
+}
+
+type GetFundResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fund  *Fund                  `protobuf:"bytes,1,opt,name=fund,proto3" json:"fund,omitempty"`
+	// The newest first, at most 100.
+	History       []*FundEntry `protobuf:"bytes,2,rep,name=history,proto3" json:"history,omitempty"`
+	Read          *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFundResponse) Reset() {
+	*x = GetFundResponse{}
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFundResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFundResponse) ProtoMessage() {}
+
+func (x *GetFundResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFundResponse.ProtoReflect.Descriptor instead.
+func (*GetFundResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GetFundResponse) GetFund() *Fund {
+	if x != nil {
+		return x.Fund
+	}
+	return nil
+}
+
+func (x *GetFundResponse) GetHistory() []*FundEntry {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *GetFundResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+// Fund is a wallet or a contract that a customer's invoices draw on. Amounts are in the currency's smallest unit.
+type Fund struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Customer []byte                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	// wallet, or of a contract: prepaid, postpaid
+	Type     string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
+	Name     string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Currency string `protobuf:"bytes,5,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Credit or commitment of a term, and what is billed for it in advance.
+	Amount uint64 `protobuf:"varint,6,opt,name=amount,proto3" json:"amount,omitempty"`
+	Price  uint64 `protobuf:"varint,7,opt,name=price,proto3" json:"price,omitempty"`
+	// Lower ones are drawn first.
+	Priority uint32 `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
+	// Whose charges draw on it; empty: all.
+	Meters []string `protobuf:"bytes,9,rep,name=meters,proto3" json:"meters,omitempty"`
+	// Fees draw on it, too.
+	Fees bool `protobuf:"varint,10,opt,name=fees,proto3" json:"fees,omitempty"`
+	// 0: no bound.
+	StartNs int64 `protobuf:"varint,11,opt,name=start_ns,json=startNs,proto3" json:"start_ns,omitempty"`
+	EndNs   int64 `protobuf:"varint,12,opt,name=end_ns,json=endNs,proto3" json:"end_ns,omitempty"`
+	// After which a new term begins, by the calendar of the zone; 0: there is one term.
+	Months uint32 `protobuf:"varint,13,opt,name=months,proto3" json:"months,omitempty"`
+	Zone   string `protobuf:"bytes,14,opt,name=zone,proto3" json:"zone,omitempty"`
+	// What the next term keeps of unused credit; a maximum of 0 is none.
+	RolloverPercent uint32 `protobuf:"varint,15,opt,name=rollover_percent,json=rolloverPercent,proto3" json:"rollover_percent,omitempty"`
+	RolloverMax     uint64 `protobuf:"varint,16,opt,name=rollover_max,json=rolloverMax,proto3" json:"rollover_max,omitempty"`
+	// An invoice that leaves less than the first sells what is missing from the second.
+	TopUpBelow uint64         `protobuf:"varint,17,opt,name=top_up_below,json=topUpBelow,proto3" json:"top_up_below,omitempty"`
+	TopUpTo    uint64         `protobuf:"varint,18,opt,name=top_up_to,json=topUpTo,proto3" json:"top_up_to,omitempty"`
+	Overage    []*OverageTier `protobuf:"bytes,19,rep,name=overage,proto3" json:"overage,omitempty"`
+	// open, ended, canceled
+	State string `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`
+	// Credit, or commitment that is not met yet, after the usage before settled_ns.
+	Balance uint64 `protobuf:"varint,21,opt,name=balance,proto3" json:"balance,omitempty"`
+	// Price of credit that the next invoice bills.
+	Unbilled uint64 `protobuf:"varint,22,opt,name=unbilled,proto3" json:"unbilled,omitempty"`
+	// In the running term: of the fund, and beyond it.
+	Spent      uint64 `protobuf:"varint,23,opt,name=spent,proto3" json:"spent,omitempty"`
+	Over       uint64 `protobuf:"varint,24,opt,name=over,proto3" json:"over,omitempty"`
+	SettledNs  int64  `protobuf:"varint,25,opt,name=settled_ns,json=settledNs,proto3" json:"settled_ns,omitempty"`
+	SinceIndex uint64 `protobuf:"varint,26,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
+	// If open ones were asked for: when new terms begin, after settled_ns and up to to_ns.
+	RenewalsNs    []int64 `protobuf:"varint,27,rep,packed,name=renewals_ns,json=renewalsNs,proto3" json:"renewals_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fund) Reset() {
+	*x = Fund{}
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fund) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fund) ProtoMessage() {}
+
+func (x *Fund) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fund.ProtoReflect.Descriptor instead.
+func (*Fund) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Fund) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *Fund) GetCustomer() []byte {
+	if x != nil {
+		return x.Customer
+	}
+	return nil
+}
+
+func (x *Fund) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *Fund) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Fund) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Fund) GetAmount() uint64 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
+func (x *Fund) GetPrice() uint64 {
+	if x != nil {
+		return x.Price
+	}
+	return 0
+}
+
+func (x *Fund) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Fund) GetMeters() []string {
+	if x != nil {
+		return x.Meters
+	}
+	return nil
+}
+
+func (x *Fund) GetFees() bool {
+	if x != nil {
+		return x.Fees
+	}
+	return false
+}
+
+func (x *Fund) GetStartNs() int64 {
+	if x != nil {
+		return x.StartNs
+	}
+	return 0
+}
+
+func (x *Fund) GetEndNs() int64 {
+	if x != nil {
+		return x.EndNs
+	}
+	return 0
+}
+
+func (x *Fund) GetMonths() uint32 {
+	if x != nil {
+		return x.Months
+	}
+	return 0
+}
+
+func (x *Fund) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Fund) GetRolloverPercent() uint32 {
+	if x != nil {
+		return x.RolloverPercent
+	}
+	return 0
+}
+
+func (x *Fund) GetRolloverMax() uint64 {
+	if x != nil {
+		return x.RolloverMax
+	}
+	return 0
+}
+
+func (x *Fund) GetTopUpBelow() uint64 {
+	if x != nil {
+		return x.TopUpBelow
+	}
+	return 0
+}
+
+func (x *Fund) GetTopUpTo() uint64 {
+	if x != nil {
+		return x.TopUpTo
+	}
+	return 0
+}
+
+func (x *Fund) GetOverage() []*OverageTier {
+	if x != nil {
+		return x.Overage
+	}
+	return nil
+}
+
+func (x *Fund) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Fund) GetBalance() uint64 {
+	if x != nil {
+		return x.Balance
+	}
+	return 0
+}
+
+func (x *Fund) GetUnbilled() uint64 {
+	if x != nil {
+		return x.Unbilled
+	}
+	return 0
+}
+
+func (x *Fund) GetSpent() uint64 {
+	if x != nil {
+		return x.Spent
+	}
+	return 0
+}
+
+func (x *Fund) GetOver() uint64 {
+	if x != nil {
+		return x.Over
+	}
+	return 0
+}
+
+func (x *Fund) GetSettledNs() int64 {
+	if x != nil {
+		return x.SettledNs
+	}
+	return 0
+}
+
+func (x *Fund) GetSinceIndex() uint64 {
+	if x != nil {
+		return x.SinceIndex
+	}
+	return 0
+}
+
+func (x *Fund) GetRenewalsNs() []int64 {
+	if x != nil {
+		return x.RenewalsNs
+	}
+	return nil
+}
+
+// OverageTier prices what a term spends beyond its commitment.
+type OverageTier struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0: the last tier.
+	UpTo uint64 `protobuf:"varint,1,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
+	// In ten thousandths of the book's price.
+	Rate          uint32 `protobuf:"varint,2,opt,name=rate,proto3" json:"rate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverageTier) Reset() {
+	*x = OverageTier{}
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverageTier) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverageTier) ProtoMessage() {}
+
+func (x *OverageTier) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverageTier.ProtoReflect.Descriptor instead.
+func (*OverageTier) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *OverageTier) GetUpTo() uint64 {
+	if x != nil {
+		return x.UpTo
+	}
+	return 0
+}
+
+func (x *OverageTier) GetRate() uint32 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+// FundEntry is a leaf that changed a fund.
+type FundEntry struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Index  uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	TimeNs int64                  `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
+	Kind   string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	// A reason, or the number of an invoice.
+	Note string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	// After it.
+	Balance       uint64 `protobuf:"varint,5,opt,name=balance,proto3" json:"balance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FundEntry) Reset() {
+	*x = FundEntry{}
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FundEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FundEntry) ProtoMessage() {}
+
+func (x *FundEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FundEntry.ProtoReflect.Descriptor instead.
+func (*FundEntry) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *FundEntry) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *FundEntry) GetTimeNs() int64 {
+	if x != nil {
+		return x.TimeNs
+	}
+	return 0
+}
+
+func (x *FundEntry) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *FundEntry) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *FundEntry) GetBalance() uint64 {
+	if x != nil {
+		return x.Balance
+	}
+	return 0
+}
+
 var File_creto_v1_billing_proto protoreflect.FileDescriptor
 
 const file_creto_v1_billing_proto_rawDesc = "" +
@@ -1490,7 +2233,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\"i\n" +
 	"\x12GetInvoiceResponse\x12+\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x11.creto.v1.InvoiceR\ainvoice\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xeb\x03\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9d\x04\n" +
 	"\aInvoice\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1a\n" +
@@ -1511,7 +2254,9 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\tissued_ns\x18\x0f \x01(\x03R\bissuedNs\x12\x1f\n" +
 	"\vsince_index\x18\x10 \x01(\x04R\n" +
 	"sinceIndex\x127\n" +
-	"\fcredit_notes\x18\x11 \x03(\v2\x14.creto.v1.CreditNoteR\vcreditNotes\"\x87\x01\n" +
+	"\fcredit_notes\x18\x11 \x03(\v2\x14.creto.v1.CreditNoteR\vcreditNotes\x12\x18\n" +
+	"\ainterim\x18\x12 \x01(\bR\ainterim\x12\x16\n" +
+	"\x06refund\x18\x13 \x01(\bR\x06refund\"\x87\x01\n" +
 	"\n" +
 	"CreditNote\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
@@ -1547,7 +2292,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x04fees\x18\x01 \x03(\v2\x10.creto.v1.DueFeeR\x04fees\x12.\n" +
 	"\bincluded\x18\x02 \x03(\v2\x12.creto.v1.QuantityR\bincluded\x12\x12\n" +
 	"\x04book\x18\x03 \x01(\fR\x04book\x12&\n" +
-	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa3\x01\n" +
+	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xbb\x01\n" +
 	"\x06DueFee\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1555,7 +2300,74 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x04days\x18\x04 \x01(\rR\x04days\x12\x17\n" +
 	"\aof_days\x18\x05 \x01(\rR\x06ofDays\x12\x17\n" +
 	"\afrom_ns\x18\x06 \x01(\x03R\x06fromNs\x12\x13\n" +
-	"\x05to_ns\x18\a \x01(\x03R\x04toNs2\xba\x03\n" +
+	"\x05to_ns\x18\a \x01(\x03R\x04toNs\x12\x16\n" +
+	"\x06refund\x18\b \x01(\bR\x06refund\"\xca\x01\n" +
+	"\x10ListFundsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
+	"\bcustomer\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\bcustomer\x12%\n" +
+	"\tpage_size\x18\x03 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
+	"\x06cursor\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12'\n" +
+	"\x04open\x18\x05 \x01(\v2\x13.creto.v1.OpenFundsR\x04open\"E\n" +
+	"\tOpenFunds\x12\x13\n" +
+	"\x05to_ns\x18\x01 \x01(\x03R\x04toNs\x12\x19\n" +
+	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01B\b\n" +
+	"\x06_index\"\x82\x01\n" +
+	"\x11ListFundsResponse\x12$\n" +
+	"\x05funds\x18\x01 \x03(\v2\x0e.creto.v1.FundR\x05funds\x12\x1f\n" +
+	"\vnext_cursor\x18\x02 \x01(\tR\n" +
+	"nextCursor\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"o\n" +
+	"\x0eGetFundRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
+	"\x02id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x02id\x12\x19\n" +
+	"\x05index\x18\x03 \x01(\x04H\x00R\x05index\x88\x01\x01B\b\n" +
+	"\x06_index\"\x8c\x01\n" +
+	"\x0fGetFundResponse\x12\"\n" +
+	"\x04fund\x18\x01 \x01(\v2\x0e.creto.v1.FundR\x04fund\x12-\n" +
+	"\ahistory\x18\x02 \x03(\v2\x13.creto.v1.FundEntryR\ahistory\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xde\x05\n" +
+	"\x04Fund\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1a\n" +
+	"\bcustomer\x18\x02 \x01(\fR\bcustomer\x12\x12\n" +
+	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\x12\x16\n" +
+	"\x06amount\x18\x06 \x01(\x04R\x06amount\x12\x14\n" +
+	"\x05price\x18\a \x01(\x04R\x05price\x12\x1a\n" +
+	"\bpriority\x18\b \x01(\rR\bpriority\x12\x16\n" +
+	"\x06meters\x18\t \x03(\tR\x06meters\x12\x12\n" +
+	"\x04fees\x18\n" +
+	" \x01(\bR\x04fees\x12\x19\n" +
+	"\bstart_ns\x18\v \x01(\x03R\astartNs\x12\x15\n" +
+	"\x06end_ns\x18\f \x01(\x03R\x05endNs\x12\x16\n" +
+	"\x06months\x18\r \x01(\rR\x06months\x12\x12\n" +
+	"\x04zone\x18\x0e \x01(\tR\x04zone\x12)\n" +
+	"\x10rollover_percent\x18\x0f \x01(\rR\x0frolloverPercent\x12!\n" +
+	"\frollover_max\x18\x10 \x01(\x04R\vrolloverMax\x12 \n" +
+	"\ftop_up_below\x18\x11 \x01(\x04R\n" +
+	"topUpBelow\x12\x1a\n" +
+	"\ttop_up_to\x18\x12 \x01(\x04R\atopUpTo\x12/\n" +
+	"\aoverage\x18\x13 \x03(\v2\x15.creto.v1.OverageTierR\aoverage\x12\x14\n" +
+	"\x05state\x18\x14 \x01(\tR\x05state\x12\x18\n" +
+	"\abalance\x18\x15 \x01(\x04R\abalance\x12\x1a\n" +
+	"\bunbilled\x18\x16 \x01(\x04R\bunbilled\x12\x14\n" +
+	"\x05spent\x18\x17 \x01(\x04R\x05spent\x12\x12\n" +
+	"\x04over\x18\x18 \x01(\x04R\x04over\x12\x1d\n" +
+	"\n" +
+	"settled_ns\x18\x19 \x01(\x03R\tsettledNs\x12\x1f\n" +
+	"\vsince_index\x18\x1a \x01(\x04R\n" +
+	"sinceIndex\x12\x1f\n" +
+	"\vrenewals_ns\x18\x1b \x03(\x03R\n" +
+	"renewalsNs\"6\n" +
+	"\vOverageTier\x12\x13\n" +
+	"\x05up_to\x18\x01 \x01(\x04R\x04upTo\x12\x12\n" +
+	"\x04rate\x18\x02 \x01(\rR\x04rate\"|\n" +
+	"\tFundEntry\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
+	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\x12\x18\n" +
+	"\abalance\x18\x05 \x01(\x04R\abalance2\xc0\x04\n" +
 	"\x0eBillingService\x12D\n" +
 	"\tListBooks\x12\x1a.creto.v1.ListBooksRequest\x1a\x1b.creto.v1.ListBooksResponse\x12>\n" +
 	"\aGetBook\x12\x18.creto.v1.GetBookRequest\x1a\x19.creto.v1.GetBookResponse\x12M\n" +
@@ -1564,7 +2376,9 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"GetInvoice\x12\x1b.creto.v1.GetInvoiceRequest\x1a\x1c.creto.v1.GetInvoiceResponse\x12G\n" +
 	"\n" +
 	"ListPayers\x12\x1b.creto.v1.ListPayersRequest\x1a\x1c.creto.v1.ListPayersResponse\x12A\n" +
-	"\bListFees\x12\x19.creto.v1.ListFeesRequest\x1a\x1a.creto.v1.ListFeesResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\bListFees\x12\x19.creto.v1.ListFeesRequest\x1a\x1a.creto.v1.ListFeesResponse\x12D\n" +
+	"\tListFunds\x12\x1a.creto.v1.ListFundsRequest\x1a\x1b.creto.v1.ListFundsResponse\x12>\n" +
+	"\aGetFund\x12\x18.creto.v1.GetFundRequest\x1a\x19.creto.v1.GetFundResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_billing_proto_rawDescOnce sync.Once
@@ -1578,7 +2392,7 @@ func file_creto_v1_billing_proto_rawDescGZIP() []byte {
 	return file_creto_v1_billing_proto_rawDescData
 }
 
-var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_creto_v1_billing_proto_goTypes = []any{
 	(*ListBooksRequest)(nil),     // 0: creto.v1.ListBooksRequest
 	(*ListBooksResponse)(nil),    // 1: creto.v1.ListBooksResponse
@@ -1599,43 +2413,62 @@ var file_creto_v1_billing_proto_goTypes = []any{
 	(*ListFeesRequest)(nil),      // 16: creto.v1.ListFeesRequest
 	(*ListFeesResponse)(nil),     // 17: creto.v1.ListFeesResponse
 	(*DueFee)(nil),               // 18: creto.v1.DueFee
-	(*ReadInfo)(nil),             // 19: creto.v1.ReadInfo
-	(*Quantity)(nil),             // 20: creto.v1.Quantity
+	(*ListFundsRequest)(nil),     // 19: creto.v1.ListFundsRequest
+	(*OpenFunds)(nil),            // 20: creto.v1.OpenFunds
+	(*ListFundsResponse)(nil),    // 21: creto.v1.ListFundsResponse
+	(*GetFundRequest)(nil),       // 22: creto.v1.GetFundRequest
+	(*GetFundResponse)(nil),      // 23: creto.v1.GetFundResponse
+	(*Fund)(nil),                 // 24: creto.v1.Fund
+	(*OverageTier)(nil),          // 25: creto.v1.OverageTier
+	(*FundEntry)(nil),            // 26: creto.v1.FundEntry
+	(*ReadInfo)(nil),             // 27: creto.v1.ReadInfo
+	(*Quantity)(nil),             // 28: creto.v1.Quantity
 }
 var file_creto_v1_billing_proto_depIdxs = []int32{
 	4,  // 0: creto.v1.ListBooksResponse.books:type_name -> creto.v1.PriceBook
-	19, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
 	4,  // 2: creto.v1.GetBookResponse.book:type_name -> creto.v1.PriceBook
-	19, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
 	10, // 4: creto.v1.ListInvoicesResponse.invoices:type_name -> creto.v1.Invoice
-	19, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
 	8,  // 6: creto.v1.GetInvoiceRequest.billed:type_name -> creto.v1.BilledMoment
 	10, // 7: creto.v1.GetInvoiceResponse.invoice:type_name -> creto.v1.Invoice
-	19, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
 	11, // 9: creto.v1.Invoice.credit_notes:type_name -> creto.v1.CreditNote
 	13, // 10: creto.v1.ListPayersRequest.sources:type_name -> creto.v1.UsageSource
 	15, // 11: creto.v1.ListPayersResponse.payers:type_name -> creto.v1.UsagePayer
-	19, // 12: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 12: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
 	18, // 13: creto.v1.ListFeesResponse.fees:type_name -> creto.v1.DueFee
-	20, // 14: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
-	19, // 15: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 16: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
-	2,  // 17: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
-	5,  // 18: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
-	7,  // 19: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
-	12, // 20: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
-	16, // 21: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
-	1,  // 22: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
-	3,  // 23: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
-	6,  // 24: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
-	9,  // 25: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
-	14, // 26: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
-	17, // 27: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
-	22, // [22:28] is the sub-list for method output_type
-	16, // [16:22] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	28, // 14: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
+	27, // 15: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
+	20, // 16: creto.v1.ListFundsRequest.open:type_name -> creto.v1.OpenFunds
+	24, // 17: creto.v1.ListFundsResponse.funds:type_name -> creto.v1.Fund
+	27, // 18: creto.v1.ListFundsResponse.read:type_name -> creto.v1.ReadInfo
+	24, // 19: creto.v1.GetFundResponse.fund:type_name -> creto.v1.Fund
+	26, // 20: creto.v1.GetFundResponse.history:type_name -> creto.v1.FundEntry
+	27, // 21: creto.v1.GetFundResponse.read:type_name -> creto.v1.ReadInfo
+	25, // 22: creto.v1.Fund.overage:type_name -> creto.v1.OverageTier
+	0,  // 23: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
+	2,  // 24: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
+	5,  // 25: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
+	7,  // 26: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
+	12, // 27: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
+	16, // 28: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
+	19, // 29: creto.v1.BillingService.ListFunds:input_type -> creto.v1.ListFundsRequest
+	22, // 30: creto.v1.BillingService.GetFund:input_type -> creto.v1.GetFundRequest
+	1,  // 31: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
+	3,  // 32: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
+	6,  // 33: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
+	9,  // 34: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
+	14, // 35: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
+	17, // 36: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
+	21, // 37: creto.v1.BillingService.ListFunds:output_type -> creto.v1.ListFundsResponse
+	23, // 38: creto.v1.BillingService.GetFund:output_type -> creto.v1.GetFundResponse
+	31, // [31:39] is the sub-list for method output_type
+	23, // [23:31] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_billing_proto_init() }
@@ -1650,13 +2483,15 @@ func file_creto_v1_billing_proto_init() {
 		(*GetInvoiceRequest_Number)(nil),
 		(*GetInvoiceRequest_Billed)(nil),
 	}
+	file_creto_v1_billing_proto_msgTypes[20].OneofWrappers = []any{}
+	file_creto_v1_billing_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_billing_proto_rawDesc), len(file_creto_v1_billing_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,8 @@ const (
 	BillingService_GetInvoice_FullMethodName   = "/creto.v1.BillingService/GetInvoice"
 	BillingService_ListPayers_FullMethodName   = "/creto.v1.BillingService/ListPayers"
 	BillingService_ListFees_FullMethodName     = "/creto.v1.BillingService/ListFees"
+	BillingService_ListFunds_FullMethodName    = "/creto.v1.BillingService/ListFunds"
+	BillingService_GetFund_FullMethodName      = "/creto.v1.BillingService/GetFund"
 )
 
 // BillingServiceClient is the client API for BillingService service.
@@ -44,6 +46,10 @@ type BillingServiceClient interface {
 	ListPayers(ctx context.Context, in *ListPayersRequest, opts ...grpc.CallOption) (*ListPayersResponse, error)
 	// ListFees returns what a subscription costs in a period, whatever is used.
 	ListFees(ctx context.Context, in *ListFeesRequest, opts ...grpc.CallOption) (*ListFeesResponse, error)
+	// ListFunds returns wallets and contracts with their balances.
+	ListFunds(ctx context.Context, in *ListFundsRequest, opts ...grpc.CallOption) (*ListFundsResponse, error)
+	// GetFund returns a wallet or a contract with its history, now or as of an index of the log.
+	GetFund(ctx context.Context, in *GetFundRequest, opts ...grpc.CallOption) (*GetFundResponse, error)
 }
 
 type billingServiceClient struct {
@@ -114,6 +120,26 @@ func (c *billingServiceClient) ListFees(ctx context.Context, in *ListFeesRequest
 	return out, nil
 }
 
+func (c *billingServiceClient) ListFunds(ctx context.Context, in *ListFundsRequest, opts ...grpc.CallOption) (*ListFundsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListFundsResponse)
+	err := c.cc.Invoke(ctx, BillingService_ListFunds_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *billingServiceClient) GetFund(ctx context.Context, in *GetFundRequest, opts ...grpc.CallOption) (*GetFundResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetFundResponse)
+	err := c.cc.Invoke(ctx, BillingService_GetFund_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BillingServiceServer is the server API for BillingService service.
 // All implementations must embed UnimplementedBillingServiceServer
 // for forward compatibility.
@@ -131,6 +157,10 @@ type BillingServiceServer interface {
 	ListPayers(context.Context, *ListPayersRequest) (*ListPayersResponse, error)
 	// ListFees returns what a subscription costs in a period, whatever is used.
 	ListFees(context.Context, *ListFeesRequest) (*ListFeesResponse, error)
+	// ListFunds returns wallets and contracts with their balances.
+	ListFunds(context.Context, *ListFundsRequest) (*ListFundsResponse, error)
+	// GetFund returns a wallet or a contract with its history, now or as of an index of the log.
+	GetFund(context.Context, *GetFundRequest) (*GetFundResponse, error)
 	mustEmbedUnimplementedBillingServiceServer()
 }
 
@@ -158,6 +188,12 @@ func (UnimplementedBillingServiceServer) ListPayers(context.Context, *ListPayers
 }
 func (UnimplementedBillingServiceServer) ListFees(context.Context, *ListFeesRequest) (*ListFeesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListFees not implemented")
+}
+func (UnimplementedBillingServiceServer) ListFunds(context.Context, *ListFundsRequest) (*ListFundsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListFunds not implemented")
+}
+func (UnimplementedBillingServiceServer) GetFund(context.Context, *GetFundRequest) (*GetFundResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFund not implemented")
 }
 func (UnimplementedBillingServiceServer) mustEmbedUnimplementedBillingServiceServer() {}
 func (UnimplementedBillingServiceServer) testEmbeddedByValue()                        {}
@@ -288,6 +324,42 @@ func _BillingService_ListFees_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BillingService_ListFunds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListFundsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BillingServiceServer).ListFunds(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BillingService_ListFunds_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BillingServiceServer).ListFunds(ctx, req.(*ListFundsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _BillingService_GetFund_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetFundRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BillingServiceServer).GetFund(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BillingService_GetFund_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BillingServiceServer).GetFund(ctx, req.(*GetFundRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BillingService_ServiceDesc is the grpc.ServiceDesc for BillingService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -318,6 +390,14 @@ var BillingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListFees",
 			Handler:    _BillingService_ListFees_Handler,
+		},
+		{
+			MethodName: "ListFunds",
+			Handler:    _BillingService_ListFunds_Handler,
+		},
+		{
+			MethodName: "GetFund",
+			Handler:    _BillingService_GetFund_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

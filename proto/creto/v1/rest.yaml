@@ -92,6 +92,10 @@ http:
       get: /v1/tenants/{tenant}/payers
     - selector: creto.v1.BillingService.ListFees
       get: /v1/tenants/{tenant}/fees
+    - selector: creto.v1.BillingService.ListFunds
+      get: /v1/tenants/{tenant}/funds
+    - selector: creto.v1.BillingService.GetFund
+      get: /v1/tenants/{tenant}/funds/{id}
 
     # Billing through Stripe
     - selector: creto.v1.StripeService.GetStripe

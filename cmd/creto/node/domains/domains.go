@@ -43,7 +43,7 @@ func New() *Domains {
 		Sources:   new(catalog.Cache),
 		Scans:     scan.NewQueue(runtime.GOMAXPROCS(0) / 4),
 		Customers: customer.New(m),
-		Billing:   billing.New(),
+		Billing:   billing.New(m),
 		Stripe:    stripe.New(m),
 		Oversight: oversight.New(oversight.Config{Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors}),
 		Sandbox:   sandbox.New(charger{m}),
