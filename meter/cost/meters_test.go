@@ -140,6 +140,10 @@ func TestGroupsAndFilters(t *testing.T) {
 	if got := h.ask(Question{Account: h.blue}).Amount.String(); got != "27.5" {
 		t.Errorf("got %s for the blue team, want 27.5: 10, 10, and a quarter of the peak of 30", got)
 	}
+	h.priceBy(`{"id":"peak","meter":"peak","where":{"model":["l","s"]},"tiers":[{"price":"1"}]}`)
+	if got := h.ask(Question{}).Amount.String(); got != "30" {
+		t.Errorf("got %s, want 30: one peak of both models, which one charge covers", got)
+	}
 }
 
 // A price per unit means the same before and after a change of scale. Any other is refused.
