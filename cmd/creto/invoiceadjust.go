@@ -146,7 +146,7 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 			return err
 		}
 	}
-	note := func(l *verify.Leaf, _ []byte) error {
+	note := func(l *verify.Leaf, payload []byte) error {
 		if l.Reverses == nil || l.Time >= h.To {
 			return nil
 		}
@@ -170,9 +170,19 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 		r.now = append(r.now, report.Index)
 		var used invoice.Sources
 		var own invoice.Terms
-		if err = used.Add(report, e.GetEvent().GetPayload()); err == nil {
-			err = a.addSources(ctx, cl, h.Tenant, customer, &used, &own)
+		if err := used.Add(report, e.GetEvent().GetPayload()); err != nil {
+			return err
 		}
+		if l.Kind == kind.Reverse && report.Kind != kind.ExternalUsage && len(used.Last) > 0 {
+			above, err := kind.AboveOf(payload) // its account may have moved away from the customer that was billed
+			if err != nil {
+				return err
+			}
+			for _, id := range above {
+				used.Last[invoice.Origin{Account: id}] = report.Index
+			}
+		}
+		_, err = addSources(ctx, cl, h.Tenant, customer, &used, &own)
 		if len(own.Usage) > 0 {
 			r.owed = append(r.owed, report)
 		}

@@ -63,8 +63,12 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions, book *price.Book, 
 			}
 			o.details.Buyer = p.buyer()
 		}
-		if err := a.addSources(ctx, cl, h.Tenant, customer, used, t); err != nil {
+		nobody, err := addSources(ctx, cl, h.Tenant, customer, used, t)
+		if err != nil {
 			return err
+		}
+		if nobody > 0 {
+			a.say("caution: nobody is known to pay for the usage of %d accounts, external ids or leases: `creto customer unassigned`, `creto customer payer`", nobody)
 		}
 		last, err := billedBefore(ctx, cl, h, customer, r.GetCustomer().GetZone())
 		if err != nil {
@@ -87,8 +91,8 @@ func (p *personal) buyer() string {
 	return strings.Join(slices.DeleteFunc([]string{p.Name, p.Address, p.TaxID}, func(s string) bool { return s == "" }), "\n")
 }
 
-// addSources keeps the sources that the customer pays for.
-func (a *app) addSources(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID, used *invoice.Sources, t *invoice.Terms) error {
+// addSources keeps the sources that the customer pays for, and counts those that nobody does.
+func addSources(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID, used *invoice.Sources, t *invoice.Terms) (nobody int, err error) {
 	var ask []*cretov1.UsageSource
 	from := slices.SortedFunc(maps.Keys(used.Last), invoice.Origin.Compare)
 	for _, o := range from {
@@ -101,16 +105,15 @@ func (a *app) addSources(ctx context.Context, cl *creto.Client, tenant, customer
 			ask = append(ask, &cretov1.UsageSource{Account: o.Account[:]})
 		}
 	}
-	nobody := 0
 	for some := range slices.Chunk(ask, maxSources) {
 		these := from[:len(some)]
 		from = from[len(some):]
 		r, err := cretov1.NewBillingServiceClient(cl).ListPayers(ctx, &cretov1.ListPayersRequest{Tenant: tenant[:], EndIndex: used.End, Sources: some})
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if len(r.GetPayers()) != len(some) {
-			return errors.New("the server does not say who pays for everything that it was asked about")
+			return 0, errors.New("the server does not say who pays for everything that it was asked about")
 		}
 		for i, p := range r.GetPayers() {
 			if len(p.GetCustomer()) == 0 {
@@ -126,10 +129,7 @@ func (a *app) addSources(ctx context.Context, cl *creto.Client, tenant, customer
 			t.Usage = append(t.Usage, s)
 		}
 	}
-	if nobody > 0 {
-		a.say("caution: nobody is known to pay for the usage of %d accounts, external ids or leases: `creto customer unassigned`, `creto customer payer`", nobody)
-	}
-	return nil
+	return nobody, nil
 }
 
 // addFees adds what the customer's subscriptions cost, and what they include. If earlier invoices have billed the log's time until some moment,

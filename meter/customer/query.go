@@ -49,6 +49,11 @@ func PayerOf(v ledger.View, account nhi.ID, index uint64) (Payer, bool) {
 	if !ok {
 		return Payer{}, false
 	}
+	return PayerAlong(v, path, index)
+}
+
+// PayerAlong returns who pays for the first account of a path that anybody pays for.
+func PayerAlong(v ledger.View, path []nhi.ID, index uint64) (Payer, bool) {
 	for _, id := range path {
 		if p, _, ok := payers.At(v, id[:], index); ok && !p.Customer.IsZero() {
 			return *p, true

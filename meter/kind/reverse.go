@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/nhi"
@@ -36,6 +37,16 @@ func (b ReverseBody) Encode() ([]byte, error) { return encode(b, b.Check) }
 func DecodeReverseBody(body []byte) (*ReverseBody, error) {
 	var b ReverseBody
 	return &b, decode(body, &b, b.Check, "reversal")
+}
+
+// AboveOf returns the accounts that the event of an accepted reversal names as those above the charged one.
+func AboveOf(payload []byte) ([]nhi.ID, error) {
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return nil, fmt.Errorf("read reversal: %w", err)
+	}
+	b, err := DecodeReverseBody(ev.Body)
+	return b.Above, err
 }
 
 // Check refuses what is out of bounds.

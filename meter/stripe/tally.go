@@ -153,6 +153,9 @@ func (t *Tally) add(leaf *verify.Leaf) error {
 		}
 	}
 	who, since, err := t.customerOf(of)
+	if err == nil && leaf.Kind == kind.Reverse && of.Kind != kind.ExternalUsage && *leaf.Reverses < t.body.From {
+		who, err = t.paidThen(leaf, who)
+	}
 	if err != nil || who.IsZero() {
 		return err
 	}

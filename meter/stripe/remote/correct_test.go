@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // A cancellation that failed inside Stripe fails again under its key: it becomes a problem, instead of holding up all usage for a day.
@@ -144,4 +145,22 @@ func TestReversedUsageIsTakenBackOnce(t *testing.T) {
 	w.Want(verify.OutcomeClosed, reverse(void))
 	w.settle(c)
 	w.billed(1)
+}
+
+func TestReversalFindsWhoWasBilled(t *testing.T) {
+	w, team := newWorld(t), ledgertest.ID("team")
+	w.ok(kind.Account, kind.AccountBody{ID: team, Parent: w.acme, Type: "team"})
+	c := w.courier()
+	w.settle(c)
+	do := func(name string, body any) uint64 {
+		e := w.Event(w.Authority, name, body)
+		e.Event.Account = team
+		defer w.settle(c)
+		return w.Accepted(w.Submit(e)...).Index
+	}
+	wrong := do(kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "llm.input_tokens", N: 7}}})
+	w.billed(7)
+	w.ok(kind.MoveAccount, kind.MoveAccountBody{Account: team, Parent: w.Tenant})
+	do(kind.Reverse, kind.ReverseBody{Index: wrong, Reason: "wrong", Above: []nhi.ID{w.acme, w.Tenant}})
+	w.billed(0)
 }
