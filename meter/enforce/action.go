@@ -123,19 +123,19 @@ func (v *verdict) charge(ctx context.Context, a *Action) error {
 	if len(a.Charges) == 1 {
 		return v.charges[0].Spend(ctx, a.Charges[0].N)
 	}
-	holds := make([]*Hold, 0, len(a.Charges))
+	held := make([]*lease, 0, 8) // on the stack
 	for i, c := range a.Charges {
-		h, err := v.charges[i].Hold(ctx, c.N)
+		l, err := v.charges[i].hold(ctx, c.N)
 		if err != nil {
-			for _, h := range holds {
-				h.Release()
+			for i, l := range held {
+				(&Hold{pool: v.charges[i].pool, lease: l, slot: v.charges[i].slot, n: a.Charges[i].N}).Release()
 			}
 			return err
 		}
-		holds = append(holds, h)
+		held = append(held, l)
 	}
-	for i, h := range holds {
-		_ = h.Settle(a.Charges[i].N) // no more than was held: nothing has to be kept
+	for i, l := range held {
+		l.spent[v.charges[i].slot].Add(a.Charges[i].N)
 	}
 	return nil
 }

@@ -4,74 +4,135 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
+	"sync"
 	"sync/atomic"
 )
 
-// ways is how many places an entry can have: tags of one set fill a cache line.
-const ways = 8
+const (
+	inlineKey = 128 // bytes of a key that stand in its entry
+	minPlaces = 8
+
+	// Tags. That of an entry in use is a part of its key's hash, with the bit tagUsed.
+	tagFree       = 0
+	tagSuperseded = 1
+	tagUsed       = 2
+)
 
 // Cache remembers what was decided, by everything that the decision depends on: the whole question is compared, not a digest of it,
-// and an answer counts only under the epochs it was made in and until its time is over. It has a fixed number of places, takes no lock
-// and is safe for concurrent use.
+// and an answer counts only under the epochs it was made in and until its time is over. It grows up to a bound and is safe for concurrent
+// use; Get takes no lock.
+//
+// With many keys the time of a lookup is that of waiting for memory. So entries stand in the table itself, keys included, and a hit waits once.
+// An entry is written once, before its tag shows it to readers; a table that has filled up is replaced by a copy of what still holds.
 type Cache[V any] struct {
-	seed  maphash.Seed
-	mask  uint64          // of sets
-	tags  []atomic.Uint64 // hash of the entry at the same place
-	slots []atomic.Pointer[cached[V]]
-	turn  atomic.Uint32 // whose place is taken when a set is full
+	size  int
+	table atomic.Pointer[cacheTable[V]]
+	mu    sync.Mutex // of those who write
+}
+
+// cacheTable is a hash table with linear probing. The hash alone says where an entry most likely is, so the processor loads it and its tag at once.
+type cacheTable[V any] struct {
+	seed    maphash.Seed
+	tags    []atomic.Uint32 // by entry
+	entries []cached[V]
+	used    int // guarded by Cache.mu; at most three quarters, so every search ends
 }
 
 type cached[V any] struct {
-	key    string
 	value  V
 	epochs Epochs
 	until  int64
+	size   int // of the key
+	head   [inlineKey]byte
+	tail   string
 }
 
-// NewCache returns a cache with room for at least size answers.
+func (p *cached[V]) is(key []byte) bool {
+	n := min(len(key), inlineKey)
+	return string(p.head[:n]) == string(key[:n]) && p.size == len(key) && (n == len(key) || p.tail == string(key[n:]))
+}
+
+func (p *cached[V]) holds(e Epochs, now int64) bool { return p.epochs == e && now < p.until }
+
+// NewCache returns a cache that keeps size answers, and has at most about twice as many places.
 func NewCache[V any](size int) *Cache[V] {
-	sets := uint64(1) << bits.Len64(uint64(max(size, 1))*2/ways)
-	return &Cache[V]{
-		seed: maphash.MakeSeed(), mask: sets - 1,
-		tags: make([]atomic.Uint64, sets*ways), slots: make([]atomic.Pointer[cached[V]], sets*ways),
-	}
+	c := &Cache[V]{size: size}
+	c.table.Store(newCacheTable[V](0))
+	return c
+}
+
+// newCacheTable returns a table that n entries fill by half.
+func newCacheTable[V any](n int) *cacheTable[V] {
+	places := 2*n + minPlaces
+	return &cacheTable[V]{seed: maphash.MakeSeed(), tags: make([]atomic.Uint32, places), entries: make([]cached[V], places)}
 }
 
 // Get returns the answer to a question that was given under the same epochs and still holds at now. It allocates nothing.
 func (c *Cache[V]) Get(key []byte, e Epochs, now int64) (v V, ok bool) {
-	h := maphash.Bytes(c.seed, key)
-	first := (h & c.mask) * ways
-	for i := first; i < first+ways; i++ {
-		if c.tags[i].Load() != h {
-			continue
-		}
-		if p := c.slots[i].Load(); p != nil && p.epochs == e && now < p.until && p.key == string(key) {
-			return p.value, true
-		}
+	t := c.table.Load()
+	if at, _, found := t.find(key); found && t.entries[at].holds(e, now) {
+		return t.entries[at].value, true
 	}
 	return v, false
 }
 
-// Put remembers an answer. It takes the place of an older one to the same question, a free one, one that holds no longer, or any.
+// Put remembers an answer, in place of an older one to the same question.
 func (c *Cache[V]) Put(key []byte, v V, e Epochs, now, until int64) {
-	h := maphash.Bytes(c.seed, key)
-	first := (h & c.mask) * ways
-	at, rank := first+uint64(c.turn.Add(1))%ways, 0
-	for i := first; i < first+ways && rank < 3; i++ {
-		p := c.slots[i].Load()
-		switch {
-		case p == nil && rank < 2:
-			at, rank = i, 2
-		case p == nil:
-		case p.key == string(key):
-			at, rank = i, 3
-		case rank < 1 && (p.epochs != e || now >= p.until):
-			at, rank = i, 1
+	p := cached[V]{value: v, epochs: e, until: until, size: len(key)}
+	p.tail = string(key[copy(p.head[:], key):])
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.table.Load()
+	if t.used >= len(t.entries)/4*3 {
+		t = t.renewed(c.size, e, now)
+		c.table.Store(t)
+	}
+	t.put(key, &p)
+}
+
+// find returns the place of a key, or else the free one that it would take.
+func (t *cacheTable[V]) find(key []byte) (at uint64, tag uint32, found bool) {
+	h, places := maphash.Bytes(t.seed, key), uint64(len(t.tags))
+	tag = uint32(h) | tagUsed
+	for at, _ = bits.Mul64(h, places); ; {
+		switch have := t.tags[at].Load(); {
+		case have == tag && t.entries[at].is(key):
+			return at, tag, true
+		case have == tagFree:
+			return at, tag, false
+		}
+		if at++; at == places {
+			at = 0
 		}
 	}
-	// Between the two stores a reader may find the old tag with the new entry or the other way round: it compares the key.
-	c.slots[at].Store(&cached[V]{string(key), v, e, until})
-	c.tags[at].Store(h)
+}
+
+func (t *cacheTable[V]) put(key []byte, p *cached[V]) {
+	at, tag, found := t.find(key)
+	if found {
+		t.tags[at].Store(tagSuperseded)
+		at, _, _ = t.find(key)
+	}
+	t.entries[at] = *p
+	t.tags[at].Store(tag)
+	t.used++
+}
+
+// renewed returns a table with at most so many of the answers that still hold. Each table has its own seed, so those left out are a random choice.
+func (t *cacheTable[V]) renewed(most int, e Epochs, now int64) *cacheTable[V] {
+	var kept []*cached[V]
+	for at := 0; at < len(t.entries) && len(kept) < most; at++ {
+		if t.tags[at].Load()&tagUsed != 0 && t.entries[at].holds(e, now) {
+			kept = append(kept, &t.entries[at])
+		}
+	}
+	next := newCacheTable[V](len(kept))
+	var key []byte
+	for _, p := range kept {
+		key = append(append(key[:0], p.head[:min(p.size, inlineKey)]...), p.tail...)
+		next.put(key, p)
+	}
+	return next
 }
 
 // Append appends the value in the encoding of the decision digest. Integers, strings and booleans allocate nothing.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -40,6 +41,25 @@ func TestCacheIsExact(t *testing.T) {
 	})
 }
 
+// An entry is put where another key would stand, under that key's tag, as if their hashes were the same.
+func TestCacheComparesWholeKeys(t *testing.T) {
+	for _, size := range []int{1, inlineKey, inlineKey + 1, 2 * inlineKey} {
+		key := make([]byte, size)
+		for _, other := range [][]byte{key[1:], make([]byte, size+1), append(make([]byte, size-1), 1)} {
+			c := NewCache[int](1)
+			c.Put(key, 1, Epochs{}, 0, 1)
+			table := c.table.Load()
+			from, _, _ := table.find(key)
+			to, tag, _ := table.find(other)
+			table.entries[to] = table.entries[from]
+			table.tags[to].Store(tag)
+			if _, ok := c.Get(other, Epochs{}, 0); ok {
+				t.Errorf("got the answer to %x for %x", key, other)
+			}
+		}
+	}
+}
+
 func TestValueAppendIsTheDigestsEncoding(t *testing.T) {
 	for _, v := range []Value{Long(-7), Bool(true), Bool(false), String("a\x00b"), String(""), Set(Long(2), Long(1)), Record(map[string]Value{"x": String("y")})} {
 		var e encoder
@@ -61,8 +81,31 @@ func TestCacheKeepsWhatItHasRoomFor(t *testing.T) {
 			found++
 		}
 	}
-	if found < 9_900 {
-		t.Errorf("got %d of 10000 entries, want nearly all", found)
+	if found != 10_000 {
+		t.Errorf("got %d of 10000 entries, want all", found)
+	}
+}
+
+// Readers never see half an entry, and no number of questions makes the cache larger than its bound.
+func TestCacheUnderChurn(t *testing.T) {
+	const size = 50
+	c := NewCache[int](size)
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			for range 2000 {
+				n := rand.IntN(4 * size)
+				key := fmt.Appendf(nil, "%*d", n, n)
+				if got, ok := c.Get(key, Epochs{}, 0); ok && got != n {
+					t.Errorf("got %d, want %d", got, n)
+				}
+				c.Put(key, n, Epochs{}, 0, 1)
+			}
+		})
+	}
+	wg.Wait()
+	if got := len(c.table.Load().entries); got > 2*size+minPlaces {
+		t.Errorf("got %d places, want at most %d", got, 2*size+minPlaces)
 	}
 }
 
