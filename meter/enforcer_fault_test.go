@@ -190,7 +190,7 @@ func (a *agent) live(path string) *life {
 		return nil
 	}
 	var err error
-	if l.e, err = enforce.New(enforce.Config{Ledger: &own, Journal: path, Owner: "agent"}); err != nil {
+	if l.e, err = enforce.New(enforce.Config{Ledger: &own, Recalls: a.recalls, Journal: path, Owner: "agent"}); err != nil {
 		a.w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(a.w.t.Context())

@@ -239,9 +239,20 @@ func TestRecallOvertakesAGrant(t *testing.T) {
 		if b.TrySpend(1) {
 			t.Error("the old lease is spent from while the enforcer waits for the ledger")
 		}
-		time.Sleep(4 * time.Second)
-		if b.TrySpend(1) {
+		if b.Spend(t.Context(), 1) == nil {
 			t.Error("the new lease is spent from")
 		}
+	})
+}
+
+func TestRecallWhenTheLedgersClockJumps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l, _ := w.holder("agent")
+		w.mu.Lock()
+		w.began = w.began.Add(-time.Hour)
+		w.mu.Unlock()
+		time.Sleep(5 * time.Second)
+		l.wantHeard(kind.RecallExpired)
 	})
 }

@@ -86,6 +86,8 @@ type agent struct {
 	link    *ledgertest.Link
 	account nhi.ID
 
+	recalls enforce.Recalls // of its lives; nil = none are heard
+
 	cut   func() error // when it returns an error, nothing gets through
 	lose  func() bool  // whether the answer to what got through is lost
 	calls int          // guarded by w.mu

@@ -29,6 +29,9 @@ func ShortageOf(r *kind.Refusal) (Shortage, bool) {
 // Recall says why accounts and quotas want a lease back at a stamp; "" if they do not. shortages has the index of the latest refusal of each.
 // It is a query: nothing in Apply depends on it.
 func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage]uint64) kind.RecallReason {
+	if at >= l.Expires {
+		return kind.RecallExpired
+	}
 	c := m.charges(v, ledger.Stamp{Time: at})
 	defer c.recycle()
 	if l.State == LeaseWrittenOff || c.open(l.Account, nil, false) != nil {

@@ -386,14 +386,12 @@ func (p *pool) newLease(g *kind.Grant, at, sent int64, need uint64, slots int) *
 // install begins to spend from a lease.
 func (p *pool) install(l *lease) {
 	now := p.e.now()
-	if old := p.lease.Swap(l); old != nil {
+	if old := p.e.begin(opening{p, l}, now); old != nil {
 		p.retire(old, now)
 	}
 	if now < p.patience {
 		p.patience = 0 // waiting has paid off
 	}
-	p.serve(now)
-	p.e.track(opening{p, l})
 	p.attend()
 }
 

@@ -41,19 +41,27 @@ type holdings struct {
 	listening atomic.Bool
 }
 
-// track makes a lease known that is spent from.
-func (e *Enforcer) track(o opening) {
+// begin lets a pool spend from a new lease, and returns the one before. If a recall has overtaken the grant, nothing is spent from it; only after
+// a shortage are the calls served that wait, or a holder with a slow connection would never get anything near a limit.
+func (e *Enforcer) begin(o opening, now int64) (old *lease) {
 	h := &e.held
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	reason, recalled := h.early[o.lease.id]
+	if recalled && reason != kind.RecallShortage {
+		o.lease.retire(now)
+	}
+	old = o.pool.lease.Swap(o.lease)
 	h.byID[o.lease.id] = o
-	if reason, ok := h.early[o.lease.id]; ok {
+	o.pool.serve(now)
+	if recalled {
 		e.stop(o, reason)
 	}
 	select {
 	case h.added <- struct{}{}:
 	default:
 	}
+	return old
 }
 
 func (h *holdings) forget(l *lease) {

@@ -14,5 +14,6 @@ const (
 	RecallLimit    RecallReason = "limit"    // it was not granted under the limits that are in force now
 	RecallShortage RecallReason = "shortage" // somebody was refused units that stand in leases
 	RecallClosed   RecallReason = "closed"   // its account is closed, or it was written off
+	RecallExpired  RecallReason = "expired"  // its time is over on the ledger, whatever the holder's clock says
 	RecallRevoked  RecallReason = "revoked"  // its holder, the holder's key or the chain is suspended, revoked or expired
 )

@@ -127,13 +127,13 @@ func (f *Follower) search(snap *ledger.Snapshot, slot uint32, size uint64) error
 	return nil
 }
 
-// examine goes through leases that are due. Those that have ended or are recalled are forgotten, the others go to the back.
+// examine goes through leases that are due. Those that are closed or recalled are forgotten, the others go to the back.
 func (f *Follower) examine(v ledger.View, at int64, shortages map[meter.Shortage]uint64) (recalls []kind.Recall) {
 	live := make(map[nhi.LinkID]bool)
 	for range min(f.due, maxExamined) {
 		l, ok := meter.LookupLease(v, f.leases[0])
 		f.leases, f.due = f.leases[1:], f.due-1
-		if !ok || l.State == meter.LeaseClosed || at >= l.Expires {
+		if !ok || l.State == meter.LeaseClosed {
 			continue
 		}
 		if _, known := live[l.Link]; !known {

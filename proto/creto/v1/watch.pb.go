@@ -556,7 +556,7 @@ func (x *WatchRecallsResponse) GetRead() *ReadInfo {
 type Recall struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	// limit, shortage, closed or revoked. Obey others alike.
+	// limit, shortage, closed, expired or revoked. Obey others alike.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
