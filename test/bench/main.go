@@ -86,7 +86,7 @@ func run(ctx context.Context) (err error) {
 	seconds := flag.Duration("time", envDuration("CRETO_BENCH", 60*time.Second), "length of each load")
 	out := flag.String("o", "", "write the figures as JSON to this file")
 	flag.StringVar(&b.bin, "bin", "", "creto binary (default: bin/creto, else one that is built now)")
-	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload; or large, which is not among those that run without this flag")
+	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload, quotas; or large, which is not among those that run without this flag")
 	flag.IntVar(&b.lone, "envelopes", 16, "lone envelopes of one request")
 	flag.IntVar(&b.flight, "flight", 32, "requests under way")
 	profile := flag.String("cpuprofile", "", "write a profile of this process to a file")
@@ -140,6 +140,7 @@ func run(ctx context.Context) (err error) {
 		run  func(context.Context) error
 	}{
 		{"limits", b.limits}, {"lone", b.loneSigned}, {"audit", b.auditRate}, {"batch", b.batchSigned}, {"query", b.quotaQuery}, {"enforce", b.enforced}, {"find", b.findAndProve}, {"kill", b.leaderKill}, {"restart", b.restart}, {"overload", b.overload},
+		{"quotas", b.manyQuotas},
 	} {
 		if b.only != "" && !slices.Contains(strings.Split(b.only, ","), part.name) {
 			continue
