@@ -77,7 +77,7 @@ arch: ## the import rule, package comments and DESIGN.md files (test/arch)
 
 # What is about volume or arithmetic, not about goroutines, takes ten times as long under -race and shows no more: the tests named here, and
 # the packages that drive a built program from outside, run in the phase `cluster`. A name that is missing here only costs time.
-PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
+PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|Schemathesis|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
 PROGRAM := ^./(cmd/creto|cmd/verifypage|ledger/verify/wasm|test/.*)$$
 NODE    := ./cmd/creto/node
 PACKAGES = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's,^$(CURDIR),.,'
@@ -97,9 +97,17 @@ $(CLIENTS): $(wildcard cmd/creto/node/testdata/clients/package*.json)
 	@mkdir -p bin/clients && cp $^ bin/clients
 	@if npm ci --silent --no-audit --no-fund --prefix bin/clients; then touch $@; else echo "no clients of other products: npm has not brought them"; fi
 
+# The same for schemathesis, from PyPI.
+SCHEMATHESIS := bin/clients/schemathesis/.ready
+$(SCHEMATHESIS): cmd/creto/node/testdata/clients/requirements.txt
+	@rm -rf $(@D)
+	@if PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target $(@D) -r $<; \
+	then touch $@; else echo "no schemathesis: pip has not brought it"; fi
+
+cluster clients: export CRETO_SCHEMATHESIS = $(CURDIR)/$(dir $(SCHEMATHESIS))
 cluster clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 cluster: export CRETO_BIN = $(CURDIR)/bin/creto
-cluster: build $(CLIENTS) ## clusters of the built program, floods and arithmetic, without -race
+cluster: build $(CLIENTS) $(SCHEMATHESIS) ## clusters of the built program, floods and arithmetic, without -race
 	@tools/beside.sh bin/test-programs.log \
 		"tools/shards.sh 2 ./test/cluster ." \
 		"tools/shards.sh 2 ./test/ops ." \
@@ -169,11 +177,8 @@ pkcs11: ## what `race`, which tests PKCS#11 against SoftHSM, leaves of it: vet w
 	@CGO_ENABLED=1 $(GO) vet $(RACEFLAGS) ./ledger/pkcs11
 	$(PLAINLY) ./ledger/pkcs11
 
-clients: $(CLIENTS) ## usage through the clients that OpenMeter and Lago publish, and schemathesis on the API (asks PyPI, takes minutes)
-	python3 -m venv bin/clients/python
-	bin/clients/python/bin/pip install --quiet schemathesis==4.32.0
-	CRETO_SCHEMATHESIS=$(CURDIR)/bin/clients/python/bin/schemathesis \
-		$(GO) test -vet=off -count=1 -timeout 1h -v -run '^Test(PublishedClients|Schemathesis)$$' $(NODE)
+clients: $(CLIENTS) $(SCHEMATHESIS) ## usage through the clients that OpenMeter and Lago publish, and a long run of schemathesis on the API (minutes)
+	CI=true CRETO_SCHEMATHESIS_LONG=1 $(GO) test -vet=off -count=1 -timeout 1h -v -run '^Test(PublishedClients|Schemathesis)$$' $(NODE)
 
 wasm: ## build the verifier for the browser, and bin/verify.html, one page that works offline
 	@mkdir -p bin

@@ -27,6 +27,7 @@ need pivot_root util-linux
 need softhsm2-util softhsm2
 need openssl openssl
 need curl curl
+python3 -c 'import pip' 2>/dev/null || missing+=(python3-pip)
 [[ -e /lib/systemd/systemd ]] || missing+=(systemd)
 [[ -e /usr/include/stdlib.h ]] || missing+=(libc6-dev)
 [[ -e /etc/ssl/certs/ca-certificates.crt ]] || missing+=(ca-certificates)

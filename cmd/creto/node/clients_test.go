@@ -57,12 +57,16 @@ func TestPublishedClients(t *testing.T) {
 	}
 }
 
-// TestSchemathesis asks everything that the description of the API allows, and much that it does not, with each kind of token. CRETO_SCHEMATHESIS
-// names the program, as `make clients` does; without it the test is skipped, since it needs a registry.
+// TestSchemathesis asks what the description of the API allows, and what it does not: a few requests for each operation, the same in every run. With
+// CRETO_SCHEMATHESIS_LONG (`make clients`) it asks many more, at random, with each kind of token. CRETO_SCHEMATHESIS names the folder with its packages,
+// which `make` fills.
 func TestSchemathesis(t *testing.T) {
-	program := os.Getenv("CRETO_SCHEMATHESIS")
-	if program == "" {
-		t.Skip("CRETO_SCHEMATHESIS names no program")
+	packages := os.Getenv("CRETO_SCHEMATHESIS")
+	if _, err := os.Stat(filepath.Join(packages, "schemathesis")); packages == "" || err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal("CRETO_SCHEMATHESIS names no folder with schemathesis")
+		}
+		t.Skip("CRETO_SCHEMATHESIS names no folder with schemathesis")
 	}
 	s := openShop(t, DevConfig{Nodes: 1})
 	dir := t.TempDir()
@@ -70,14 +74,23 @@ func TestSchemathesis(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "schemathesis.toml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for name, token := range map[string]string{"read token": s.ReadToken, "agent's token": s.token} {
-		cmd := exec.CommandContext(t.Context(), program, "run", s.Servers()[0].APIURL()+"/v1/openapi.json", "--header", "Authorization: Bearer "+token,
+	tokens := map[string]string{"read token": s.ReadToken}
+	extent := []string{"--phases", "fuzzing", "--max-examples", "8", "--seed", "1", "--generation-database", "none", "--no-shrink"}
+	if os.Getenv("CRETO_SCHEMATHESIS_LONG") != "" {
+		tokens["agent's token"], extent = s.token, []string{"--max-examples", "25"}
+	}
+	for name, token := range tokens {
+		cmd := exec.CommandContext(t.Context(), "python3", "-S", // no package of the machine's own
+			"-m", "schemathesis.cli", "run", s.Servers()[0].APIURL()+"/v1/openapi.json", "--header", "Authorization: Bearer "+token,
 			"--checks", "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
 			"--exclude-path-regex", "tail|export|await|watch", // these wait, or answer in pieces
-			"--max-examples", "25", "--no-color")
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%s: %v\n%s", name, err, out)
+			"--suppress-health-check", "all", "--request-timeout", "300", // a slow machine is no finding
+			"--no-color")
+		cmd.Args = append(cmd.Args, extent...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH="+packages, "PYTHONHASHSEED=0", "PYTHONUTF8=1", "no_proxy=*")
+		out, err := cmd.CombinedOutput()
+		if t.Logf("%s:\n%s", name, out); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
