@@ -316,7 +316,31 @@ func planMeters(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted)
 		}
 		plan = append(plan, change{changeView: changeView{do, "meter", name, was, want}, kind: kind.MeterDefine, body: b.Encode})
 	}
-	return plan, nil
+	if len(w.Meters) == 0 {
+		return nil, nil
+	}
+	there, err := metersThere(ctx, cl, tenant)
+	for _, m := range there {
+		if w.Meters[m.GetName()] == nil {
+			plan = append(plan, change{changeView: changeView{"extra", "meter", m.GetName(), meterText(m), ""}})
+		}
+	}
+	return plan, err
+}
+
+// metersThere returns the meters that the tenant has defined and not retired.
+func metersThere(ctx context.Context, cl *creto.Client, tenant nhi.ID) (out []*cretov1.Meter, err error) {
+	req := &cretov1.ListMetersRequest{Tenant: tenant[:], PageSize: 1000}
+	for {
+		r, err := cretov1.NewCatalogServiceClient(cl).ListMeters(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, slices.DeleteFunc(r.GetMeters(), func(m *cretov1.Meter) bool { return m.GetStandard() || m.GetRetired() })...)
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			return out, nil
+		}
+	}
 }
 
 func meterText(m *cretov1.Meter) string {
@@ -340,6 +364,7 @@ func planQuotas(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted,
 		named = append(named, q.Account)
 	}
 	slices.Sort(named)
+	var now int64 // by the ledger
 	for _, account := range slices.Compact(named) {
 		id, ok := tenant, true
 		if account != "" {
@@ -352,6 +377,7 @@ func planQuotas(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted,
 		if err != nil {
 			return nil, err
 		}
+		now = r.GetRead().GetTimeNs()
 		for _, c := range r.GetCounters() {
 			if bytes.Equal(c.GetAccount(), id[:]) && !c.GetFromAbove() {
 				have[(&wantedQuota{Account: account, Meter: c.GetMeter(), Period: c.GetPeriod()}).name()] = quotaText(c)
@@ -367,6 +393,9 @@ func planQuotas(ctx context.Context, cl *creto.Client, tenant nhi.ID, w *wanted,
 		want := &cretov1.Counter{
 			LimitSet: b.Limit, Mode: b.Mode.String(), Anchor: uint32(b.Anchor), Burst: b.Burst, Each: b.Each, Beyond: b.Beyond, Carry: q.Carry, CarryLeast: q.CarryLeast,
 			UntilNs: b.Until,
+		}
+		if b.Until != 0 && b.Until <= now { // it has begun to block by itself, as the files say
+			want.Mode, want.UntilNs = kind.Block.String(), 0
 		}
 		for _, t := range b.Thresholds {
 			want.Thresholds = append(want.Thresholds, uint32(t))

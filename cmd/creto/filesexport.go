@@ -96,28 +96,21 @@ func exported(ctx context.Context, cl *creto.Client, tenant nhi.ID) (*wanted, ma
 		}
 	}
 	slices.SortFunc(w.Quotas, func(a, b *wantedQuota) int { return bytes.Compare([]byte(a.name()), []byte(b.name())) })
-	req := &cretov1.ListMetersRequest{Tenant: tenant[:], PageSize: 1000}
-	for {
-		r, err := cretov1.NewCatalogServiceClient(cl).ListMeters(ctx, req)
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, m := range r.GetMeters() {
-			if !m.GetStandard() && !m.GetRetired() {
-				of := &wantedMeter{
-					Unit: m.GetUnit(), Scale: uint8(m.GetScale()), Aggregation: m.GetAggregation(), Kind: m.GetKind(), Property: m.GetProperty(), GroupBy: m.GetGroupBy(),
-					Description: m.GetDescription(), Filters: make(map[string][]string),
-				}
-				for _, f := range m.GetFilters() {
-					of.Filters[f.GetDimension()] = f.GetValues()
-				}
-				w.Meters[m.GetName()] = of
-			}
-		}
-		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			return w, ids, w.exportBilling(ctx, cl, tenant, name)
-		}
+	meters, err := metersThere(ctx, cl, tenant)
+	if err != nil {
+		return nil, nil, err
 	}
+	for _, m := range meters {
+		of := &wantedMeter{
+			Unit: m.GetUnit(), Scale: uint8(m.GetScale()), Aggregation: m.GetAggregation(), Kind: m.GetKind(), Property: m.GetProperty(), GroupBy: m.GetGroupBy(),
+			Description: m.GetDescription(), Filters: make(map[string][]string),
+		}
+		for _, f := range m.GetFilters() {
+			of.Filters[f.GetDimension()] = f.GetValues()
+		}
+		w.Meters[m.GetName()] = of
+	}
+	return w, ids, w.exportBilling(ctx, cl, tenant, name)
 }
 
 // exportBilling adds the customers, and the price books that are in force at some time.

@@ -24,7 +24,7 @@ type personal struct {
 	TaxID       string   `json:"tax_id,omitempty"`
 	ExternalIDs []string `json:"external_ids,omitempty"`
 
-	erased bool // there was something, and it is gone
+	erased bool `json:"-"` // there was something, and it is gone
 }
 
 // nameAddendum is the addendum that holds what somebody or something is called. It can be erased.
