@@ -25,8 +25,13 @@ import (
 
 // dial connects to the cluster that the settings name.
 func (a *app) dial(ctx context.Context) (*creto.Client, error) {
+	return a.dialNodes(ctx, a.settings.addrs, creto.DefaultAttempts)
+}
+
+// dialNodes is dial for nodes in another order, with calls that are tried so often.
+func (a *app) dialNodes(ctx context.Context, addrs []string, attempts int) (*creto.Client, error) {
 	s := &a.settings
-	if len(s.addrs) == 0 {
+	if len(addrs) == 0 {
 		return nil, usageError(errors.New("no address"), "give --addr HOST:PORT, set CRETO_ADDR, or name a ready file with --ready",
 			"`creto dev` starts a cluster on this machine")
 	}
@@ -41,7 +46,7 @@ func (a *app) dial(ctx context.Context) (*creto.Client, error) {
 		}
 		token = strings.TrimSpace(string(b))
 	}
-	c, err := creto.Dial(ctx, creto.Options{Addrs: s.addrs, CA: s.ca, Cert: s.cert, Key: s.key, Token: token})
+	c, err := creto.Dial(ctx, creto.Options{Addrs: addrs, CA: s.ca, Cert: s.cert, Key: s.key, Token: token, Attempts: attempts})
 	if errors.Is(err, creto.ErrTokenText) {
 		return nil, usageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take what `creto token create` writes, not a key or a certificate")
 	}

@@ -239,11 +239,9 @@ func (a *app) loadClients(ctx context.Context, c *creto.Client, o loadOptions) (
 		}
 	}
 	var out []*creto.Client
-	keep := a.settings.addrs
-	defer func() { a.settings.addrs = keep }()
 	for i := range n {
-		a.settings.addrs = append(slices.Clone(addrs[i:]), addrs[:i]...)
-		cl, err := a.dial(ctx)
+		// A load is pushed back as a matter of course, some calls many times: only --timeout ends one.
+		cl, err := a.dialNodes(ctx, slices.Concat(addrs[i:], addrs[:i]), math.MaxInt)
 		if err != nil {
 			return out, err
 		}
