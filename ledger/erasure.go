@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -92,7 +93,7 @@ func jobKey(kind byte, index uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kind}, index)
 }
 
-// erasePhases are where the leaves about a subject are found, one after the other; phaseIdentity are the registry's rows.
+// erasePhases are where the leaves about a subject are found, one after the other; phaseIdentity are the registry's rows, and Kind.About.
 const phaseIdentity store.Dimension = 0
 
 var erasePhases = [...]store.Dimension{phaseIdentity, store.ByAgent, store.ByHuman, store.ByAccount}
@@ -260,7 +261,15 @@ func (a *apply) about(ts *tenantState, dim store.Dimension, job *jobRow, act uin
 			}
 			return take(binary.BigEndian.Uint64(key[len(job.Subject):]))
 		})
-		return out, err
+		all := out
+		for _, k := range a.Log.Kinds() {
+			if out = nil; k.About != nil {
+				k.About(ts.view, job.Subject, job.Next, take)
+			}
+			all = append(all, out...)
+		}
+		slices.Sort(all)
+		return all[:min(len(all), limit)], err
 	}
 	k := store.Posting{Slot: ts.Slot, Dim: dim, Term: store.Term(job.Subject)}
 	prefix := store.PostingPrefix(nil, k)

@@ -213,6 +213,9 @@ type Kind struct {
 	// Open says whether a leaf of the kind still counts for something that is not closed, a lease or a request: such a leaf is not
 	// pruned before it is. It is a pure function of view, leaf and payload; nil = never.
 	Open func(v View, leaf *verify.Leaf, payload []byte) bool
+	// About calls fn with the leaves of the kind that made or changed a subject, ascending from an index on, until it returns false: the
+	// subject's erasure takes their addenda, whoever signed them. It is a pure function of the view; nil = there are none.
+	About func(v View, subject nhi.ID, from uint64, fn func(index uint64) (more bool))
 	// Check is the cheap check of the body at the edge before consensus; Decide repeats it. nil = none.
 	Check func(ev *nhi.Event) error
 	// Hold is the check at the edge that Decide does not repeat, because it is expensive or parses what Apply must not: what the

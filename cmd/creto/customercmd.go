@@ -131,7 +131,7 @@ func (a *app) customerUpdateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "update CUSTOMER", Short: "Change a customer's names, zone and ids at other systems",
 		Long: `Change a customer. Name, addresses and tax number that are not given anew are copied to the new leaf if you may read them, so that invoices
-keep them; to erase them, erase each of these leaves. Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
+keep them; "creto erase subject CUSTOMER" erases all copies. Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
 		Example: "  creto customer update CUSTOMER --external-id cus_82 --drop-external-id cus_81",
 		Args:    exactly("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {

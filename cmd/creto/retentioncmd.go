@@ -358,7 +358,7 @@ func (a *app) erase(ctx context.Context, kind string, body interface{ Encode() (
 
 func (a *app) eraseSubjectCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "subject ID", Short: "Erase what stands beside all events about one human, agent or account",
+		Use: "subject ID", Short: "Erase what stands beside all events about one human, agent, account or customer",
 		Long: `Erase the addenda of every event so far that is about a subject: that it signed, that were signed under a chain that begins with it, that
 were charged to it, or that registered it. What others have written about it beside events of their own is not found this way: erase it leaf by
 leaf. Signed by the tenant's authority (--as); it goes through the log step by step (creto erase status).`,

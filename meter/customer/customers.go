@@ -28,8 +28,10 @@ func (c *Customers) Kinds() []ledger.Kind {
 		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Check: check}
 	}
 	standing := checkBody(kind.DecodeStandingBody)
+	set := admin(kind.CustomerSet, checkBody(kind.DecodeCustomerBody))
+	set.About = aboutCustomer
 	return []ledger.Kind{
-		admin(kind.CustomerSet, checkBody(kind.DecodeCustomerBody)),
+		set,
 		admin(kind.CustomerAssign, checkBody(kind.DecodeAssignBody)),
 		admin(kind.PlanSet, checkBody(kind.DecodePlanBody)),
 		admin(kind.SubscriptionSet, checkBody(kind.DecodeSubscriptionBody)),
@@ -39,6 +41,16 @@ func (c *Customers) Kinds() []ledger.Kind {
 			Check: checkBody(kind.DecodeExternalUsageBody),
 		},
 	}
+}
+
+// aboutCustomer finds the leaves beside which a customer's names stand, by its id or by that of its own account.
+func aboutCustomer(v ledger.View, subject nhi.ID, from uint64, fn func(uint64) bool) {
+	if p, _, ok := payers.At(v, subject[:], versions.Latest); ok {
+		if c, _, ok := LookupCustomer(v, p.Customer, versions.Latest); ok && c.Account == subject {
+			subject = c.ID
+		}
+	}
+	customers.Leaves(v, subject[:], from, fn)
 }
 
 func checkBody[T any](decode func([]byte) (*T, error)) func(*nhi.Event) error {

@@ -47,6 +47,12 @@ func (t Table[T]) Back(v ledger.View, id []byte, index uint64, fn func(row *T, s
 	})
 }
 
+// Leaves calls fn with the leaves of an id's versions from an index on, the oldest first, until it returns false.
+func (t Table[T]) Leaves(v ledger.View, id []byte, from uint64, fn func(index uint64) (more bool)) {
+	k := key(id, from)
+	v.Scan(ledger.Table(t), k[:len(id)+1], k, false, func(k, _ []byte) bool { return fn(binary.BigEndian.Uint64(k[len(k)-8:])) })
+}
+
 // List calls fn with the latest version of each id, ascending, of those that begin with prefix and lie behind after (nil = from the
 // first), until fn returns false. Older versions cost nothing.
 func (t Table[T]) List(v ledger.View, prefix, after []byte, fn func(id []byte, since uint64, row *T) (more bool)) {
