@@ -384,7 +384,8 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 				return &failure{code: exitMalformed, err: fmt.Errorf("the invoice is wrong: %s", d),
 					hints: []string{"ask who issued it for the log and the price book that it was made of"}}
 			}
-			if err := a.checkMeters(c.Context(), o.log, book, inv); err != nil {
+			meters, err := a.checkMeters(c.Context(), o.log, book, inv)
+			if err != nil {
 				return err
 			}
 			if err := a.checkAdjustments(&o, inv); err != nil {
@@ -397,6 +398,10 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 			state, err := a.ledgerState(c.Context(), given)
 			if err != nil {
 				return err
+			}
+			onLedger := state != "not checked" && state != "not issued" && state != draftState(given)
+			if stated := inv.Stated(meters, onLedger); len(stated) > 0 {
+				a.say("taken as the invoice states it, because log and book do not show it: %s", strings.Join(stated, ", "))
 			}
 			return a.object(viewInvoice(args[0], inv, v, standing, state))
 		},

@@ -38,18 +38,18 @@ func (a *app) metersOf(ctx context.Context, log string, book *price.Book, known 
 }
 
 // checkMeters holds the definitions that an invoice states against the catalogue's, if there is a cluster to ask.
-func (a *app) checkMeters(ctx context.Context, log string, book *price.Book, inv *invoice.Invoice) error {
+func (a *app) checkMeters(ctx context.Context, log string, book *price.Book, inv *invoice.Invoice) (checked bool, err error) {
 	if len(a.settings.addrs) == 0 {
-		return nil
+		return false, nil
 	}
 	list, err := a.metersOf(ctx, log, book, nil)
 	if err != nil {
 		a.say("how its meters were defined is not checked: %s", explain(err).text())
-		return nil
+		return false, nil
 	}
 	if d := invoice.Diff(&invoice.Invoice{Meters: inv.Meters}, &invoice.Invoice{Meters: list}); d != "" {
-		return &failure{code: exitMalformed, err: fmt.Errorf("the catalogue defines the invoice's meters otherwise: %s", d),
+		return false, &failure{code: exitMalformed, err: fmt.Errorf("the catalogue defines the invoice's meters otherwise: %s", d),
 			hints: []string{"make it again with a connection to the cluster: creto invoice make"}}
 	}
-	return nil
+	return true, nil
 }
