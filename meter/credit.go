@@ -78,7 +78,7 @@ func (s *standing) draw(n uint64) {
 // expired meanwhile had given is gone with them.
 func (s *standing) refill(n uint64) {
 	for i := len(s.credits) - 1; i >= 0; i-- {
-		if k := &s.credits[i]; !k.expired(s.at) {
+		if k := &s.credits[i]; !k.expired(s.at) && (s.newest == 0 || k.Index <= s.newest) {
 			part := min(n, addSat(k.Amount, k.back)-k.Left)
 			k.Left += part
 			n -= part

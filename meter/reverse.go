@@ -37,7 +37,7 @@ func (m *Meter) decideReverse(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	}
 	writes, ok := r.uncount(v)
 	if !ok {
-		return refuse(verify.OutcomeConflict, "the report was counted below other accounts: name those that stood above its account then, as creto usage reverse does")
+		return refuse(verify.OutcomeConflict, "the sums of the report's hour do not hold it: give it back with a credit note")
 	}
 	c := m.charges(v, at)
 	done, refused := c.reverse(r)
@@ -68,11 +68,8 @@ func (m *Meter) findReport(v ledger.View, account nhi.ID, b *kind.ReverseBody) (
 		}
 		r.cell.agent, r.cell.link = r.lease.Holder, r.lease.Link
 	}
-	if r.path, ok = Path(v, account, nil); len(b.Above) > 0 {
-		r.path = append([]nhi.ID{account}, b.Above...)
-	}
-	if !ok || slices.Contains(b.Above, account) || r.path[len(r.path)-1] != v.Tenant().ID {
-		return nil, refusal(verify.OutcomeInvalid, "the accounts above do not lead to the tenant's root")
+	if r.path, _, ok = PathAt(v, account, l.Index); !ok {
+		return nil, refusal(verify.OutcomeNotFound, "the account does not exist")
 	}
 	return r, nil
 }
@@ -123,6 +120,9 @@ func takeFromCell(key, old []byte, qs []verify.Quantity) (value []byte, rest []v
 // reverse gives a report's units back to the counters that are known to hold them.
 func (c *charges) reverse(r *report) (done kind.Reversed, refused *Refusal) {
 	back := func(k *counter, n uint64, held bool) {
+		if k.standing != nil && k.inst.End <= c.at { // a younger credit may have paid for later periods alone
+			k.standing.newest = r.Index
+		}
 		switch {
 		case held && k.unspend(n):
 			done.Counters++

@@ -15,8 +15,8 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-func (h *house) reversal(index uint64, above ...nhi.ID) ledgertest.Signed {
-	s := h.Event(h.Authority, kind.Reverse, kind.ReverseBody{Index: index, Reason: "wrong", Above: above})
+func (h *house) reversal(index uint64) ledgertest.Signed {
+	s := h.Event(h.Authority, kind.Reverse, kind.ReverseBody{Index: index, Reason: "wrong"})
 	s.Event.Account = h.team
 	return s
 }
@@ -86,7 +86,7 @@ func TestReversalRefusals(t *testing.T) {
 	h.Want(verify.OutcomeUnauthorized, under("*", h.Tenant), under(kind.Reverse, h.org))
 	h.Want(verify.OutcomeNotFound, h.Submit(h.reversal(1<<40), h.reversal(1<<63|wrong))...)
 	refused, elsewhere := h.use(h.below, h.child, h.team, 51).Index, h.Accepted(h.use(h.top, h.parent, h.org, 1)).Index
-	h.Want(verify.OutcomeInvalid, h.Submit(h.reversal(0), h.reversal(refused), h.reversal(elsewhere), h.reversal(wrong, h.org), h.reversal(wrong, h.team, h.Tenant))...)
+	h.Want(verify.OutcomeInvalid, h.Submit(h.reversal(0), h.reversal(refused), h.reversal(elsewhere))...)
 	done := h.Accepted(under(kind.Reverse, h.Tenant)).Index
 	h.Want(verify.OutcomeClosed, h.Submit(h.reversal(wrong))...)
 	h.Want(verify.OutcomeInvalid, h.Submit(h.reversal(done))...)
@@ -124,12 +124,10 @@ func TestReversalFreesNoOtherQuota(t *testing.T) {
 	h.limitOf100(h.org, kind.Total)
 	h.limitOf100(other, kind.Total)
 	wrong := h.happened(tok(20).Quantities...)
-	h.Advance(time.Hour)
 	h.limitOf100(h.team, kind.Total)
 	h.admit(kind.MoveAccount, kind.MoveAccountBody{Account: h.team, Parent: other})
 	h.happened(tok(30).Quantities...)
-	h.Want(verify.OutcomeConflict, h.Submit(h.reversal(wrong))...)
-	done, err := kind.DecodeReversed(h.Accepted(h.Submit(h.reversal(wrong, h.org, h.Tenant))...).Detail)
+	done, err := kind.DecodeReversed(h.Accepted(h.Submit(h.reversal(wrong))...).Detail)
 	if err != nil || done.Counters != 1 || !slices.Equal(done.Kept, []kind.Kept{{Account: h.team, Meter: "tok", Period: kind.Total}}) {
 		t.Errorf("got %+v, %v, want one counter changed and the team's kept", done, err)
 	}
@@ -167,4 +165,31 @@ func TestReversalBesideAFullCell(t *testing.T) {
 	}
 	h.Accepted(h.Submit(h.reversal(last))...)
 	h.wantUsed(h.org, 120, 60)
+}
+
+// What a credit of last week has paid for does not come back to one that was granted since.
+func TestReversalRefillsNoLaterCredit(t *testing.T) {
+	h := newHouseAt(t, 2)
+	h.limitOf100(h.team, kind.Day)
+	spendAll := func() uint64 {
+		h.admit(kind.Credit, kind.CreditBody{Account: h.team, Meter: "tok", Period: kind.Day, Amount: 50, Expires: h.Now + int64(time.Hour), Reason: "more"})
+		return h.happened(tok(150).Quantities...)
+	}
+	wrong := spendAll()
+	h.Advance(7 * 24 * time.Hour)
+	spendAll()
+	h.Accepted(h.Submit(h.reversal(wrong))...)
+	h.wantLeft(h.team, 0, 200, 100)
+}
+
+// The sender's time chooses no period.
+func TestLateAndEarlyReportsCountWhenTheyArrive(t *testing.T) {
+	h := newHouseAt(t, 2)
+	h.limitOf100(h.team, kind.Hour)
+	for _, off := range []time.Duration{-40 * 24 * time.Hour, 5 * time.Hour} {
+		s := h.Under(h.below, h.child, kind.Usage, h.team, tok(10))
+		s.Event.ClientTime = h.Now + int64(off)
+		h.Accepted(h.Submit(s)...)
+	}
+	h.wantLeft(h.team, 80, 180, 80)
 }

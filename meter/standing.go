@@ -19,6 +19,7 @@ type standing struct {
 	buckets []bucket // rolling: what the last instances hold, by start
 	credits []Credit // in the order in which they are used
 	dirty   bool
+	newest  uint64 // not kept: credits granted after this leaf get nothing back; 0 = all do
 
 	// What the quota says at the stamp of the decision.
 	at    int64

@@ -11,7 +11,7 @@ import (
 // The meter's tables. Keys are given without table and slot; integers in keys are big-endian, so that order is order.
 const (
 	TableAccount ledger.Table = 0x30 // account id → parent, type, depth, index
-	TableChild   ledger.Table = 0x31 // parent ‖ account id → nothing
+	TableChild   ledger.Table = 0x31 // parent ‖ account id → nothing; zero id ‖ account id ‖ leaf of a move → the parent that it left
 	TableQuota   ledger.Table = 0x32 // account id ‖ meter → the quotas of this meter at this account, by period
 	TableCounter ledger.Table = 0x33 // level kind ‖ id ‖ meter ‖ 0 ‖ period ‖ start → charged, open, excess, over, notified
 	TableLease   ledger.Table = 0x34 // lease id → the lease and its charge list

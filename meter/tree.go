@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -51,8 +52,47 @@ func (m *Meter) decideMove(v ledger.View, ev *ledger.Event) ledger.Decision {
 		{Table: TableAccount, Key: a.ID[:], Value: a.row()},
 		{Table: TableChild, Key: childKey(old, a.ID), Delete: true},
 		{Table: TableChild, Key: childKey(b.Parent, a.ID), Value: []byte{rowVersion}},
+		{Table: TableChild, Key: binary.BigEndian.AppendUint64(movesOf(a.ID), v.NextIndex()), Value: append([]byte{rowVersion}, old[:]...)},
 	}
 	return ledger.Decision{Writes: deepen(v, writes, path, a.below), Bump: ledger.BumpEntities}
+}
+
+// movesOf begins the keys of an account's moves. They stand among the children of the zero id, which is no account.
+func movesOf(id nhi.ID) []byte { return childKey(nhi.ID{}, id) }
+
+// PathAt is Path as it was at a leaf, and the last leaf up to there that moved an account of it; 0 if none did.
+func PathAt(v ledger.View, account nhi.ID, index uint64) (path []nhi.ID, since uint64, ok bool) {
+	index = min(index, v.NextIndex())
+	for range MaxDepth {
+		if path = append(path, account); account == v.Tenant().ID {
+			return path, since, true
+		}
+		row, ok := v.Get(TableAccount, account[:])
+		if !ok {
+			break
+		}
+		moves, parent := movesOf(account), parentIn(TableAccount, account[:], row)
+		v.Scan(TableChild, moves, binary.BigEndian.AppendUint64(moves, index+1), false, func(key, left []byte) bool {
+			parent = parentIn(TableChild, key, left)
+			return false
+		})
+		v.Scan(TableChild, moves, binary.BigEndian.AppendUint64(moves, index), true, func(key, _ []byte) bool {
+			since = max(since, binary.BigEndian.Uint64(key[len(key)-8:]))
+			return false
+		})
+		account = parent
+	}
+	return nil, 0, false
+}
+
+// parentIn reads the parent with which the row of an account or of a move begins.
+func parentIn(t ledger.Table, key, row []byte) nhi.ID {
+	r, _ := readEither(row)
+	parent := r.id()
+	if r.bad {
+		panic(&CorruptRowError{Table: t, Key: slices.Clone(key)})
+	}
+	return parent
 }
 
 // deepen appends the rows of the accounts of path that have not had anything as far below them as what now stands under the first

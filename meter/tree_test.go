@@ -25,8 +25,8 @@ func TestMoveChangesLaterGrantsOnly(t *testing.T) {
 	}
 	w.ok(w.use(acctTeam, 30))
 	g := w.grant(acctTeam, 50)
-	if d := w.ok(w.move(acctTeam, nhi.ID{second})); d.Bump != ledger.BumpEntities || len(d.Writes) != 4 {
-		t.Errorf("got epochs %v and %d writes, want entities, and the account, its place twice and the new parent", d.Bump, len(d.Writes))
+	if d := w.ok(w.move(acctTeam, nhi.ID{second})); d.Bump != ledger.BumpEntities || len(d.Writes) != 5 {
+		t.Errorf("got epochs %v and %d writes, want entities, and the account, its place twice, the move and the new parent", d.Bump, len(d.Writes))
 	}
 	w.ok(w.settle(g.Lease, 20, 0, 1))
 	w.ok(w.close(kind.Close, g.Lease, 20))

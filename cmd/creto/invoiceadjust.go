@@ -146,7 +146,7 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 			return err
 		}
 	}
-	note := func(l *verify.Leaf, payload []byte) error {
+	note := func(l *verify.Leaf, _ []byte) error {
 		if l.Reverses == nil || l.Time >= h.To {
 			return nil
 		}
@@ -173,15 +173,6 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 		if err := used.Add(report, e.GetEvent().GetPayload()); err != nil {
 			return err
 		}
-		if l.Kind == kind.Reverse && report.Kind != kind.ExternalUsage && len(used.Last) > 0 {
-			above, err := kind.AboveOf(payload) // its account may have moved away from the customer that was billed
-			if err != nil {
-				return err
-			}
-			for _, id := range above {
-				used.Last[invoice.Origin{Account: id}] = report.Index
-			}
-		}
 		_, err = addSources(ctx, cl, h.Tenant, customer, &used, &own)
 		if len(own.Usage) > 0 {
 			r.owed = append(r.owed, report)
@@ -198,11 +189,19 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 	return err
 }
 
-// sayLeftOver says what adjustments could not give back, because the invoice is smaller.
+// sayLeftOver says what adjustments could not give back, because the invoice is smaller or a fund's term is over.
 func (a *app) sayLeftOver(inv *invoice.Invoice) {
 	for _, f := range feesOf(inv) {
-		if left := price.MustParse(f.Amount).Sub(price.MustParse(f.Price)); f.Adjusts != nil && left.Sign() > 0 {
+		if f.Adjusts == nil {
+			continue
+		}
+		if left := price.MustParse(f.Amount).Sub(price.MustParse(f.Price)); left.Sign() > 0 {
 			a.say("%s is more than this invoice: give back the other %s %s, and their taxes, with `creto invoice credit`", f.Name, left, inv.Currency)
+		}
+		for _, r := range f.Adjusts.Lapsed(inv.Terms.Funds) {
+			a.say("caution: %s took %s %s of wallet or contract %s, and %s beyond it, in a term that has been settled since: its expiry, overage or true-up is not corrected",
+				f.Name, r.Spent.Add(r.Rolled), inv.Currency, r.Fund, r.Over)
+			a.say("  hint: `creto wallet create` gives credit back, --add bills a true-up")
 		}
 	}
 }
@@ -226,7 +225,7 @@ func (a *app) checkAdjustments(o *invoiceOptions, inv *invoice.Invoice) error {
 		if err != nil {
 			return err
 		}
-		if is, want := fmt.Sprint(f.Adjusts.Funds), fmt.Sprint(again.Adjusts.Funds); is != want {
+		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
 			return &failure{code: exitMalformed, err: fmt.Errorf("the invoice is wrong: %q returns %s to funds, computed is %s", f.Name, is, want)}
 		}
 		if again.Price != f.Price {

@@ -91,23 +91,23 @@ func (p *personal) buyer() string {
 	return strings.Join(slices.DeleteFunc([]string{p.Name, p.Address, p.TaxID}, func(s string) bool { return s == "" }), "\n")
 }
 
-// addSources keeps the sources that the customer pays for, and counts those that nobody does.
+// addSources keeps the sources that the customer pays for, and counts those that nobody does. One that has changed hands is asked about again, for the time before.
 func addSources(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID, used *invoice.Sources, t *invoice.Terms) (nobody int, err error) {
-	var ask []*cretov1.UsageSource
-	from := slices.SortedFunc(maps.Keys(used.Last), invoice.Origin.Compare)
-	for _, o := range from {
+	ends := make(map[invoice.Origin]uint64) // from where on it is known who pays
+	question := func(o invoice.Origin) *cretov1.UsageSource {
+		last := cmp.Or(ends[o], used.Last[o]+1) - 1
 		switch {
 		case o.External != nhi.Digest{}:
-			ask = append(ask, &cretov1.UsageSource{ExternalId: o.External[:], LastIndex: used.Last[o]})
+			return &cretov1.UsageSource{ExternalId: o.External[:], LastIndex: last}
 		case o.Lease != 0:
-			ask = append(ask, &cretov1.UsageSource{LeaseId: o.Lease})
-		default:
-			ask = append(ask, &cretov1.UsageSource{Account: o.Account[:]})
+			return &cretov1.UsageSource{LeaseId: o.Lease, LastIndex: last}
 		}
+		return &cretov1.UsageSource{Account: o.Account[:], LastIndex: last}
 	}
-	for some := range slices.Chunk(ask, maxSources) {
-		these := from[:len(some)]
-		from = from[len(some):]
+	for from := slices.SortedFunc(maps.Keys(used.Last), invoice.Origin.Compare); len(from) > 0; {
+		these := from[:min(len(from), maxSources)]
+		some := mapped(these, question)
+		from = from[len(these):]
 		r, err := cretov1.NewBillingServiceClient(cl).ListPayers(ctx, &cretov1.ListPayersRequest{Tenant: tenant[:], EndIndex: used.End, Sources: some})
 		if err != nil {
 			return 0, err
@@ -116,13 +116,19 @@ func addSources(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID, 
 			return 0, errors.New("the server does not say who pays for everything that it was asked about")
 		}
 		for i, p := range r.GetPayers() {
-			if len(p.GetCustomer()) == 0 {
+			o, s := these[i], invoice.SourceOf(these[i])
+			if p.GetSinceIndex() > some[i].GetLastIndex() {
+				return 0, errors.New("the server says who pays for another time than it was asked about")
+			}
+			if s.End = ends[o]; p.GetSinceIndex() > used.First[o] {
+				s.First, ends[o], from = p.GetSinceIndex(), p.GetSinceIndex(), append(from, o)
+			}
+			if len(p.GetCustomer()) == 0 && s.End == 0 {
 				nobody++
 			}
 			if !bytes.Equal(p.GetCustomer(), customer[:]) {
 				continue
 			}
-			s := invoice.SourceOf(these[i])
 			if p.GetFromNs() != 0 {
 				s.Trial, s.From = rfc3339(p.GetTrialNs()), rfc3339(p.GetFromNs())
 			}

@@ -30,7 +30,7 @@ func fundTerms(p *cretov1.Fund) invoice.Fund {
 		ID: idOf(p.GetId()), Since: p.GetSinceIndex(), Name: p.GetName(), Type: p.GetType(), Amount: major(p.GetAmount()), Price: major(p.GetPrice()),
 		Priority: uint8(p.GetPriority()), Meters: p.GetMeters(), Fees: p.GetFees(), Start: at(p.GetStartNs()), End: at(p.GetEndNs()), Renewals: mapped(p.GetRenewalsNs(), at),
 		Rollover: uint8(p.GetRolloverPercent()), RolloverMax: major(p.GetRolloverMax()), TopUpBelow: major(p.GetTopUpBelow()), TopUpTo: major(p.GetTopUpTo()),
-		Balance: major(p.GetBalance()), Unbilled: major(p.GetUnbilled()), Spent: major(p.GetSpent()), Over: major(p.GetOver()),
+		Balance: major(p.GetBalance()), Unbilled: major(p.GetUnbilled()), Spent: major(p.GetSpent()), Over: major(p.GetOver()), Drawn: major(p.GetDrawn()), Renewed: at(p.GetRenewedNs()),
 		Overage: mapped(p.GetOverage(), func(t *cretov1.OverageTier) price.Tier {
 			factor, upTo := price.Int(int64(t.GetRate())).Quo(price.Int(kind.ListRate)), major(t.GetUpTo())
 			if upTo.IsZero() {

@@ -25,7 +25,8 @@ func (h Billing) drawDown(v ledger.View, b *kind.InvoiceBody, number string, at 
 		if since != d.Since {
 			return meter.Refuse(verify.OutcomeConflict, stale)
 		}
-		if next := max(f.Body.Start, f.Settled.Until); f.Body.Scheduled() && b.From > next {
+		inOrder := f.Body.Scheduled() || d.Expired > 0 && f.Settled.Until != 0 // usage in the gap would find its credit expired
+		if next := max(f.Body.Start, f.Settled.Until); inOrder && b.From > next {
 			return meter.Refuse(verify.OutcomeConflict, "the terms of "+d.Fund.String()+" are settled without gaps: first bill the time from "+
 				time.Unix(0, next).UTC().Format(time.RFC3339Nano))
 		}
@@ -33,7 +34,7 @@ func (h Billing) drawDown(v ledger.View, b *kind.InvoiceBody, number string, at 
 		if !ok {
 			return noZone()
 		}
-		if problem := f.move(d, b, len(f.Body.Renewals(loc, f.Settled.Until, b.To))); problem != "" {
+		if problem := f.move(d, b, f.Body.Renewals(loc, f.Settled.Until, b.To)); problem != "" {
 			return meter.Refuse(verify.OutcomeConflict, "wallet or contract "+d.Fund.String()+": the invoice "+problem)
 		}
 		f.Settled.Invoice, changed = number, append(changed, f)
@@ -43,28 +44,33 @@ func (h Billing) drawDown(v ledger.View, b *kind.InvoiceBody, number string, at 
 
 // move applies a drawdown, or says why the fund's terms rule it out. What usage costs is not known here; that credit comes only from where the
 // terms say, and is spent once, is.
-func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals int) (problem string) {
+func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals []int64) (problem string) {
 	in, out := f.Balance+d.Added+d.Returned, d.Drawn+d.Expired
 	if out > in {
 		return "takes more than there is"
 	}
 	left, ends := in-out, f.over(b.To)
 	toppedUp := left == f.Body.TopUpTo && d.Added <= left && left-d.Added < f.Body.TopUpBelow
-	sameTerm := !ends && renewals == 0
+	sameTerm := !ends && len(renewals) == 0
+	spent, drawn := f.Settled.Spent+d.Drawn, f.Settled.Drawn+d.Drawn
+	returnable := spent
+	if f.Body.Rollover != 0 { // what earlier terms have drawn might have rolled over
+		returnable = drawn
+	}
 	switch {
-	case d.Added != uint64(renewals)*f.Body.Amount && !toppedUp:
+	case d.Added != uint64(len(renewals))*f.Body.Amount && !toppedUp:
 		return "adds other credit than renewals or a top-up bring"
-	case d.Returned > f.Settled.Spent+d.Drawn:
+	case d.Returned > returnable:
 		return "returns more than was drawn"
 	case d.Drawn > 0 && (b.To <= f.Body.Start || f.over(b.From)):
 		return "draws on it outside its time"
 	case sameTerm && d.Expired > 0, ends && left > 0:
 		return "lets credit expire that lasts, or last that expires"
-	case sameTerm && d.Spent != f.Settled.Spent+d.Drawn-d.Returned, !sameTerm && d.Spent > d.Drawn:
+	case d.Spent > min(spent, returnable-d.Returned), sameTerm && d.Spent+d.Returned < spent, !sameTerm && d.Spent > d.Drawn:
 		return "miscounts what the term has spent"
 	}
 	f.Balance, f.Unbilled = left, 0
-	f.Settled = Settled{Until: max(f.Settled.Until, b.To), Spent: d.Spent, Over: d.Over}
+	f.Settled = Settled{Until: max(f.Settled.Until, b.To), Spent: d.Spent, Over: d.Over, Renewed: slices.Max(append(renewals, f.Settled.Renewed)), Drawn: drawn - d.Returned}
 	return ""
 }
 

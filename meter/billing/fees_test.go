@@ -137,10 +137,10 @@ func TestPayerFor(t *testing.T) {
 	want := func(when string, s Source, index uint64, who nhi.ID) {
 		t.Helper()
 		w.WithView(w.Tenant, func(v ledger.View) {
-			got, free, ok := PayerFor(v, s, index)
+			got, free := PayerFor(v, s, index)
 			start := ledgertest.Start.UnixNano()
-			if got != who || ok == who.IsZero() || ok && free != (Trial{start, start + 5}) {
-				t.Errorf("%s: got %s with the trial %v, want %s", when, got, free, who)
+			if got.Customer != who || !who.IsZero() && free != (Trial{start, start + 5}) {
+				t.Errorf("%s: got %s with the trial %v, want %s", when, got.Customer, free, who)
 			}
 		})
 	}
@@ -165,6 +165,14 @@ func TestPayerFor(t *testing.T) {
 	lease := w.Accepted(w.Submit(reserve)...).Index
 	want("a lease that was settled without its account", Source{Lease: lease}, lease, ledgertest.ID("a"))
 	want("a lease that never was", Source{Lease: 1 << 40}, lease, nhi.ID{})
+
+	team := Source{Account: ledgertest.ID("team")}
+	made := w.ok(w.Authority, kind.Account, kind.AccountBody{ID: team.Account, Type: "team"}).Index
+	moved := w.ok(w.Authority, kind.MoveAccount, kind.MoveAccountBody{Account: team.Account, Parent: ledgertest.ID("account of a")}).Index
+	again := w.ok(w.Authority, kind.MoveAccount, kind.MoveAccountBody{Account: team.Account, Parent: ledgertest.ID("account of b")}).Index
+	want("before anybody paid", team, made, ledgertest.ID("a"))
+	want("before it moved on", team, moved, ledgertest.ID("a"))
+	want("after that", team, again, ledgertest.ID("b"))
 }
 
 // A fee in advance is billed as the subscription stood when the invoice's time ended. What changes later by days is on the invoice of the change.

@@ -30,6 +30,8 @@ type Settled struct {
 	Until   int64  `cbor:"2,keyasint"` // ns
 	Spent   uint64 `cbor:"3,keyasint"` // in the running term: of the fund,
 	Over    uint64 `cbor:"4,keyasint"` // and beyond it
+	Renewed int64  `cbor:"5,keyasint"` // ns: when that term began; 0 = it is the first
+	Drawn   uint64 `cbor:"6,keyasint"` // in all terms, and not returned: never less than Spent
 }
 
 // Cause is the event that made a version.
@@ -76,7 +78,7 @@ func putFunds(v ledger.View, cause Cause, changed ...*Fund) ledger.Decision {
 	was := OpenFunds(v, who, versions.Latest)
 	open := slices.Clone(was)
 	for _, f := range changed {
-		if max(f.Balance, f.Unbilled) > kind.MaxBalance {
+		if max(f.Balance, f.Unbilled, f.Settled.Drawn) > kind.MaxBalance {
 			return meter.Refuse(verify.OutcomeConflict, "the balance would be out of range")
 		}
 		if open = slices.DeleteFunc(open, func(id nhi.ID) bool { return id == f.Body.ID }); f.Open() {

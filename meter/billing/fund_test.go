@@ -83,6 +83,7 @@ func TestDrawdownsKeepToTheTerms(t *testing.T) {
 		"an early renewal":         w.drawing(monthly, b, 0, 40, kind.Drawdown{Added: 100}),
 		"no renewal":               w.drawing(monthly, b, 0, 41, kind.Drawdown{}),
 		"a return of nothing":      w.drawing(monthly, b, 0, 41, kind.Drawdown{Added: 100, Expired: 100, Returned: 1}),
+		"spent, and returned too":  w.drawing(monthly, b, 0, 41, kind.Drawdown{Added: 100, Expired: 100, Drawn: 1e9, Returned: 1e9, Spent: 1e9}),
 		"credit after the end":     w.drawing(monthly, b, 0, 60, kind.Drawdown{Added: 100, Expired: 199}),
 	} {
 		if got := w.Submit(w.Event(w.ada, kind.InvoiceIssue, body))[0].Outcome; got != verify.OutcomeConflict {
@@ -127,4 +128,27 @@ func TestLifeOfAFund(t *testing.T) {
 		w.ok(w.ada, kind.FundOpen, wallet(fmt.Sprint(i), acme))
 	}
 	w.refused(verify.OutcomeConflict, w.ada, kind.FundOpen, wallet("one more", acme))
+}
+
+// What an earlier term has drawn can come back, as far as it would have rolled over: once.
+func TestCreditOfAnEarlierTermReturnsOnce(t *testing.T) {
+	w, b := withBook(t)
+	f := wallet("monthly", w.customer("a"))
+	f.Start, f.Months, f.Rollover = day(10).UnixNano(), 1, 100
+	w.ok(w.ada, kind.FundOpen, f)
+	w.ok(w.ada, kind.InvoiceIssue, w.drawing(f, b, 0, 41, kind.Drawdown{Drawn: 70, Added: 100}))
+	w.ok(w.ada, kind.InvoiceIssue, w.drawing(f, b, 41, 50, kind.Drawdown{Returned: 70}))
+	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceIssue, w.drawing(f, b, 50, 55, kind.Drawdown{Returned: 1}))
+	w.wantFund(f.ID, 200, 0, true)
+}
+
+// Billed out of order, a wallet would expire before the usage that it was bought for has drawn on it.
+func TestCreditDoesNotExpireOverAGap(t *testing.T) {
+	w, b := withBook(t)
+	f := wallet("w", w.customer("a"))
+	f.End = day(25).UnixNano()
+	w.ok(w.ada, kind.FundOpen, f)
+	w.ok(w.ada, kind.InvoiceIssue, w.drawing(f, b, 5, 10, kind.Drawdown{}))
+	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceIssue, w.drawing(f, b, 20, 30, kind.Drawdown{Expired: 100}))
+	w.ok(w.ada, kind.InvoiceIssue, w.drawing(f, b, 10, 30, kind.Drawdown{Expired: 100}))
 }

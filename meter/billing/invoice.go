@@ -94,6 +94,9 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if number, ok := BilledFor(v, b.Customer, b.From, b.To); ok {
 		return meter.Refuse(verify.OutcomeConflict, "invoice "+number+" bills this customer for a part of the period: void it first, or bill the rest")
 	}
+	if d := keepOrder(v, b); !d.Outcome.Accepted() {
+		return d
+	}
 	series := b.Series
 	if series == "" {
 		series = kind.InvoiceSeries
@@ -111,6 +114,15 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 			put(TableBilled, billedKey(b.Customer, b.From), &Billed{To: b.To, Number: number}),
 		),
 	}
+}
+
+// keepOrder refuses to issue an interim invoice, or make it void, before one that is issued: that has billed what is due at the period's end,
+// or has not, by what stood before it then.
+func keepOrder(v ledger.View, b *kind.InvoiceBody) ledger.Decision {
+	if number, ok := BilledFor(v, b.Customer, b.To, b.To+1); ok && b.Interim {
+		return meter.Refuse(verify.OutcomeConflict, "invoice "+number+" goes on where this interim one ends: void it first")
+	}
+	return ledger.Decision{}
 }
 
 func noInvoice() ledger.Decision {

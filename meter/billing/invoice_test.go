@@ -203,3 +203,18 @@ func TestRefundIsNotCredited(t *testing.T) {
 	refund.Refund = true
 	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: w.numberOf(w.ok(w.ada, kind.InvoiceIssue, refund)), Amount: 1, Reason: "r"})
 }
+
+// The next invoice has billed the minimum or not, by whether this one is interim. Made again the other way, it would be billed twice or never.
+func TestInterimInvoicesKeepTheirOrder(t *testing.T) {
+	w, b := withBook(t)
+	acme := w.customer("acme")
+	first, last := bill(acme, b, 0, 10, 5), bill(acme, b, 10, 30, 5)
+	first.Interim = true
+	w.ok(w.ada, kind.InvoiceIssue, first)
+	w.ok(w.ada, kind.InvoiceIssue, last)
+	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceVoid, kind.MoveBody{Number: "INV-000001", Reason: "r"})
+	w.ok(w.ada, kind.InvoiceVoid, kind.MoveBody{Number: "INV-000002", Reason: "r"})
+	w.ok(w.ada, kind.InvoiceVoid, kind.MoveBody{Number: "INV-000001", Reason: "r"})
+	w.ok(w.ada, kind.InvoiceIssue, last)
+	w.refused(verify.OutcomeConflict, w.ada, kind.InvoiceIssue, first)
+}

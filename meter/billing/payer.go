@@ -1,6 +1,8 @@
 package billing
 
 import (
+	"cmp"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -8,49 +10,55 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// Source is where usage comes from: an account, an external id that it names, with the last leaf that does, or a lease.
+// Source is where usage comes from: an account, an external id that it names, or a lease.
 type Source struct {
 	Account  nhi.ID
 	External nhi.Digest
-	Last     uint64
+	Last     uint64 // leaf of its usage; 0 = the period's last
 	Lease    uint64
 }
 
 // Trial is a time in which usage costs nothing; zero: there was none.
 type Trial struct{ Start, End int64 }
 
-// PayerFor returns who pays for what a source has used in a period that ends with a leaf, but for what was used in a trial. Whoever paid at the end of the period pays for all of it. What nobody paid for then is paid for by whoever does now: so
-// what an unknown id used is billed, even if it is assigned after the period.
-func PayerFor(v ledger.View, s Source, end uint64) (who nhi.ID, free Trial, ok bool) {
+// maxTenures bounds how far PayerFor looks back from now for the first who has paid.
+const maxTenures = 32
+
+// PayerFor returns who pays for what a source has used up to its last leaf, but for what was used in a trial, in a period that ends with
+// another leaf. It is whoever paid then, so the answer is the same whenever and for whichever period it is asked. What nobody paid for then is
+// paid for by the first who has since: so what an unknown id used is billed, even if it is assigned after the period.
+func PayerFor(v ledger.View, s Source, end uint64) (who customer.Tenure, free Trial) {
 	if s.Lease != 0 {
 		l, ok := meter.LookupLease(v, s.Lease)
 		if !ok {
-			return nhi.ID{}, Trial{}, false
+			return who, free
 		}
 		s.Account = l.Account
 	}
-	look := func(index uint64) (customer.Payer, bool) {
+	look := func(index uint64) customer.Tenure {
 		if s.External != (nhi.Digest{}) {
-			return customer.Resolve(v, s.External, index)
+			return customer.ExternalTenure(v, s.External, index)
 		}
-		return customer.PayerOf(v, s.Account, index)
+		return customer.AccountTenure(v, s.Account, index)
 	}
-	var p customer.Payer
-	for _, index := range [...]uint64{min(s.Last, end), end, versions.Latest} {
-		if s.External == (nhi.Digest{}) && index < end {
-			continue // of accounts, no use is the last one
-		}
-		if p, ok = look(index); ok {
-			break
-		}
-	}
-	if !ok {
-		return nhi.ID{}, Trial{}, false
-	}
-	if !p.Subscription.IsZero() {
-		if t, _, known := customer.InForce(v, p.Subscription, versions.Latest, Forever); known && t.TrialEnd != 0 {
-			free = Trial{t.Start, t.TrialEnd}
+	last := min(cmp.Or(s.Last, end), end)
+	if who = look(last); who.Customer.IsZero() {
+		for t, n := look(versions.Latest), 0; t.Since > last && n < maxTenures; t, n = look(t.Since-1), n+1 {
+			if !t.Customer.IsZero() && t.Customer != who.Customer {
+				who.Payer = t.Payer
+			}
 		}
 	}
-	return p.Customer, free, true
+	if who.Customer.IsZero() {
+		return who, free
+	}
+	if who.Subscription.IsZero() { // one that came later in the period may have started, with its trial, before
+		if t := look(end); t.Customer == who.Customer {
+			who.Subscription = t.Subscription
+		}
+	}
+	if t, _, known := customer.InForce(v, who.Subscription, versions.Latest, Forever); known && t.TrialEnd != 0 {
+		free = Trial{t.Start, t.TrialEnd}
+	}
+	return who, free
 }

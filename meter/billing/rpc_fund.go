@@ -99,6 +99,7 @@ func fundProto(f *Fund, since uint64) *cretov1.Fund {
 		Priority: uint32(b.Priority), Meters: b.Meters, Fees: b.Fees, StartNs: b.Start, EndNs: b.End, Months: uint32(b.Months), Zone: b.Zone,
 		RolloverPercent: uint32(b.Rollover), RolloverMax: b.RolloverMax, TopUpBelow: b.TopUpBelow, TopUpTo: b.TopUpTo,
 		State: "open", Balance: f.Balance, Unbilled: f.Unbilled, Spent: f.Settled.Spent, Over: f.Settled.Over, SettledNs: f.Settled.Until, SinceIndex: since,
+		RenewedNs: f.Settled.Renewed, Drawn: f.Settled.Drawn,
 	}
 	switch {
 	case f.Canceled:

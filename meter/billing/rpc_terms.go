@@ -35,9 +35,10 @@ func (s *service) ListPayers(ctx context.Context, req *cretov1.ListPayersRequest
 	err := s.view(ctx, req.GetTenant(), func(v ledger.View, info *cretov1.ReadInfo) error {
 		res.Read = info
 		for _, source := range list {
-			p := &cretov1.UsagePayer{}
-			if who, free, ok := PayerFor(v, source, req.GetEndIndex()); ok {
-				p.Customer, p.FromNs, p.TrialNs = who[:], free.End, free.Start
+			who, free := PayerFor(v, source, req.GetEndIndex())
+			p := &cretov1.UsagePayer{SinceIndex: who.Since}
+			if !who.Customer.IsZero() {
+				p.Customer, p.FromNs, p.TrialNs = who.Customer[:], free.End, free.Start
 			}
 			res.Payers = append(res.Payers, p)
 		}

@@ -78,6 +78,9 @@ func move(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		if !back.Outcome.Accepted() {
 			return back
 		}
+		if d := keepOrder(v, &row.Body); !d.Outcome.Accepted() {
+			return d
+		}
 		writes = append(back.Writes, ledger.Write{Table: TableBilled, Key: billedKey(row.Body.Customer, row.Body.From), Delete: true})
 	}
 	return ledger.Decision{Writes: append(writes, invoices.Put([]byte(b.Number), index, &changed))}

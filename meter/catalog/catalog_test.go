@@ -72,6 +72,17 @@ func TestStandardMeters(t *testing.T) {
 		}
 	}
 	f := newFixture(t)
+	f.WithView(f.Tenant, func(v ledger.View) { // price books rely on these names and units
+		for name, unit := range map[string]string{
+			"llm_tokens_input": "token", "llm_tokens_cache_read": "token", "llm_tokens_cache_write": "token", "llm_tokens_output": "token", "llm_tokens_reasoning": "token",
+			"gpu_seconds": "s", "embedding_vectors": "vector", "audio_seconds": "s", "tool_calls": "call", "sandbox_cpu_ns": "s", "memory_gib_seconds": "GiB.s",
+			"egress_bytes": "B", "messages": "message", "approvals": "request",
+		} {
+			if d, ok := Lookup(v, name, versions.Latest); !ok || d.Unit != unit {
+				t.Errorf("%s: got %+v, want a meter of %s", name, d, unit)
+			}
+		}
+	})
 	own := kind.MeterBody{Name: "images", Version: 1, Unit: "megapixel", Scale: 6, Aggregation: kind.Sum}
 	check := func(wantUnit string, wantStandard bool, wantVersion uint32) {
 		t.Helper()

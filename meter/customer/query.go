@@ -45,21 +45,32 @@ func AccountOf(v ledger.View, external nhi.Digest) (nhi.ID, bool) {
 
 // PayerOf returns who pays for what is charged to an account: whoever pays for it or for the nearest account above.
 func PayerOf(v ledger.View, account nhi.ID, index uint64) (Payer, bool) {
-	path, ok := meter.Path(v, account, nil)
-	if !ok {
-		return Payer{}, false
-	}
-	return PayerAlong(v, path, index)
+	t := AccountTenure(v, account, index)
+	return t.Payer, !t.Customer.IsZero()
 }
 
-// PayerAlong returns who pays for the first account of a path that anybody pays for.
-func PayerAlong(v ledger.View, path []nhi.ID, index uint64) (Payer, bool) {
+// Tenure says who pays for something at an index, nobody if Customer is zero, and since which leaf nothing has changed that.
+type Tenure struct {
+	Payer
+	Since uint64
+}
+
+// AccountTenure returns the tenure of an account, where it stood at the index.
+func AccountTenure(v ledger.View, account nhi.ID, index uint64) Tenure {
+	path, moved, _ := meter.PathAt(v, account, index)
 	for _, id := range path {
-		if p, _, ok := payers.At(v, id[:], index); ok && !p.Customer.IsZero() {
-			return *p, true
+		if p, since, ok := payers.At(v, id[:], index); ok && !p.Customer.IsZero() {
+			return Tenure{*p, max(moved, since)}
 		}
 	}
-	return Payer{}, false
+	return Tenure{Since: moved}
+}
+
+// ExternalTenure returns the tenure of an external id.
+func ExternalTenure(v ledger.View, external nhi.Digest, index uint64) (t Tenure) {
+	t.Payer, _ = Resolve(v, external, index)
+	_, t.Since, _ = externals.At(v, external[:], index)
+	return t
 }
 
 // UnassignedID is an external id that nobody knows, and what was used under it. Of the zero id: what further ones used together.

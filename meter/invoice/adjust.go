@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -14,17 +15,30 @@ var ErrNotItsFiles = errors.New("it was not made of this log and price book")
 
 // Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period.
 type Adjustment struct {
-	SHA256   string   `json:"sha256"`           // of the earlier invoice
-	Reversed []uint64 `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
-	Before   []uint64 `json:"before,omitempty"` // those that the periods in between took back, and adjusted
-	Funds    []Return `json:"funds,omitempty"`
+	SHA256   string    `json:"sha256"`           // of the earlier invoice
+	To       time.Time `json:"to"`               // its end
+	Reversed []uint64  `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
+	Before   []uint64  `json:"before,omitempty"` // those that the periods in between took back, and adjusted
+	Funds    []Return  `json:"funds,omitempty"`
 }
 
 // Return is by how much less the earlier invoice would have left a fund's running term spent, and exceeded.
 type Return struct {
-	Fund  string        `json:"fund"`
-	Spent price.Decimal `json:"spent,omitzero"`
-	Over  price.Decimal `json:"over,omitzero"`
+	Fund   string        `json:"fund"`
+	Spent  price.Decimal `json:"spent,omitzero"`
+	Over   price.Decimal `json:"over,omitzero"`
+	Rolled price.Decimal `json:"rolled,omitzero"` // what more would have rolled over into that term, and be left
+}
+
+// reaches says whether a return is for a fund, and the fund still in the term in which the earlier invoice left it.
+func (a *Adjustment) reaches(r Return, f *Fund) bool { return r.Fund == f.ID && !f.Renewed.After(a.To) }
+
+// Lapsed returns what reaches none of an invoice's funds, because an invoice in between has settled the term. Whether it would have been used there,
+// expired or been trued up, only that one could say.
+func (a *Adjustment) Lapsed(funds []Fund) []Return {
+	return slices.DeleteFunc(slices.Clone(a.Funds), func(r Return) bool {
+		return slices.ContainsFunc(funds, func(f Fund) bool { return a.reaches(r, &f) })
+	})
 }
 
 // Adjust returns the line that corrects an earlier invoice: what that comes to without the reversed leaves, less what it comes to with
@@ -41,12 +55,20 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 	if d := Diff(earlier, same); d != "" {
 		return Fee{}, fmt.Errorf("adjust invoice %s: %w: %s", earlier.Details.Number, ErrNotItsFiles, d)
 	}
+	to, err := time.Parse(time.RFC3339Nano, earlier.To)
+	if err != nil {
+		return Fee{}, err
+	}
 	var net [2]price.Decimal
 	var balances [2][]Balance
 	for i, without := range [...][]uint64{before, slices.Concat(before, reversed)} {
 		t := *earlier.Terms
-		t.Fees, t.Without = slices.DeleteFunc(slices.Clone(t.Fees), func(f Fee) bool { return f.Adjusts != nil }), without
-		t.Funds = slices.Clone(t.Funds)
+		t.Fees, t.Funds, t.Without = slices.Clone(t.Fees), slices.Clone(t.Funds), without
+		for i := range t.Fees {
+			if t.Fees[i].Adjusts != nil { // its money would stop at zero, and hide the difference; the credit that it returned has paid for usage
+				t.Fees[i].Price = "0"
+			}
+		}
 		for i := range t.Funds {
 			t.Funds[i].TopUpBelow = price.Decimal{} // credit that was sold stays sold
 		}
@@ -62,26 +84,30 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 	var returns []Return
 	for i, was := range balances[0] {
 		is := balances[1][i]
-		if r := (Return{was.Fund, price.Shortfall(was.Spent, is.Spent), price.Shortfall(was.Over, is.Over)}); !r.Spent.IsZero() || !r.Over.IsZero() {
+		r := Return{Fund: was.Fund, Spent: price.Shortfall(was.Spent, is.Spent), Over: price.Shortfall(was.Over, is.Over)}
+		if r.Rolled = price.Shortfall(is.Closing, was.Closing.Add(r.Spent)); !r.Spent.IsZero() || !r.Over.IsZero() || !r.Rolled.IsZero() {
 			returns = append(returns, r)
 		}
 	}
 	sum := earlier.Hash()
 	return Fee{
 		Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1,
-		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), Reversed: reversed, Before: before, Funds: returns},
+		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), To: to, Reversed: reversed, Before: before, Funds: returns},
 	}, nil
 }
 
 // adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.
 func (a *account) adjust(fees []Fee) {
 	var zero price.Decimal
+	former := price.Shortfall(a.fund.Drawn, a.Spent) // drawn in earlier terms
 	for _, f := range fees {
 		if f.Adjusts == nil {
 			continue
 		}
 		for _, r := range f.Adjusts.Funds {
-			if r.Fund == a.Fund {
+			if f.Adjusts.reaches(r, a.fund) {
+				n := price.Min(former, price.Max(zero, r.Rolled))
+				a.Closing, a.Returned, former = a.Closing.Add(n), a.Returned.Add(n), former.Sub(n)
 				a.giveBack(price.Max(zero, r.Spent))
 				a.Over = price.Shortfall(a.Over, price.Max(zero, r.Over))
 			}

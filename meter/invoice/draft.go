@@ -56,9 +56,9 @@ type Draft struct {
 
 	earlier map[uint64]bool // leaves of earlier periods that are taken back in the time that is billed
 
-	terms  *Terms              // nil: all usage is billed
-	trials map[Origin][2]int64 // of terms: whose usage counts, but for that in a trial
-	cuts   []time.Time         // of terms: when funds start, renew or end
+	terms *Terms               // nil: all usage is billed
+	paid  map[Origin][]stretch // of terms: whose usage counts
+	cuts  []time.Time          // of terms: when funds start, renew or end
 
 	costs func(Cost) // see Split
 

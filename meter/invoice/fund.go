@@ -28,6 +28,7 @@ type Fund struct {
 
 	Start    time.Time   `json:"start,omitzero"`
 	End      time.Time   `json:"end,omitzero"`
+	Renewed  time.Time   `json:"renewed,omitzero"`   // when the term began in which its last invoice left it, unless that is the first
 	Renewals []time.Time `json:"renewals,omitempty"` // since its last invoice, up to the end of this one
 
 	Rollover    uint8         `json:"rollover_percent,omitempty"`
@@ -40,13 +41,14 @@ type Fund struct {
 	Unbilled price.Decimal `json:"unbilled,omitzero"`
 	Spent    price.Decimal `json:"spent,omitzero"`
 	Over     price.Decimal `json:"over,omitzero"`
+	Drawn    price.Decimal `json:"drawn,omitzero"` // in all terms, and not returned
 }
 
 func (f *Fund) is(t kind.FundType) bool { return f.Type == t.String() }
 
 // check refuses what no ledger says.
 func (f *Fund) check() error {
-	amounts := []price.Decimal{f.Amount, f.Price, f.RolloverMax, f.TopUpBelow, f.TopUpTo, f.Balance, f.Unbilled, f.Spent, f.Over}
+	amounts := []price.Decimal{f.Amount, f.Price, f.RolloverMax, f.TopUpBelow, f.TopUpTo, f.Balance, f.Unbilled, f.Spent, f.Over, f.Drawn}
 	if !f.is(kind.Wallet) && !f.is(kind.Prepaid) && !f.is(kind.Postpaid) || f.Rollover > 100 || len(f.Renewals) > maxRenewals || len(f.Meters) > kind.MaxFundMeters ||
 		!slices.IsSortedFunc(f.Renewals, time.Time.Compare) || slices.ContainsFunc(amounts, func(d price.Decimal) bool { return d.Sign() < 0 }) {
 		return fmt.Errorf("read terms: fund %q is of no known type, or out of bounds", f.Name)

@@ -124,6 +124,7 @@ func TestSettle(t *testing.T) {
 	for _, terms := range []string{
 		`"funds":[{"balance":-1}]`, `"funds":[{"type":"loan"}]`, `"funds":[{"renewals":[` + end + `,` + mid + `]}]`,
 		`"funds":[{"type":"prepaid","overage":[{"price":1,"per":0}]}]`, `"discounts":[{"percent":-1}]`,
+		`"fees":[{"price":"9999999999999999999999999999999.999","days":1,"of":1,"adjusts":{"reversed":[0]}}]`,
 	} {
 		if _, err := billJanuary(t, termsFrom(t, terms), both...); err == nil {
 			t.Errorf("got an invoice of %s", terms)

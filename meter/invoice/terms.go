@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -50,6 +51,19 @@ type Source struct {
 	Lease    string `json:"lease,omitempty"`
 	Trial    string `json:"trial,omitempty"` // when a trial began: what was used from then on costs nothing,
 	From     string `json:"from,omitempty"`  // until it ended
+	// Where it has changed hands within the log, the customer pays for its leaves from First up to End; 0 = no bound.
+	First uint64 `json:"first,omitempty,string"`
+	End   uint64 `json:"end,omitempty,string"`
+}
+
+// stretch is the usage of one Source.
+type stretch struct {
+	first, end uint64
+	trial      [2]int64
+}
+
+func (s stretch) bills(l *verify.Leaf) bool {
+	return l.Index >= s.first && (s.end == 0 || l.Index < s.end) && (l.Time < s.trial[0] || l.Time >= s.trial[1])
 }
 
 // Fee is a plan's fee for days of a subscription's period, or any other line that people have put on the invoice: of no subscription.
@@ -87,7 +101,7 @@ func (o Origin) Compare(p Origin) int {
 
 // Bill restricts a draft to what somebody's terms say. It comes before the first leaf.
 func (d *Draft) Bill(t *Terms) error {
-	d.terms, d.trials = t, make(map[Origin][2]int64)
+	d.terms, d.paid = t, make(map[Origin][]stretch)
 	for _, s := range t.Usage {
 		p, err := s.origin()
 		var trial [2]int64
@@ -101,7 +115,7 @@ func (d *Draft) Bill(t *Terms) error {
 		if err != nil {
 			return fmt.Errorf("read terms: %w", err)
 		}
-		d.trials[p] = trial
+		d.paid[p] = append(d.paid[p], stretch{s.First, s.End, trial})
 	}
 	for _, index := range t.Without {
 		d.Omit(index)
@@ -164,8 +178,7 @@ func (d *Draft) bills(leaf *verify.Leaf, payload []byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	trial, ok := d.trials[p]
-	return ok && (leaf.Time < trial[0] || leaf.Time >= trial[1]), nil
+	return slices.ContainsFunc(d.paid[p], func(s stretch) bool { return s.bills(leaf) }), nil
 }
 
 // originOf returns where a leaf's usage comes from.
@@ -182,8 +195,8 @@ func originOf(leaf *verify.Leaf, payload []byte) (Origin, error) {
 
 // Sources collects where the usage of a log comes from, so that somebody can say who pays for it.
 type Sources struct {
-	Last map[Origin]uint64 // the last leaf of each
-	End  uint64            // the last leaf
+	First, Last map[Origin]uint64 // leaves of each
+	End         uint64            // the last leaf
 
 	draft *Draft
 }
@@ -205,7 +218,10 @@ func (s *Sources) Add(leaf *verify.Leaf, payload []byte) error {
 		return err
 	}
 	if s.Last == nil {
-		s.Last = make(map[Origin]uint64)
+		s.First, s.Last = make(map[Origin]uint64), make(map[Origin]uint64)
+	}
+	if _, ok := s.First[o]; !ok {
+		s.First[o] = leaf.Index
 	}
 	if s.Last[o] = leaf.Index; len(s.Last) > maxGroups {
 		return ErrTooMany
@@ -222,6 +238,9 @@ func (t *Terms) fees(b *price.Book) (priced []Fee, sum price.Decimal, err error)
 		}
 		amount := b.Round(price.Prorate(whole, f.Days, f.Of))
 		f.Amount = b.Text(amount)
+		if _, err := price.Parse(f.Amount); err != nil {
+			return nil, sum, fmt.Errorf("read terms: fee %q: %w", f.Name, err)
+		}
 		if priced = append(priced, f); f.Adjusts == nil {
 			sum = sum.Add(amount)
 		}

@@ -1,9 +1,6 @@
 package kind
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -11,11 +8,8 @@ import (
 // Reverse is the kind of events that take back one report of usage.
 const Reverse = "usage.reverse"
 
-// Bounds of a reversal.
-const (
-	maxAbove = 15 // accounts above another one
-	MaxKept  = 8  // quotas that its detail names
-)
+// MaxKept is how many quotas the detail of a reversal names.
+const MaxKept = 8
 
 // Reversible says whether leaves of a kind are somebody's own statement of what was used, which can be reversed.
 func Reversible(name string) bool {
@@ -26,8 +20,6 @@ func Reversible(name string) bool {
 type ReverseBody struct {
 	Index  uint64 `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint"`
-	// Above are the accounts that stood above the charged one at that leaf, the root last. None: those that do now.
-	Above []nhi.ID `cbor:"3,keyasint,omitempty"`
 }
 
 // Encode returns the canonical body.
@@ -39,28 +31,8 @@ func DecodeReverseBody(body []byte) (*ReverseBody, error) {
 	return &b, decode(body, &b, b.Check, "reversal")
 }
 
-// AboveOf returns the accounts that the event of an accepted reversal names as those above the charged one.
-func AboveOf(payload []byte) ([]nhi.ID, error) {
-	ev, err := nhi.DecodeEvent(payload)
-	if err != nil {
-		return nil, fmt.Errorf("read reversal: %w", err)
-	}
-	b, err := DecodeReverseBody(ev.Body)
-	return b.Above, err
-}
-
 // Check refuses what is out of bounds.
-func (b *ReverseBody) Check() error {
-	if len(b.Above) > maxAbove {
-		return invalid("above", "names too many accounts")
-	}
-	for i, id := range b.Above {
-		if slices.Contains(b.Above[:i], id) {
-			return invalid("above", "names an account twice")
-		}
-	}
-	return checkReason(b.Reason)
-}
+func (b *ReverseBody) Check() error { return checkReason(b.Reason) }
 
 // Reversed is the detail of an accepted `usage.reverse`, canonical CBOR.
 type Reversed struct {

@@ -102,21 +102,6 @@ func (t *Tally) moved(use *verify.Leaf, who nhi.ID) (nhi.ID, uint64, error) {
 	return who, since, err
 }
 
-// paidThen returns the customer that an earlier batch has billed for what a reversal takes back: the one that pays now, unless the
-// account has moved.
-func (t *Tally) paidThen(reversal *verify.Leaf, now nhi.ID) (nhi.ID, error) {
-	payload, _, err := t.snap.Payload(t.tenant.Slot, reversal)
-	if err != nil {
-		return now, err
-	}
-	above, err := kind.AboveOf(payload)
-	if err != nil || len(above) == 0 {
-		return now, err
-	}
-	p, _ := customer.PayerAlong(t.view, append([]nhi.ID{reversal.Account}, above...), *reversal.Reverses)
-	return p.Customer, nil
-}
-
 // externalOf returns the external id that usage was reported under.
 func (t *Tally) externalOf(index uint64) (id nhi.Digest, err error) {
 	e, err := t.snap.Event(t.tenant.Slot, index)

@@ -27,7 +27,7 @@ type Tally struct {
 	// Of one call of Read.
 	snap   *ledger.Snapshot
 	view   ledger.View
-	payers map[nhi.ID]nhi.ID // account → customer, zero = nobody
+	payers map[nhi.ID]customer.Tenure // by account, the latest
 	links  map[nhi.ID]linked
 	conn   *kind.StripeSetBody
 	set    uint64 // leaf that says conn
@@ -70,7 +70,7 @@ func (t *Tally) Read(snap *ledger.Snapshot, most uint64) (more, full bool, err e
 	if t.view, err = snap.View(t.tenant); err != nil {
 		return false, false, err
 	}
-	t.snap, t.payers, t.links = snap, make(map[nhi.ID]nhi.ID), make(map[nhi.ID]linked)
+	t.snap, t.payers, t.links = snap, make(map[nhi.ID]customer.Tenure), make(map[nhi.ID]linked)
 	t.conn, t.set, _ = LookupConnection(t.view, versions.Latest)
 	defer func() { t.snap, t.view, t.payers, t.links, t.conn = nil, nil, nil, nil, nil }()
 	for end := min(head.Size, t.body.To+most); t.body.To < end; {
@@ -153,9 +153,6 @@ func (t *Tally) add(leaf *verify.Leaf) error {
 		}
 	}
 	who, since, err := t.customerOf(of)
-	if err == nil && leaf.Kind == kind.Reverse && of.Kind != kind.ExternalUsage && *leaf.Reverses < t.body.From {
-		who, err = t.paidThen(leaf, who)
-	}
 	if err != nil || who.IsZero() {
 		return err
 	}
@@ -189,14 +186,19 @@ func (t *Tally) customerOf(leaf *verify.Leaf) (nhi.ID, uint64, error) {
 		}
 		return nhi.ID{}, 0, nil
 	}
+	index := leaf.Index
+	if leaf.Reverses != nil { // which is pruned
+		index = *leaf.Reverses
+	}
 	who, ok := t.payers[account]
 	if !ok {
-		if p, found := customer.PayerOf(t.view, account, versions.Latest); found {
-			who = p.Customer
-		}
+		who = customer.AccountTenure(t.view, account, versions.Latest)
 		t.payers[account] = who
 	}
-	return who, leaf.Index, nil
+	if index < who.Since {
+		who = customer.AccountTenure(t.view, account, index)
+	}
+	return who.Customer, leaf.Index, nil
 }
 
 func (t *Tally) charged(index uint64) (*kind.Charged, error) {

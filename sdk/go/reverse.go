@@ -27,11 +27,7 @@ func (a *Agent) Reverse(ctx context.Context, index uint64, reason string, opts .
 	if err != nil {
 		return nil, err
 	}
-	above, err := a.above(ctx, account, index)
-	if err != nil {
-		return nil, err
-	}
-	body, err := kind.ReverseBody{Index: index, Reason: reason, Above: above}.Encode()
+	body, err := kind.ReverseBody{Index: index, Reason: reason}.Encode()
 	if err != nil {
 		return nil, fmt.Errorf("make reversal: %w", err)
 	}
@@ -68,73 +64,6 @@ func (a *Agent) report(ctx context.Context, index uint64) (leaf *verify.Leaf, ac
 		return leaf, c.Account, nil
 	}
 	return leaf, cmp.Or(leaf.Account, a.c.Tenant), nil
-}
-
-// above returns the accounts that stood above one at a leaf; none if no account has moved since.
-func (a *Agent) above(ctx context.Context, account nhi.ID, index uint64) ([]nhi.ID, error) {
-	moved := false
-	err := a.c.Client.EachAccepted(ctx, a.c.Tenant, kind.MoveAccount, index, 0, func(*verify.Leaf, []byte) error {
-		moved = true
-		return nil
-	})
-	if err != nil || !moved {
-		return nil, err
-	}
-	parents, err := a.parentsAt(ctx, index)
-	if err != nil {
-		return nil, err
-	}
-	var above []nhi.ID
-	for account != a.c.Tenant && len(above) <= len(parents) {
-		account = cmp.Or(parents[account], a.c.Tenant)
-		above = append(above, account)
-	}
-	return above, nil
-}
-
-// parentsAt returns the account tree as it was at a leaf, from the events that made it. Accounts that the ledger has made itself, for
-// unknown external ids, are taken to have begun where they stand.
-func (a *Agent) parentsAt(ctx context.Context, index uint64) (map[nhi.ID]nhi.ID, error) {
-	parents := make(map[nhi.ID]nhi.ID)
-	for req := (&cretov1.ListAccountsRequest{Tenant: a.c.Tenant[:], PageSize: 1000}); ; {
-		r, err := cretov1.NewMeterServiceClient(a.c.Client).ListAccounts(ctx, req)
-		if err != nil {
-			return nil, err
-		}
-		for _, x := range r.GetAccounts() {
-			var id, parent nhi.ID
-			copy(id[:], x.GetId())
-			copy(parent[:], x.GetParent())
-			parents[id] = parent
-		}
-		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			break
-		}
-	}
-	place := func(leaf *verify.Leaf, payload []byte) error {
-		ev, err := nhi.DecodeEvent(payload)
-		if err != nil {
-			return fmt.Errorf("read event %d: %w", leaf.Index, err)
-		}
-		if leaf.Kind == kind.Account {
-			b, err := kind.DecodeAccountBody(ev.Body)
-			if err == nil {
-				parents[b.ID] = b.Parent
-			}
-			return err
-		}
-		b, err := kind.DecodeMoveAccountBody(ev.Body)
-		if err == nil {
-			parents[b.Account] = b.Parent
-		}
-		return err
-	}
-	for _, name := range [...]string{kind.Account, kind.MoveAccount} {
-		if err := a.c.Client.EachAccepted(ctx, a.c.Tenant, name, 0, index, place); err != nil {
-			return nil, err
-		}
-	}
-	return parents, nil
 }
 
 // EachAccepted calls fn, in order, with the accepted leaves of a kind among [from, to) and their payloads; to 0 = up to now.

@@ -8,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi"
 )
 
 // A cancellation that failed inside Stripe fails again under its key: it becomes a problem, instead of holding up all usage for a day.
@@ -161,6 +160,6 @@ func TestReversalFindsWhoWasBilled(t *testing.T) {
 	wrong := do(kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "llm.input_tokens", N: 7}}})
 	w.billed(7)
 	w.ok(kind.MoveAccount, kind.MoveAccountBody{Account: team, Parent: w.Tenant})
-	do(kind.Reverse, kind.ReverseBody{Index: wrong, Reason: "wrong", Above: []nhi.ID{w.acme, w.Tenant}})
+	do(kind.Reverse, kind.ReverseBody{Index: wrong, Reason: "wrong"})
 	w.billed(0)
 }

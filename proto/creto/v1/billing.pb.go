@@ -1039,7 +1039,7 @@ type UsageSource struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Account    []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	ExternalId []byte                 `protobuf:"bytes,2,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
-	// Of an external id: the last leaf that names it.
+	// The last leaf of its usage that is asked about; 0: the period's last.
 	LastIndex     uint64 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LeaseId       uint64 `protobuf:"varint,4,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1164,7 +1164,9 @@ type UsagePayer struct {
 	// The end of a trial, in which usage costs nothing; 0: there is none.
 	FromNs int64 `protobuf:"varint,2,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
 	// When the trial began: what was used before it is paid for.
-	TrialNs       int64 `protobuf:"varint,3,opt,name=trial_ns,json=trialNs,proto3" json:"trial_ns,omitempty"`
+	TrialNs int64 `protobuf:"varint,3,opt,name=trial_ns,json=trialNs,proto3" json:"trial_ns,omitempty"`
+	// From which leaf on this answer holds. Whoever has earlier usage of the source asks again.
+	SinceIndex    uint64 `protobuf:"varint,4,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1216,6 +1218,13 @@ func (x *UsagePayer) GetFromNs() int64 {
 func (x *UsagePayer) GetTrialNs() int64 {
 	if x != nil {
 		return x.TrialNs
+	}
+	return 0
+}
+
+func (x *UsagePayer) GetSinceIndex() uint64 {
+	if x != nil {
+		return x.SinceIndex
 	}
 	return 0
 }
@@ -1818,7 +1827,11 @@ type Fund struct {
 	SettledNs  int64  `protobuf:"varint,25,opt,name=settled_ns,json=settledNs,proto3" json:"settled_ns,omitempty"`
 	SinceIndex uint64 `protobuf:"varint,26,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	// If open ones were asked for: when new terms begin, after settled_ns and up to to_ns.
-	RenewalsNs    []int64 `protobuf:"varint,27,rep,packed,name=renewals_ns,json=renewalsNs,proto3" json:"renewals_ns,omitempty"`
+	RenewalsNs []int64 `protobuf:"varint,27,rep,packed,name=renewals_ns,json=renewalsNs,proto3" json:"renewals_ns,omitempty"`
+	// When the term began in which the last invoice left it; 0: it is the first.
+	RenewedNs int64 `protobuf:"varint,28,opt,name=renewed_ns,json=renewedNs,proto3" json:"renewed_ns,omitempty"`
+	// In all terms, and not returned.
+	Drawn         uint64 `protobuf:"varint,29,opt,name=drawn,proto3" json:"drawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2040,6 +2053,20 @@ func (x *Fund) GetRenewalsNs() []int64 {
 		return x.RenewalsNs
 	}
 	return nil
+}
+
+func (x *Fund) GetRenewedNs() int64 {
+	if x != nil {
+		return x.RenewedNs
+	}
+	return 0
+}
+
+func (x *Fund) GetDrawn() uint64 {
+	if x != nil {
+		return x.Drawn
+	}
+	return 0
 }
 
 // OverageTier prices what a term spends beyond its commitment.
@@ -2277,12 +2304,14 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\blease_id\x18\x04 \x01(\x04R\aleaseId\"j\n" +
 	"\x12ListPayersResponse\x12,\n" +
 	"\x06payers\x18\x01 \x03(\v2\x14.creto.v1.UsagePayerR\x06payers\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\\\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"}\n" +
 	"\n" +
 	"UsagePayer\x12\x1a\n" +
 	"\bcustomer\x18\x01 \x01(\fR\bcustomer\x12\x17\n" +
 	"\afrom_ns\x18\x02 \x01(\x03R\x06fromNs\x12\x19\n" +
-	"\btrial_ns\x18\x03 \x01(\x03R\atrialNs\"\x8d\x01\n" +
+	"\btrial_ns\x18\x03 \x01(\x03R\atrialNs\x12\x1f\n" +
+	"\vsince_index\x18\x04 \x01(\x04R\n" +
+	"sinceIndex\"\x8d\x01\n" +
 	"\x0fListFeesRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12+\n" +
 	"\fsubscription\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\fsubscription\x12\x17\n" +
@@ -2325,7 +2354,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x0fGetFundResponse\x12\"\n" +
 	"\x04fund\x18\x01 \x01(\v2\x0e.creto.v1.FundR\x04fund\x12-\n" +
 	"\ahistory\x18\x02 \x03(\v2\x13.creto.v1.FundEntryR\ahistory\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xde\x05\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x93\x06\n" +
 	"\x04Fund\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1a\n" +
 	"\bcustomer\x18\x02 \x01(\fR\bcustomer\x12\x12\n" +
@@ -2358,7 +2387,10 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\vsince_index\x18\x1a \x01(\x04R\n" +
 	"sinceIndex\x12\x1f\n" +
 	"\vrenewals_ns\x18\x1b \x03(\x03R\n" +
-	"renewalsNs\"6\n" +
+	"renewalsNs\x12\x1d\n" +
+	"\n" +
+	"renewed_ns\x18\x1c \x01(\x03R\trenewedNs\x12\x14\n" +
+	"\x05drawn\x18\x1d \x01(\x04R\x05drawn\"6\n" +
 	"\vOverageTier\x12\x13\n" +
 	"\x05up_to\x18\x01 \x01(\x04R\x04upTo\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\rR\x04rate\"|\n" +
