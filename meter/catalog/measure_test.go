@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -212,5 +213,25 @@ func TestMeasureRefuses(t *testing.T) {
 		if _, err := ask(t, f, q); err == nil {
 			t.Errorf("%s: got no error", name)
 		}
+	}
+}
+
+// The day on which summer time begins has 23 hours. In UTC, Berlin's days begin on the day before.
+func TestDaysOfAQuestionFollowSummerTime(t *testing.T) {
+	f := newFixture(t)
+	rules, err := os.ReadFile("../testdata/Europe_Berlin.tzif")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Accepted(f.Submit(f.SystemEvent(f.Admin, kind.Zone, kind.ZoneBody{Zone: "Europe/Berlin", Rules: rules}))...)
+	for i, hour := range []int{-2, -1, 21, 22} {
+		f.Advance(time.Date(2026, 3, 29, hour, 30, 0, 0, time.UTC).Sub(time.Unix(0, f.Now)))
+		s := f.Event(f.Authority, kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "tok", N: 1 << i}}})
+		s.Event.Account = f.Tenant
+		f.Accepted(f.Submit(s)...)
+	}
+	got, err := ask(t, f, Question{Meter: "tok", Window: kind.Day, Zone: "Europe/Berlin"})
+	if want := "2026-03-27 =1/1; 2026-03-28 =6/2; 2026-03-29 =8/1"; err != nil || got != want {
+		t.Errorf("got %s, %v, want %s", got, err, want)
 	}
 }

@@ -129,6 +129,9 @@ func TestRecordThroughAnyNode(t *testing.T) {
 	for i := len(usage); i < 1000; i++ {
 		usage = append(usage, s.used(fmt.Sprint("batch ", i), 1))
 	}
+	if _, err := s.record(1, s.token, append(usage, s.used("one more", 1))...); status.Code(err) != codes.InvalidArgument {
+		t.Errorf("1,001 items: got %v, want them refused", err)
+	}
 	// On a busy machine the leader may change on the way; then the rest is sent again, as a client would.
 	again, stale := -1, func(r *cretov1.Result) bool { return r.GetState() == cretov1.Result_STATE_STALE }
 	for got = nil; got == nil || slices.ContainsFunc(got, stale); again++ {
