@@ -107,10 +107,10 @@ func (b *bench) enforced(ctx context.Context) error {
 	b.add(below(Figure{Name: "local quota decision", Value: spend.p99, Unit: "µs p99", More: spend.more, Note: "1,000 accounts; a reading of the clock is in it"}, 1))
 	b.cached()
 	var i int
-	b.perCall("spend within a lease", 100, func() {
+	b.add(below(perCall("spend within a lease", func() {
 		i = (i + 1) % 1000
 		budgets[i].TrySpend(1)
-	})
+	}), 100))
 	both, err := b.inProcess(ctx, enforceAccounts, func(i int) error { return e.Allow(ctx, &actions[i]) })
 	if err != nil {
 		return err
@@ -160,15 +160,25 @@ func (b *bench) cached() {
 			c.Put(keys[i], &authz.Decision{Outcome: authz.Allow}, epochs, 0, 1)
 		}
 		i := 0
-		b.perCall(fmt.Sprintf("policy from the cache, %d hot keys", x.keys), x.most, func() {
+		hit := func(key []byte) {
+			if _, ok := c.Get(key, epochs, 0); !ok {
+				panic("a hot key is not in the cache")
+			}
 			i = (i + 7919) % x.keys
-			c.Get(keys[i], epochs, 0)
-		})
+		}
+		// Allow writes its key just before it looks. The second figure also waits for the key itself, from megabytes of this benchmark's own.
+		key := make([]byte, len(keys[0]))
+		name := fmt.Sprintf("policy from the cache, %d hot keys", x.keys)
+		b.add(below(perCall(name, func() {
+			binary.BigEndian.PutUint64(key[40:], uint64(i))
+			hit(key)
+		}), x.most))
+		b.add(perCall(name+", stored", func() { hit(keys[i]) }))
 	}
 }
 
 // perCall measures the mean of many calls of one goroutine, without a clock between them.
-func (b *bench) perCall(name string, most float64, fn func()) {
+func perCall(name string, fn func()) Figure {
 	r := testing.Benchmark(func(t *testing.B) {
 		t.ReportAllocs()
 		for t.Loop() {
@@ -176,7 +186,7 @@ func (b *bench) perCall(name string, most float64, fn func()) {
 		}
 	})
 	ns := float64(r.T.Nanoseconds()) / float64(r.N)
-	b.add(below(Figure{Name: name, Value: ns, Unit: "ns mean", More: map[string]float64{"allocations": float64(r.AllocsPerOp())}}, most))
+	return Figure{Name: name, Value: ns, Unit: "ns mean", More: map[string]float64{"allocations": float64(r.AllocsPerOp())}}
 }
 
 type inProcess struct {
