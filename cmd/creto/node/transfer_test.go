@@ -105,6 +105,7 @@ func TestStateTransfer(t *testing.T) {
 	eventually(t, "the node to start again with the state of another", func() bool { return c.Servers()[slow] != first })
 	lead := c.Leader()
 	c.agree(slow, lead)
+	eventually(t, "an entry behind the state", func() bool { return c.status(slow).GetFirstIndex() != 0 })
 	if st := c.status(slow); st.GetFirstIndex() <= end {
 		t.Errorf("its Raft log begins at %d, want it behind %d", st.GetFirstIndex(), end)
 	}

@@ -165,6 +165,18 @@ func TestValuesAreBounded(t *testing.T) {
 	}
 }
 
+func TestLagoBatchIsBounded(t *testing.T) {
+	anybody := func(context.Context, string) *registry.Token { return &registry.Token{} }
+	h := &handler{Config: Config{Resolver: Plain{}, Token: anybody}, bodies: semaphore.NewWeighted(maxBodies)}
+	for n, want := range map[int]bool{100: false, 101: true} {
+		w := httptest.NewRecorder()
+		h.lagoBatch(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{"events":[{}`+strings.Repeat(`,{}`, n-1)+`]}`)))
+		if w.Code != http.StatusUnprocessableEntity || strings.Contains(w.Body.String(), "too_many_events") != want {
+			t.Errorf("%d empty events: got %d %.100s, want them too many: %t", n, w.Code, w.Body, want)
+		}
+	}
+}
+
 func TestPlainCharges(t *testing.T) {
 	own, other := nhi.ID{1}, nhi.ID{2}
 	for _, tt := range []struct {
