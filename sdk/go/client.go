@@ -65,6 +65,8 @@ type Client struct {
 	token    string
 	attempts int
 	timeout  time.Duration
+	// recalls has connections of its own for the streams of recalls. They never end, and a connection carries only so many calls at a time.
+	recalls *Client
 
 	closing sync.Once
 	closed  error
@@ -106,6 +108,17 @@ func Dial(_ context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
+	c, err := newClient(&o, tlsConfig)
+	if err != nil {
+		return nil, err
+	}
+	if c.recalls, err = newClient(&o, tlsConfig); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client, error) {
 	c := &Client{token: o.Token, attempts: o.Attempts, timeout: o.AttemptTimeout}
 	if c.attempts <= 0 {
 		c.attempts = DefaultAttempts
@@ -204,6 +217,9 @@ func (c *Client) Close() error {
 		var errs []error
 		for _, conn := range c.conns {
 			errs = append(errs, conn.Close())
+		}
+		if c.recalls != nil {
+			errs = append(errs, c.recalls.Close())
 		}
 		c.closed = errors.Join(errs...)
 	})

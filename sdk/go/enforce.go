@@ -156,7 +156,9 @@ func (f enforced) WatchRecalls(ctx context.Context, from uint64, hear func([]met
 	silence := time.AfterFunc(recallSilence, cancel)
 	defer silence.Stop()
 	key := c.Signer.Public().ID()
-	stream, err := cretov1.NewWatchServiceClient(c.Client).WatchRecalls(call, &cretov1.WatchRecallsRequest{
+	client := c.Client.recalls
+	node, _ := client.pick()
+	stream, err := cretov1.NewWatchServiceClient(client).WatchRecalls(call, &cretov1.WatchRecallsRequest{
 		Tenant: c.Tenant[:], Holder: c.ID[:], KeyId: key[:], FromLeaseId: from,
 	})
 	for err == nil {
@@ -174,6 +176,9 @@ func (f enforced) WatchRecalls(ctx context.Context, from uint64, hear func([]met
 	switch status.Code(err) {
 	case codes.Unauthenticated, codes.PermissionDenied, codes.NotFound: // who may not read is told that there is no such tenant
 		return fmt.Errorf("watch recalls: %w: %w", enforce.ErrShutOut, err)
+	}
+	if ctx.Err() == nil { // the node is full, cut off or silent
+		client.moveOn(node)
 	}
 	return fmt.Errorf("watch recalls: %w", err)
 }

@@ -85,7 +85,7 @@ func (f *fakeNode) TailEvents(_ *cretov1.TailEventsRequest, s grpc.ServerStreami
 }
 
 // startNode starts a server with the SVID of a node, or of another role.
-func startNode(t testing.TB, ca *spiffe.CA, role spiffe.Role, register func(*grpc.Server)) string {
+func startNode(t testing.TB, ca *spiffe.CA, role spiffe.Role, register func(*grpc.Server), opts ...grpc.ServerOption) string {
 	t.Helper()
 	id, err := nhi.NewID(rand.Reader)
 	if err != nil {
@@ -107,7 +107,7 @@ func startNode(t testing.TB, ca *spiffe.CA, role spiffe.Role, register func(*grp
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(spiffe.ServerOnlyTLS(source))))
+	s := grpc.NewServer(append(opts, grpc.Creds(credentials.NewTLS(spiffe.ServerOnlyTLS(source))))...)
 	register(s)
 	done := make(chan struct{})
 	go func() {
