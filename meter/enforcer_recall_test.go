@@ -69,6 +69,12 @@ func (l *line) wantHeard(want ...kind.RecallReason) {
 func (w *world) holder(name string) (*line, *enforce.Budget) {
 	w.t.Helper()
 	l := &line{agent: w.agent(name)}
+	return l, l.hold()
+}
+
+func (l *line) hold() *enforce.Budget {
+	w := l.w
+	w.t.Helper()
 	e, end := l.run(enforce.Config{Recalls: l})
 	w.t.Cleanup(end)
 	b := e.Budget(l.account, "tok")
@@ -76,7 +82,7 @@ func (w *world) holder(name string) (*line, *enforce.Budget) {
 		w.t.Fatal("got no first lease")
 	}
 	time.Sleep(pushTime)
-	return l, b
+	return b
 }
 
 // Q5: what takes the ground from under a lease stops its holder, which gives back the rest.
@@ -254,5 +260,57 @@ func TestRecallWhenTheLedgersClockJumps(t *testing.T) {
 		w.mu.Unlock()
 		time.Sleep(5 * time.Second)
 		l.wantHeard(kind.RecallExpired)
+	})
+}
+
+// What a lease within a share gives back is kept for that share, so only a caller within it can want it.
+func TestRecallRespectsShares(t *testing.T) {
+	for name, tt := range map[string]struct {
+		share, ask uint64
+		within     bool
+		want       []kind.RecallReason
+	}{
+		"a neighbour asks":            {900, 100, false, nil},
+		"the same account asks":       {900, 998, true, []kind.RecallReason{kind.RecallShortage}},
+		"the lease exceeds its share": {5, 994, false, []kind.RecallReason{kind.RecallShortage}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				w.limit(1000, kind.Block)
+				owner, asker := &line{agent: w.agent("owner")}, &line{agent: w.agent("asker")}
+				w.admit(kind.Share, kind.ShareBody{Account: w.team, Meter: "tok", Period: kind.Total, For: owner.account, Amount: tt.share})
+				if tt.within {
+					asker.account = owner.account
+				}
+				owner.hold()
+				if err := asker.hold().Spend(t.Context(), tt.ask); (err == nil) != (tt.want != nil) {
+					t.Errorf("got %v, want a grant exactly if a lease is recalled", err)
+				}
+				owner.wantHeard(tt.want...)
+			})
+		})
+	}
+}
+
+// While a leader is elected nothing is answered and the stream of recalls ends, here just when the lease is due for renewal.
+func TestLeaderChangeRefusesNoHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.limit(1000, kind.Block)
+		l, b := w.holder("agent")
+		time.Sleep(enforce.DefaultTTL/2 - time.Second)
+		w.mu.Lock()
+		l.lose = func() bool { return l.broken.Load() != nil }
+		w.mu.Unlock()
+		l.broken.Store(&errCut)
+		time.AfterFunc(3*time.Second, func() { l.broken.Store(nil) })
+		for second := range 15 {
+			if !b.TrySpend(1) {
+				t.Fatalf("refused %d s after the leader was lost", second)
+			}
+			time.Sleep(time.Second)
+		}
+		l.wantHeard()
 	})
 }

@@ -15,15 +15,30 @@ type Shortage struct {
 	id     nhi.ID
 	meter  string
 	period kind.Period
+	share  nhi.ID // the account whose share is short; zero = what is kept for nobody
 }
 
-// ShortageOf returns the shortage that a refusal shows. There is none if the ask would fail even with all leases returned.
-func ShortageOf(r *kind.Refusal) (Shortage, bool) {
+// Shortages returns what the refusal of an ask at an account shows to be short: the quota, and the asker's share if it has one. Nothing is
+// if the ask would fail even with all leases returned.
+func (m *Meter) Shortages(v ledger.View, account nhi.ID, r *kind.Refusal) []Shortage {
+	if r.Open == 0 || addSat(r.Remaining, r.Open) < r.Want {
+		return nil
+	}
 	s := Shortage{id: r.Account, meter: r.Meter, period: r.Period}
 	if !r.Link.IsZero() {
 		s.link, s.id = true, registry.BudgetCounter(r.Link)
+		return []Shortage{s}
 	}
-	return s, r.Open > 0 && addSat(r.Remaining, r.Open) >= r.Want
+	c := m.charges(v, ledger.Stamp{})
+	defer c.recycle()
+	out := []Shortage{s}
+	if q := c.ownQuota(s.id, s.meter, s.period); q != nil && len(q.Shares) > 0 {
+		s.share = c.rightBelow(s.id, account)
+		if slices.ContainsFunc(q.Shares, func(o Share) bool { return o.Account == s.share }) {
+			out = append(out, s)
+		}
+	}
+	return out
 }
 
 // Recall says why accounts and quotas want a lease back at a stamp; "" if they do not. shortages has the index of the latest refusal of each.
@@ -43,11 +58,22 @@ func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage
 		return kind.RecallLimit
 	}
 	for _, k := range l.charges {
-		if k.holds && l.unsettled() > 0 && shortages[Shortage{k.link, k.id, l.Meter, k.inst.Period}] > l.leaf() {
+		if k.holds && l.unsettled() > 0 && shortages[Shortage{k.link, k.id, l.Meter, k.inst.Period, c.keptFor(k)}] > l.leaf() {
 			return kind.RecallShortage
 		}
 	}
 	return ""
+}
+
+// keptFor is the account for which a loaded counter would keep all that comes back on the way it was loaded by; zero if others would get some.
+func (c *charges) keptFor(ref counterRef) nhi.ID {
+	for i := range c.counters {
+		k := &c.counters[i]
+		if k.counterRef == ref && slices.ContainsFunc(k.shares, func(s Share) bool { return s.Account == k.via && s.Used <= s.Amount }) {
+			return k.via
+		}
+	}
+	return nhi.ID{}
 }
 
 // leaf is the index of the leaf that granted the lease.

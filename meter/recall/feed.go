@@ -38,8 +38,9 @@ type feed struct {
 	expires map[meter.Shortage]int64 // guarded by mu
 }
 
-// advance returns the news of a log of some size, or those of a moment ago.
-func (f *feed) advance(snap *ledger.Snapshot, slot uint32, size uint64) (news, error) {
+// advance returns the news of a view's log, or those of a moment ago.
+func (f *feed) advance(m *meter.Meter, snap *ledger.Snapshot, v ledger.View, slot uint32) (news, error) {
+	size := v.NextIndex()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if size <= f.news.size || time.Since(f.read) < readEvery {
@@ -68,10 +69,11 @@ func (f *feed) advance(snap *ledger.Snapshot, slot uint32, size uint64) (news, e
 		if err != nil {
 			continue // another domain's, in its own words
 		}
-		s, ok := meter.ShortageOf(r)
-		if was, known := n.shortages[s]; ok && e.Index > was && (known || len(n.shortages) < maxShortages) {
-			n.shortages[s], f.expires[s] = e.Index, e.Leaf.Time+shortageTime
-			n.latest = max(n.latest, e.Index+1)
+		for _, s := range m.Shortages(v, e.Leaf.Account, r) {
+			if was, known := n.shortages[s]; e.Index > was && (known || len(n.shortages) < maxShortages) {
+				n.shortages[s], f.expires[s] = e.Index, e.Leaf.Time+shortageTime
+				n.latest = max(n.latest, e.Index+1)
+			}
 		}
 	}
 	f.news, f.read = n, time.Now()

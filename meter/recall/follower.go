@@ -84,7 +84,7 @@ func (f *Follower) Look(snap *ledger.Snapshot) (recalls []kind.Recall, more bool
 		return nil, false, err
 	}
 	size := v.NextIndex()
-	n, err := f.feed.advance(snap, t.Slot, size)
+	n, err := f.feed.advance(f.hub.meter, snap, v, t.Slot)
 	if err != nil {
 		return nil, false, fmt.Errorf("look for causes of recalls: %w", err)
 	}
