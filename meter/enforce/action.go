@@ -162,7 +162,7 @@ func (e *Enforcer) decideAction(ctx context.Context, j *judge, a *Action) (*verd
 	for _, c := range a.Charges {
 		v.charges = append(v.charges, charged{*e.Budget(a.Account, c.Meter), math.MaxUint64})
 	}
-	above, err := e.cfg.Authorities.Above(ctx, a.Account)
+	above, err := e.above(ctx, j, a.Account)
 	if err != nil {
 		return nil, fmt.Errorf("ask for the accounts above %s: %w", a.Account, err)
 	}
@@ -196,6 +196,19 @@ func (e *Enforcer) decideAction(ctx context.Context, j *judge, a *Action) (*verd
 		v.err = &ForbiddenError{Operation: a.Operation, Reason: reason, Policies: d.Policies}
 	}
 	return v, nil
+}
+
+// above returns the accounts above one, which stay the same within an epoch.
+func (e *Enforcer) above(ctx context.Context, j *judge, account nhi.ID) ([]nhi.ID, error) {
+	now := e.now()
+	if above, ok := e.paths.Get(account[:], j.Epochs, now); ok {
+		return above, nil
+	}
+	above, err := e.cfg.Authorities.Above(ctx, account)
+	if err == nil {
+		e.paths.Put(account[:], above, j.Epochs, now, j.ends)
+	}
+	return above, err
 }
 
 // request is the question about an action, as the ledger asks it about one that needs approval.

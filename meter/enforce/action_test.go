@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 )
 
 func TestAllowChargesAllOrNoneAndAllocatesNothing(t *testing.T) {
@@ -33,4 +34,38 @@ func TestAllowChargesAllOrNoneAndAllocatesNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+// counting counts the questions about accounts.
+type counting struct {
+	settled
+	asked int
+}
+
+func (c *counting) Above(ctx context.Context, account nhi.ID) ([]nhi.ID, error) {
+	c.asked++
+	return c.settled.Above(ctx, account)
+}
+
+// A new action at a known account is decided without the ledger, which may be electing a leader. An account moves only with a new epoch.
+func TestAccountsAreAskedForOnceAnEpoch(t *testing.T) {
+	l := new(counting)
+	e, err := New(Config{Ledger: l, Authorities: l})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for epoch := range 2 {
+		j, err := compile(&Authority{Epochs: authz.Epochs{Entities: uint64(epoch)}, Policy: authz.DefaultBundle()}, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range []Action{{Operation: "read", Account: nhi.ID{1}}, {Operation: "write", Account: nhi.ID{1}}, {Operation: "read", Account: nhi.ID{2}}} {
+			if _, err := e.decideAction(t.Context(), j, &a); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := 2 * (epoch + 1); l.asked != want {
+			t.Errorf("got %d questions, want %d", l.asked, want)
+		}
+	}
 }

@@ -25,6 +25,7 @@ const (
 	maxSlots    = 1 << 12   // sets of dimensions of each
 	maxWaiters  = 1 << 16   // calls that wait for one budget
 	maxVerdicts = 128 << 10 // decisions that are remembered
+	maxPaths    = 16 << 10  // accounts whose place in the tree is remembered
 	maxEvents   = 256       // of one request,
 	maxBodies   = 60 << 10  // and the bytes of their bodies: with all else they say, they fit under one signature
 	markSteps   = 8         // in how many steps a lease's mark rises
@@ -108,6 +109,7 @@ type Enforcer struct {
 	backlog  backlog
 	held     holdings
 	verdicts *authz.Cache[*verdict]
+	paths    *authz.Cache[[]nhi.ID]
 
 	// Of the loop alone.
 	plans     plans // of when to look after pools that nobody asks for
@@ -143,7 +145,8 @@ func New(c Config) (*Enforcer, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Enforcer{
-		cfg: c, verdicts: authz.NewCache[*verdict](maxVerdicts), start: time.Now(), asleep: suspended, booted: suspended(), pools: make(map[poolKey]*pool),
+		cfg: c, verdicts: authz.NewCache[*verdict](maxVerdicts), paths: authz.NewCache[[]nhi.ID](maxPaths),
+		start: time.Now(), asleep: suspended, booted: suspended(), pools: make(map[poolKey]*pool),
 		todo: newQueue[*pool](), rise: newQueue[*pool](), notes: newQueue[*note](), ended: make(chan struct{}),
 		held: holdings{byID: make(map[uint64]opening), early: make(map[uint64]kind.RecallReason), added: make(chan struct{}, 1), stopped: newQueue[opening]()},
 	}, nil

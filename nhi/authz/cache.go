@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	inlineKey = 128 // bytes of a key that stand in its entry
+	inlineKey = 128  // bytes of a key that stand in its entry
+	maxKey    = 2048 // bytes of the longest key that is kept: callers choose keys, and must not choose the cache's size
 	minPlaces = 8
 
 	// Tags. That of an entry in use is a part of its key's hash, with the bit tagUsed.
@@ -76,8 +77,11 @@ func (c *Cache[V]) Get(key []byte, e Epochs, now int64) (v V, ok bool) {
 	return v, false
 }
 
-// Put remembers an answer, in place of an older one to the same question.
+// Put remembers an answer, in place of an older one to the same question, unless the question is longer than 2 KiB.
 func (c *Cache[V]) Put(key []byte, v V, e Epochs, now, until int64) {
+	if len(key) > maxKey {
+		return
+	}
 	p := cached[V]{value: v, epochs: e, until: until, size: len(key)}
 	p.tail = string(key[copy(p.head[:], key):])
 	c.mu.Lock()

@@ -60,6 +60,17 @@ func TestCacheComparesWholeKeys(t *testing.T) {
 	}
 }
 
+func TestCacheKeepsNoHugeQuestion(t *testing.T) {
+	c := NewCache[int](10)
+	for size, want := range map[int]bool{maxKey: true, maxKey + 1: false} {
+		key := make([]byte, size)
+		c.Put(key, 1, Epochs{}, 0, 1)
+		if _, got := c.Get(key, Epochs{}, 0); got != want {
+			t.Errorf("key of %d bytes: got kept %v, want %v", size, got, want)
+		}
+	}
+}
+
 func TestValueAppendIsTheDigestsEncoding(t *testing.T) {
 	for _, v := range []Value{Long(-7), Bool(true), Bool(false), String("a\x00b"), String(""), Set(Long(2), Long(1)), Record(map[string]Value{"x": String("y")})} {
 		var e encoder
