@@ -71,12 +71,16 @@ func TestSchemathesis(t *testing.T) {
 	s := openShop(t, DevConfig{Nodes: 1})
 	dir := t.TempDir()
 	config := "[parameters]\n\"path.tenant\" = \"" + s.Tenant.String() + "\"\n"
+	long := os.Getenv("CRETO_SCHEMATHESIS_LONG") != ""
+	if !long { // answers have random ids and times: requests that are made of them differ from run to run
+		config += "[phases.fuzzing]\nextra-data-sources.responses = false\nerror-feedback.enabled = false\n"
+	}
 	if err := os.WriteFile(filepath.Join(dir, "schemathesis.toml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	tokens := map[string]string{"read token": s.ReadToken}
 	extent := []string{"--phases", "fuzzing", "--max-examples", "8", "--seed", "1", "--generation-database", "none", "--no-shrink"}
-	if os.Getenv("CRETO_SCHEMATHESIS_LONG") != "" {
+	if long {
 		tokens["agent's token"], extent = s.token, []string{"--max-examples", "25"}
 	}
 	for name, token := range tokens {
