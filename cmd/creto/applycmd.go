@@ -128,6 +128,7 @@ func (a *app) applyCmd() *cobra.Command {
 				for _, c := range plan {
 					a.say("%s %s %s %s", c.Do, c.What, c.Name, c.To)
 				}
+				ctx = c.Context() // the timeout holds for the plan and for each step, not for whoever reads the plan
 				if !yes {
 					if err := a.agreed(ctx, len(plan)); err != nil {
 						return err
@@ -145,7 +146,9 @@ func (a *app) applyCmd() *cobra.Command {
 							return localError(fmt.Errorf("write %s: %w", filepath.Join(dir, idsFile), err))
 						}
 					}
-					if _, err := by.Do(ctx, c.kind, body, append([]creto.EventOption{creto.WithAccount(nhi.ID{})}, c.options...)...); err != nil {
+					step, cancel := context.WithTimeout(ctx, a.settings.timeout)
+					_, err = by.Do(step, c.kind, body, append([]creto.EventOption{creto.WithAccount(nhi.ID{})}, c.options...)...)
+					if cancel(); err != nil {
 						return fmt.Errorf("%s %s: %w", c.What, c.Name, err)
 					}
 					done = append(done, c.changeView)

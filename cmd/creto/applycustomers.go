@@ -73,7 +73,17 @@ func (a *app) planCustomers(ctx context.Context, cl *creto.Client, tenant nhi.ID
 	for _, c := range there {
 		unnamed[nhi.ID(c.GetAccount())] = c
 	}
-	var changed, created []change // in this order: an external id may go from an old customer to a new one
+	claimed := make(map[nhi.Digest]bool)
+	for _, c := range w.Customers {
+		b, err := c.body(tenant)
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range b.Externals {
+			claimed[d] = true
+		}
+	}
+	var released, changed, created []change // in this order: an external id may go from one customer to another
 	for _, c := range w.Customers {
 		account := func() nhi.ID {
 			if c.Account == "" {
@@ -95,6 +105,17 @@ func (a *app) planCustomers(ctx context.Context, cl *creto.Client, tenant nhi.ID
 			if err != nil {
 				return nil, err
 			}
+			was := customerBodyOf(old)
+			passesOn := func(d nhi.Digest) bool { return claimed[d] && !slices.Contains(b.Externals, d) }
+			if len(steps) > 0 && steps[0].kind != "" && slices.ContainsFunc(was.Externals, passesOn) {
+				was.Externals = slices.DeleteFunc(was.Externals, passesOn)
+				first := steps[0]
+				first.To, first.body = customerText(was), was.Encode
+				released, steps[0].From = append(released, first), first.To
+				if steps[0].To == first.To {
+					continue // nothing else changes
+				}
+			}
 			changed = append(changed, steps...)
 			continue
 		}
@@ -104,7 +125,7 @@ func (a *app) planCustomers(ctx context.Context, cl *creto.Client, tenant nhi.ID
 		step.options = append(c.addendum(), creto.WithAccount(tenant))
 		created = append(created, step)
 	}
-	plan := append(changed, created...)
+	plan := slices.Concat(released, changed, created)
 	for _, c := range there {
 		if unnamed[nhi.ID(c.GetAccount())] != nil {
 			plan = append(plan, change{changeView: changeView{"extra", "customer", idOf(c.GetId()), customerText(customerBodyOf(c)), ""}})

@@ -83,7 +83,7 @@ func exported(ctx context.Context, cl *creto.Client, tenant nhi.ID) (*wanted, ma
 				continue
 			}
 			q := &wantedQuota{
-				Account: name(id), Meter: c.GetMeter(), Period: c.GetPeriod(), Limit: c.GetLimitSet(), Mode: c.GetMode(), Anchor: uint8(c.GetAnchor()), Burst: c.GetBurst(),
+				Account: name(id), Meter: c.GetMeter(), Period: c.GetPeriod(), Limit: new(c.GetLimitSet()), Mode: c.GetMode(), Anchor: uint8(c.GetAnchor()), Burst: c.GetBurst(),
 				Each: c.Each, Beyond: c.GetBeyond(), Carry: c.GetCarry(), CarryLeast: c.GetCarryLeast(),
 			}
 			if c.GetUntilNs() != 0 {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -50,7 +50,7 @@ type wantedQuota struct {
 	Account    string   `json:"account,omitempty"` // path; none = the tenant
 	Meter      string   `json:"meter"`
 	Period     string   `json:"period"`
-	Limit      uint64   `json:"limit"`
+	Limit      *uint64  `json:"limit"`
 	Mode       string   `json:"mode,omitempty"` // default block
 	Anchor     uint8    `json:"anchor,omitempty"`
 	Thresholds []uint16 `json:"thresholds,omitempty"`
@@ -69,12 +69,15 @@ const idsFile = "creto.ids.yaml"
 
 // readWanted reads all YAML files of a folder as one.
 func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
-	if _, err := os.Stat(dir); err != nil {
-		return nil, nil, err
-	}
-	names, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, nil, err
+	}
+	var names []string
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".yaml" && e.Name() != "."+idsFile { // which an interrupted writeIDs leaves
+			names = append(names, filepath.Join(dir, e.Name()))
+		}
 	}
 	w, ids := &wanted{Accounts: make(map[string]*wantedAccount), Meters: make(map[string]*wantedMeter)}, make(map[string]nhi.ID)
 	for _, name := range names {
@@ -82,16 +85,11 @@ func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if b, err = asJSON(b); err != nil {
-			return nil, nil, fmt.Errorf("read %s: %w", name, err)
-		}
 		into := any(new(wanted))
 		if filepath.Base(name) == idsFile {
 			into = &ids
 		}
-		d := json.NewDecoder(bytes.NewReader(b))
-		d.DisallowUnknownFields()
-		if err := d.Decode(into); err != nil && !errors.Is(err, io.EOF) {
+		if err := decodeStrictly(b, into); err != nil {
 			return nil, nil, fmt.Errorf("read %s: %w", name, err)
 		}
 		if part, ok := into.(*wanted); ok {
@@ -103,7 +101,32 @@ func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
 	if len(names) == 0 {
 		return nil, nil, fmt.Errorf("no *.yaml in %s", dir)
 	}
-	return w, ids, errors.Join(w.check(), w.checkCustomers(), w.readPrices(dir))
+	if ids == nil { // the file says null
+		ids = make(map[string]nhi.ID)
+	}
+	return w, ids, errors.Join(w.check(ids), w.checkCustomers(), w.readPrices(dir))
+}
+
+// decodeStrictly reads YAML or JSON of which nothing is passed over: of two lists under one key the decoder would make a mixture.
+func decodeStrictly(text []byte, into any) error {
+	b, err := asJSON(text)
+	if err != nil {
+		return err
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(into); err != nil {
+		return err
+	}
+	if len(bytes.TrimSpace(b[d.InputOffset():])) > 0 {
+		return errors.New("something follows the document")
+	}
+	d = json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	if key := price.RepeatedKey(d); key != "" {
+		return fmt.Errorf("the key %s stands twice in one mapping", key)
+	}
+	return nil
 }
 
 func (w *wanted) add(part *wanted) error {
@@ -129,7 +152,8 @@ func (w *wanted) add(part *wanted) error {
 }
 
 // check refuses what cannot be made, before anything is.
-func (w *wanted) check() error {
+func (w *wanted) check(ids map[string]nhi.ID) error {
+	paths := make(map[nhi.ID]string)
 	for _, name := range slices.Sorted(maps.Keys(w.Accounts)) {
 		a := w.Accounts[name]
 		if a == nil || name == "" || path.Clean(name) != name || strings.HasPrefix(name, "/") || strings.HasPrefix(name, ".") {
@@ -138,19 +162,36 @@ func (w *wanted) check() error {
 		if up := path.Dir(name); up != "." && w.Accounts[up] == nil {
 			return fmt.Errorf("account %s: there is no account %s in the files", name, up)
 		}
+		body, err := kind.AccountBody{ID: nhi.ID{1}, Type: a.Type}.Encode()
+		if err == nil {
+			_, err = kind.DecodeAccountBody(body)
+		}
+		if err != nil {
+			return fmt.Errorf("account %s: %w", name, err)
+		}
+		if other, taken := paths[ids[name]]; taken && !ids[name].IsZero() {
+			return fmt.Errorf("accounts %s and %s have the same id in %s", other, name, idsFile)
+		}
+		paths[ids[name]] = name
 	}
-	seen := make(map[string]bool)
+	type place struct {
+		account, meter string
+		period         kind.Period // one for all rolling windows of hours, one for those of days
+	}
+	seen := make(map[place]string)
 	for _, q := range w.Quotas {
 		if q.Account != "" && w.Accounts[q.Account] == nil {
 			return fmt.Errorf("quota %s: there is no account %s in the files", q.name(), q.Account)
 		}
-		if seen[q.name()] {
-			return fmt.Errorf("quota %s stands there twice", q.name())
-		}
-		seen[q.name()] = true
-		if _, err := q.body(nhi.ID{1}); err != nil {
+		b, err := q.body(nhi.ID{1})
+		if err != nil {
 			return fmt.Errorf("quota %s: %w", q.name(), err)
 		}
+		at := place{q.Account, q.Meter, b.Period}
+		if other, taken := seen[at]; taken {
+			return fmt.Errorf("quota %s takes the place of %s, which is in the files too", q.name(), other)
+		}
+		seen[at] = q.name()
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.Meters)) {
 		if _, err := w.Meters[name].body(name, 1); err != nil {
@@ -211,12 +252,15 @@ func wantedDigest(text string) (nhi.Digest, error) {
 func (q *wantedQuota) name() string { return q.Account + ":" + q.Meter + "/" + q.Period }
 
 func (q *wantedQuota) body(account nhi.ID) (*kind.QuotaBody, error) {
+	if q.Limit == nil {
+		return nil, errors.New("has no limit; 0 allows nothing")
+	}
 	b := &kind.QuotaBody{
-		Account: account, Meter: q.Meter, Limit: q.Limit, Mode: kind.Block, Anchor: q.Anchor, Thresholds: q.Thresholds, Burst: q.Burst, Each: q.Each, Beyond: q.Beyond,
+		Account: account, Meter: q.Meter, Limit: *q.Limit, Mode: kind.Block, Anchor: q.Anchor, Thresholds: q.Thresholds, Burst: q.Burst, Each: q.Each, Beyond: q.Beyond,
 		Reason: q.reason,
 	}
 	var ok bool
-	if b.Period, b.Last, ok = kind.ParseSpan(q.Period); !ok {
+	if b.Period, b.Last, ok = kind.ParseSpan(q.Period); !ok || b.Period.Span(b.Last) != q.Period {
 		return nil, fmt.Errorf("period %q is not known", q.Period)
 	}
 	if q.Mode != "" {

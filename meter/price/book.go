@@ -151,7 +151,7 @@ func ParseBook(b []byte) (*Book, error) {
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, &BookError{Problem: "something follows the book"}
 	}
-	if key := repeated(json.NewDecoder(bytes.NewReader(b))); key != "" {
+	if key := RepeatedKey(json.NewDecoder(bytes.NewReader(b))); key != "" {
 		return nil, &BookError{Problem: "the key " + key + " stands twice in one object"}
 	}
 	if err := book.Check(); err != nil {
@@ -160,9 +160,9 @@ func ParseBook(b []byte) (*Book, error) {
 	return &book, nil
 }
 
-// repeated returns a key that an object of well-formed JSON has twice, in whatever case, "" if there is none. Two readers of such
+// RepeatedKey returns a key that an object of well-formed JSON has twice, in whatever case, "" if there is none. Two readers of such
 // a text could see two prices.
-func repeated(d *json.Decoder) string {
+func RepeatedKey(d *json.Decoder) string {
 	t, _ := d.Token()
 	if t != json.Delim('{') && t != json.Delim('[') {
 		return ""
@@ -177,7 +177,7 @@ func repeated(d *json.Decoder) string {
 			}
 			seen[name] = true
 		}
-		if key := repeated(d); key != "" {
+		if key := RepeatedKey(d); key != "" {
 			return key
 		}
 	}
