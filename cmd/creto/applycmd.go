@@ -169,7 +169,7 @@ func (a *app) agreed(ctx context.Context, n int) error {
 		return usageError(errors.New("there is no terminal to ask at"), "look with `creto diff`, and apply with --yes")
 	}
 	answer, err := a.ask(ctx, in, fmt.Sprintf("Make these %d changes? Type \"yes\": ", n), false)
-	if err == nil && answer != "yes" {
+	if err == nil && strings.TrimSpace(answer) != "yes" {
 		err = localError(errors.New("nothing was changed"))
 	}
 	return err

@@ -119,3 +119,15 @@ func TestPassphraseInterrupted(t *testing.T) {
 		t.Errorf("got code %d, %q", code, stderr.String())
 	}
 }
+
+func TestApplyTakesYesForAnAnswer(t *testing.T) {
+	for typed, want := range map[string]bool{"yes\n": true, "no\n": false, "\n": false} {
+		person, program := newTerminal(t)
+		if _, err := person.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		if err := (&app{in: program, err: new(bytes.Buffer)}).agreed(t.Context(), 1); (err == nil) != want {
+			t.Errorf("%q: got %v, want agreement %v", typed, err, want)
+		}
+	}
+}
