@@ -17,6 +17,8 @@ func TestMetersOfOtherSystems(t *testing.T) {
 		{Name: "tokens", Kind: "prompt", Property: "n", Aggregation: kind.Sum, Filters: paid},
 		{Name: "prompts", Kind: "prompt", Aggregation: kind.Count},
 		{Name: "users", Kind: "prompt", Property: "user", Aggregation: kind.UniqueCount, Filters: paid},
+		{Name: "prompt", Kind: "chat", Aggregation: kind.Count},
+		{Name: "direct", Kind: kind.Usage, Property: "n", Aggregation: kind.Sum},
 		{Name: "gone", Kind: "prompt", Aggregation: kind.Count},
 		{Name: "accounts", Kind: kind.Account, Aggregation: kind.Count},
 		{Name: "voids", Kind: "system.void", Aggregation: kind.Count},
@@ -60,7 +62,10 @@ func TestMetersOfOtherSystems(t *testing.T) {
 			}
 		}
 	}
-	if diff := cmp.Diff(map[string][]string{"prompt": {"prompts", "tokens", "users"}}, got); diff != "" {
+	want := map[string][]string{
+		"prompt": {"prompts", "tokens", "users"}, "chat": {"prompt"}, "prompts": {"prompts"}, "tokens": {"tokens"}, "users": {"users"}, "direct": {"direct"},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("sources (-want +got):\n%s", diff)
 	}
 }
