@@ -93,7 +93,7 @@ func Measure(ctx context.Context, m *meter.Meter, s *ledger.Snapshot, t ledger.T
 	if err != nil {
 		return nil, err
 	}
-	summed, err := w.sums(m, now)
+	summed, err := w.sums(ctx, m, since, now)
 	switch {
 	case err != nil || summed:
 	case w.rule.Kind != "":
@@ -125,6 +125,7 @@ type measuring struct {
 	loc    *time.Location
 	first  uint64 // leaves [first, end) are the window's
 	end    uint64
+	scaled uint64            // those before it may be of another scale; 0 = none
 	void   bool              // one of them is void
 	back   map[uint64]uint64 // those that are void or reversed
 	until  int64             // where the answer ends
@@ -163,16 +164,12 @@ func (w *measuring) begin(m *meter.Meter) (err error) {
 	if w.rule.Aggregation == kind.WeightedSum && (q.Window != 0 || q.Minutes) {
 		return &kind.InvalidError{Field: "window", Reason: "does not go with a weighted sum: ask for one period at a time"}
 	}
-	changed := uint64(0)
 	meters.Back(w.v, []byte(q.Meter), last, func(_ *row, since uint64) bool {
 		if since > w.first && since > 0 && meaning(w.v, q.Meter, since-1).Scale != w.said.Scale {
-			changed = since
+			w.scaled = since
 		}
-		return changed == 0 && since > w.first
+		return w.scaled == 0 && since > w.first
 	})
-	if changed != 0 {
-		return &ScaleError{Meter: q.Meter, Index: changed}
-	}
 	return nil
 }
 
@@ -203,16 +200,20 @@ func (w *measuring) read(ctx context.Context, first uint64) error {
 	if err != nil || end == w.end {
 		return err
 	}
-	raw, err := w.snap.Leaf(w.tenant.Slot, end)
+	w.until, err = w.timeOf(end)
+	return err
+}
+
+func (w *measuring) timeOf(index uint64) (int64, error) {
+	raw, err := w.snap.Leaf(w.tenant.Slot, index)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	leaf, err := verify.DecodeLeaf(raw)
 	if err != nil {
-		return fmt.Errorf("read leaf %d: %w", end, err)
+		return 0, fmt.Errorf("read leaf %d: %w", index, err)
 	}
-	w.until = leaf.Time
-	return nil
+	return leaf.Time, nil
 }
 
 // list reads the events of the definition's kind, which may be few among many.
@@ -267,6 +268,9 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 		if under, err := w.isUnder(e); err != nil || !under {
 			return err
 		}
+	}
+	if e.Index < w.scaled {
+		return &ScaleError{Meter: w.q.Meter, Index: w.scaled}
 	}
 	r, err := w.row(e.Leaf.Time, dims)
 	if err != nil {

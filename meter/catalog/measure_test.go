@@ -235,3 +235,32 @@ func TestDaysOfAQuestionFollowSummerTime(t *testing.T) {
 		t.Errorf("got %s, %v, want %s", got, err, want)
 	}
 }
+
+// A definition with a scale stands in a question's way only if the name was used before it.
+func TestScaleOfAFirstDefinition(t *testing.T) {
+	f, org, _ := measured(t)
+	use := func(name string) {
+		s := f.Event(f.Authority, kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: name, N: 1501}}})
+		s.Event.Account = org
+		f.Accepted(f.Submit(s)...)
+	}
+	for _, tt := range []struct {
+		name  string
+		early bool
+		pause time.Duration
+	}{{"a", false, 0}, {"b", false, time.Hour}, {"c", true, 0}, {"d", true, time.Hour}} {
+		if tt.early {
+			use(tt.name)
+		}
+		f.Advance(tt.pause)
+		f.Accepted(f.Submit(f.Event(f.Authority, kind.MeterDefine, kind.MeterBody{Name: tt.name, Version: 1, Unit: "GB", Scale: 3, Aggregation: kind.Sum}))...)
+		f.Advance(tt.pause)
+		use(tt.name)
+		for _, most := range []uint64{0, MaxLeaves} { // by sums, and by events
+			got, err := ask(t, f, Question{Meter: tt.name, most: most})
+			if _, mixed := errors.AsType[*ScaleError](err); mixed != tt.early || !mixed && got != "=1.501/1" {
+				t.Errorf("%+v, %d leaves: got %q, %v, want 1.501 unless it was used early", tt, most, got, err)
+			}
+		}
+	}
+}

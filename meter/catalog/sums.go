@@ -1,8 +1,11 @@
 package catalog
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/meter"
@@ -12,7 +15,7 @@ import (
 
 // sums answers from what the meter adds up by the hour, and says whether it could: the question is about whole hours, for a sum or a count of
 // a quantity, and not about what events say besides. Then its cost does not grow with the number of events, and pruned ones count.
-func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
+func (w *measuring) sums(ctx context.Context, m *meter.Meter, whole uint64, now int64) (bool, error) {
 	d, q := &w.rule, w.q
 	counts := d.Aggregation == kind.Count && d.Quantity != ""
 	if d.Aggregation != kind.Sum && !counts || d.Kind != "" || len(d.Filters)+len(q.Filters)+len(q.GroupBy) > 0 || w.void || q.most > 0 {
@@ -43,6 +46,9 @@ func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
 	if err != nil || !s.Exact {
 		return false, err
 	}
+	if one, err := w.oneScale(ctx, m, u, whole, now); err != nil || !one {
+		return false, err
+	}
 	for _, r := range s.Rows {
 		if u.ByAccount && !w.isBelow(r.Account) {
 			continue
@@ -54,6 +60,44 @@ func (w *measuring) sums(m *meter.Meter, now int64) (bool, error) {
 		row.AddSum(r.Sum, r.Count)
 	}
 	return true, nil
+}
+
+// oneScale says whether the sums of u are known to hold nothing from before the meter got its scale. Sums do not tell within the hour of the change,
+// so its events are read, which are all there from the leaf whole on.
+func (w *measuring) oneScale(ctx context.Context, m *meter.Meter, u meter.UsageQuery, whole uint64, now int64) (bool, error) {
+	if w.scaled == 0 {
+		return true, nil
+	}
+	mixed := &ScaleError{Meter: w.q.Meter, Index: w.scaled}
+	at, err := w.timeOf(w.scaled)
+	if err != nil && w.scaled < whole {
+		return false, mixed
+	}
+	if err != nil {
+		return false, err
+	}
+	usedBefore := func(to int64) (bool, error) {
+		if u.To, u.Window = to, 0; to <= u.From {
+			return false, nil
+		}
+		s, err := m.QueryUsage(w.v, u, now)
+		return err == nil && slices.ContainsFunc(s.Rows, func(r meter.UsageRow) bool { return r.Count > 0 && (!u.ByAccount || w.isBelow(r.Account)) }), err
+	}
+	hour := meter.InstanceAt(kind.Hour, 0, cmp.Or(w.loc, time.UTC), at)
+	if used, err := usedBefore(hour.End); err != nil || !used {
+		return err == nil, err
+	}
+	if used, err := usedBefore(hour.Start); err != nil || used {
+		return false, cmp.Or[error](err, mixed)
+	}
+	first, err := w.snap.IndexAt(w.tenant.Slot, hour.Start)
+	if err != nil || first < whole {
+		return false, cmp.Or[error](err, mixed)
+	}
+	before := *w
+	before.end = w.scaled
+	err = before.read(ctx, first) // fails at the first event that counts
+	return err == nil && before.until == complete, err
 }
 
 // MaxLeaves is how many leaves a question without Progress reads that cannot be answered from sums.
