@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -69,6 +70,7 @@ func (a *app) tokenCreateCmd() *cobra.Command {
 
 With --agent, whoever knows it records usage for that agent or service, under one delegation link (--under) and, if named, for one
 account: the node that is asked signs. It reads nothing, and ends after 90 days unless --ttl says otherwise, a year at most.
+Events name an account by its id (kind usage), or a customer or subscription by an external id (kind usage.external).
 
 Without --agent it lets read the tenant's log, and submit events that somebody else has signed; with --role it lets do only what these
 roles may (creto role show).`,
@@ -104,7 +106,10 @@ roles may (creto role show).`,
 				}
 			}
 			if len(b.Actions) == 0 {
-				b.Actions = []string{"usage"}
+				b.Actions = []string{kind.Usage}
+				if b.Account.IsZero() && b.Link.IsZero() { // it may charge every account, so by any of its names
+					b.Actions = append(b.Actions, kind.ExternalUsage)
+				}
 			}
 			slices.Sort(b.Actions)
 			return a.act(c.Context(), byAuthority, func(ctx context.Context, w *actor) error {
@@ -125,7 +130,7 @@ roles may (creto role show).`,
 	f.StringVar(&o.agent, "agent", "", "the agent or service that it speaks for")
 	f.StringVar(&o.under, "under", "", "the delegation link that the agent acts under")
 	f.StringVar(&o.account, "account", "", "the only account that it charges (default: each event says which)")
-	f.StringSliceVar(&o.kinds, "kind", nil, "a kind of events that it records; may be repeated (default: usage)")
+	f.StringSliceVar(&o.kinds, "kind", nil, "a kind of events that it records; may be repeated (default: usage and usage.external; with --account or --under, usage)")
 	f.StringSliceVar(&o.held, "role", nil, "a role that a read token gives; may be repeated (default: everything that can be read)")
 	f.DurationVar(&o.ttl, "ttl", 0, "how long it is valid (default: 90 days for an agent's, until it is revoked for a read token)")
 	return c

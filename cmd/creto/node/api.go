@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -48,7 +49,7 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 		return nil, err
 	}
 	h, err := rest.New(context.Background(), rest.Config{
-		Conn: a.conn, Token: s.liveToken, Resolver: rest.Catalogue{Sources: s.fedMeters},
+		Conn: a.conn, Token: s.liveToken, Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters},
 		Opens: func(ctx context.Context, tenant nhi.ID, token string) bool {
 			return len(token) <= maxToken && s.seen(ctx, func() bool { return s.tokenRoles(tenant, []byte(token)) != 0 })
 		},
@@ -68,6 +69,26 @@ func (s *Server) fedMeters(ctx context.Context, tenant nhi.ID) (out map[string][
 		return err
 	})
 	return out, toStatus(ctx, s.log, "meters of events", err)
+}
+
+// noAccount says that a tenant has no account of an id; where the state cannot be read, that is left to Apply. It needs no barrier: a request has passed
+// that of fedMeters.
+func (s *Server) noAccount(tenant, id nhi.ID) bool {
+	snap, err := s.ledger.Read()
+	if err != nil {
+		return false
+	}
+	defer snap.Close()
+	t, err := snap.Tenant(tenant)
+	if err != nil {
+		return false
+	}
+	v, err := snap.View(t)
+	if err != nil {
+		return false
+	}
+	_, ok := meter.LookupAccount(v, id)
+	return !ok && id != tenant
 }
 
 // seen looks a second time, with a barrier between: what this node does not know may be what it has not heard of yet.

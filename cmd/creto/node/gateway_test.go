@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -289,6 +290,39 @@ func TestUsageOfAnotherAccountIsNoRepetition(t *testing.T) {
 		}
 		if again := sent(nhi.ID{}, &cretov1.Usage{Intent: intent, Account: one[:]}); again.Gateway.Intent != first.Gateway.Intent {
 			t.Errorf("%s, the same account under another token: got another intent", name)
+		}
+	}
+}
+
+// The drop-in paths charge the same account and meter by each of their names, and say what a token lacks.
+func TestDropInsResolveNames(t *testing.T) {
+	s := openShop(t, DevConfig{Nodes: 1})
+	both, external := s.agentToken(s.service, "usage", "usage.external"), s.agentToken(s.service, "usage.external")
+	alike := nhi.ID{77}.String() // an external id that looks like an account's
+	s.byAuthority(meterkind.CustomerSet, &meterkind.CustomerBody{
+		ID: nhi.ID{5}, Account: s.account, Currency: "EUR", Externals: []nhi.Digest{meterkind.External(s.Tenant, meterkind.ExternalCustomer, alike)},
+	})
+	s.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "prompt_tokens", Version: 1, Unit: "token", Kind: "prompt", Property: "tokens", Aggregation: meterkind.Sum})
+	const (
+		head      = "/api/v1/events\nAuthorization: Bearer %s\nContent-Type: application/json\n"
+		lago      = "POST /lago" + head + `{"event":{"transaction_id":%q,"external_subscription_id":%q,"code":"prompt_tokens","properties":{"tokens":200000}}}`
+		openMeter = "POST /openmeter" + head + `{"specversion":"1.0","source":"s","id":%q,"subject":%q,"type":"prompt","data":{"tokens":7}}`
+	)
+	for _, tt := range []struct {
+		name, form, token, id, payer, answer string
+		adds                                 uint64
+	}{
+		{"a meter's name as the code", lago, s.token, "a", s.account.String(), "200", 200_000},
+		{"an account's id", openMeter, both, "b", s.account.String(), "204", 7},
+		{"again under another token", openMeter, s.token, "b", s.account.String(), "204", 0},
+		{"an external id", openMeter, both, "c", alike, "204", 7},
+		{"a token without external ids", lago, s.token, "d", "sub_1", "--kind usage.external", 0},
+		{"a token for nothing else", openMeter, external, "e", s.account.String(), "cannot charge by its id", 0},
+	} {
+		before := s.spent("prompt_tokens")
+		got := exchange(t, s.Servers()[0].APIURL(), fmt.Sprintf(tt.form, tt.token, tt.id, tt.payer))
+		if n := s.spent("prompt_tokens") - before; n != tt.adds || !strings.Contains(got, tt.answer) {
+			t.Errorf("%s: got %d tokens and %s, want %d and %s", tt.name, n, got, tt.adds, tt.answer)
 		}
 	}
 }

@@ -202,7 +202,7 @@ func (h *handler) fromLago(ctx context.Context, c caller, raw json.RawMessage, e
 	}
 	payer, err := h.Resolver.Payer(ctx, c.tenant, c.token, kind.ExternalSubscription, e.Subscription)
 	if err != nil {
-		return nil, details{"external_subscription_id": {"subscription_not_found"}}
+		return nil, details{"external_subscription_id": {"subscription_not_found", err.Error()}}
 	}
 	properties, err := e.all()
 	if err != nil {

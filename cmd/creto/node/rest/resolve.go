@@ -56,25 +56,40 @@ func (u *Used) check() error {
 	return err
 }
 
-// ErrUnknownAccount says that an external id leads to no account.
-var ErrUnknownAccount = errors.New("names no account")
+// Errors of names that a token cannot charge.
+var (
+	ErrUnknownAccount = errors.New("names no account, and the token takes no external ids: make one with --kind usage --kind usage.external")
+	ErrOnlyExternal   = errors.New("is an account that the token cannot charge by its id: make one with --kind usage --kind usage.external, without --account")
+	ErrNoPayer        = errors.New("names no account")
+)
 
-// Plain resolves with what the ledger knows of itself. Under a token for usage.external the ledger finds out whom an external id names, and keeps what an
-// unknown one has used. Under any other an external id is an account's id or, where the token charges one account only, that account under whatever
+// Plain resolves with what the ledger knows of itself. An account's id names that account. Under a token for usage.external the ledger finds out whom
+// anything else names, and keeps what an unknown name has used. Any other token that charges one account only charges it under whatever
 // name. A code is the name of a meter, whose quantity is the property "value", a whole number, or 1 without it. Other properties are
 // recorded as dimensions.
-type Plain struct{}
+type Plain struct {
+	// NoAccount says that an id is known to be none of the tenant's accounts: an external id may look like one. Optional.
+	NoAccount func(tenant, id nhi.ID) bool
+}
 
 // Payer implements Resolver.
-func (Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort kind.Sort, external string) (Payer, error) {
+func (p Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort kind.Sort, external string) (Payer, error) {
+	id, err := nhi.ParseID(external)
 	if by.Covers(kind.ExternalUsage) && (by.Account.IsZero() || by.Account == tenant) && external != "" {
-		return Payer{Sort: sort, External: external}, nil
+		if err != nil || p.NoAccount != nil && p.NoAccount(tenant, id) {
+			return Payer{Sort: sort, External: external}, nil
+		}
+		if !by.Covers(kind.Usage) || !by.Account.IsZero() && by.Account != id {
+			return Payer{}, ErrOnlyExternal
+		}
 	}
-	if !by.Account.IsZero() {
+	switch {
+	case !by.Account.IsZero():
 		return Payer{Account: by.Account}, nil
-	}
-	if id, err := nhi.ParseID(external); err == nil {
+	case err == nil:
 		return Payer{Account: id}, nil
+	case external == "":
+		return Payer{}, ErrNoPayer
 	}
 	return Payer{}, ErrUnknownAccount
 }
