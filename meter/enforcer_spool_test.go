@@ -2,7 +2,9 @@ package meter_test
 
 import (
 	"errors"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -83,12 +85,12 @@ func TestFullSpoolRefusesReports(t *testing.T) {
 		}
 		a.cutOff(nil)
 		time.Sleep(5 * time.Second)
-		if s := e.Status(); s.Reports != 0 || s.Refused != kept-5 {
-			t.Errorf("got %+v, want %d refused by the quota", s, kept-5)
+		if s := e.Status(); s.Reports != 0 || s.Refused != 0 {
+			t.Errorf("got %+v, want all taken", s)
 		}
 		end()
-		if c := w.counter(); c.Charged != 5 {
-			t.Errorf("got %+v, want 5 charged", c)
+		if c := w.counter(); c.Charged != 5 || c.Over != uint64(kept-5) {
+			t.Errorf("got %+v, want 5 charged and the rest over", c)
 		}
 	})
 }
@@ -164,5 +166,58 @@ func TestNothingBeyondALeaseWhileTheLedgerAnswers(t *testing.T) {
 			t.Error("a unit was spent after the lease's time, although the ledger answers")
 		}
 		a.cutOff(nil)
+	})
+}
+
+// A report beyond the limit counts in full and leaves nothing to spend, not even the rest of the lease.
+func TestReportBeyondTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.limit(10_000, kind.Block)
+		a := w.agent("agent")
+		e, end := a.run(enforce.Config{Journal: filepath.Join(t.TempDir(), "journal")})
+		defer end()
+		b := e.Budget(a.account, "tok")
+		if err := b.Spend(t.Context(), 10); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if err := b.Report(t.Context(), 20_000); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if _, denied := errors.AsType[*enforce.DeniedError](b.Spend(t.Context(), 1)); !denied {
+			t.Error("a unit after the report was not denied")
+		}
+		end()
+		if c := w.counter(); c.Charged != 10_000 || c.Over != 10_010 {
+			t.Errorf("got %+v, want 10,000 charged and 10,010 over", c)
+		}
+	})
+}
+
+// Before an upgrade is finalized a report counts if there is room, and the log says in words what was refused.
+func TestReportsAtTheFirstLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldAt(t, 1)
+		w.limit(10, kind.Block)
+		a := w.agent("agent")
+		var log strings.Builder
+		e, end := a.run(enforce.Config{Journal: filepath.Join(t.TempDir(), "journal"), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		defer end()
+		for _, n := range []uint64{7, 20} {
+			if err := e.Budget(a.account, "tok").Report(t.Context(), n); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		end()
+		if c, s := w.counter(), e.Status(); c.Charged != 7 || s != (enforce.Status{Refused: 1}) {
+			t.Errorf("got %+v and %+v, want 7 charged and one report refused", c, s)
+		}
+		if want := "meter=tok n=20 dims=[] outcome=quota_exhausted"; !strings.Contains(log.String(), want) {
+			t.Errorf("got log %q, want %q in it", log.String(), want)
+		}
 	})
 }

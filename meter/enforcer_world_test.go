@@ -33,8 +33,13 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
+	return newWorldAt(t, 2)
+}
+
+func newWorldAt(t *testing.T, level uint32) *world {
+	t.Helper()
 	w := &world{t: t, m: meter.New(), team: ledgertest.ID("team"), began: time.Now()}
-	w.f = ledgertest.NewWith(t, ledgertest.Options{Kinds: w.m.Kinds(), Level: 2, Config: func(c *ledger.Config) {
+	w.f = ledgertest.NewWith(t, ledgertest.Options{Kinds: w.m.Kinds(), Level: level, Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})
 	w.hub = recall.NewHub(w.m)

@@ -214,8 +214,18 @@ func (j *journal) oldest() (seq uint64, r *signed, err error) {
 }
 
 // forget drops answered reports, and returns the oldest that still wait.
-func (j *journal) forget(seq uint64) (next *signed, err error) {
-	err = j.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketReports).Delete(key(seq)) })
+// If instead is not nil it takes their place, in the same write.
+func (j *journal) forget(seq uint64, instead *signed) (next *signed, err error) {
+	err = j.db.Update(func(tx *bbolt.Tx) error {
+		if instead == nil {
+			return tx.Bucket(bucketReports).Delete(key(seq))
+		}
+		b, err := canon.Marshal(instead)
+		if err != nil {
+			return err
+		}
+		return tx.Bucket(bucketReports).Put(key(seq), b)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("forget reports in the journal: %w", err)
 	}

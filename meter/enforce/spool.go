@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -23,8 +24,8 @@ var (
 )
 
 // Report says that n units were used although nothing was held for them, such as while the ledger was away. Once it returns nil they are on
-// disk, signed, and the ledger learns of them once, whatever crashes. Units that a lease has are taken from it; those of others count as any
-// usage without a lease, which a quota that blocks may refuse: that is logged, and Status counts it. With an error nothing was kept.
+// disk, signed, and the ledger learns of them once, whatever crashes. Units that a lease has are taken from it; others are recorded as having
+// happened, which no quota refuses. A refusal by policy or for want of authority is logged, and Status counts it. With an error nothing was kept.
 func (b *Budget) Report(ctx context.Context, n uint64) error {
 	return b.report(ctx.Done(), n)
 }
@@ -37,9 +38,14 @@ func (b *Budget) report(giveUp <-chan struct{}, n uint64) error {
 		return nil
 	}
 	p := b.pool
-	body, err := kind.UsageBody{Quantities: []verify.Quantity{{Meter: p.meter, N: n}}, Dims: p.dimensions()[b.slot]}.Encode()
+	body, err := kind.UsageBody{Quantities: []verify.Quantity{{Meter: p.meter, N: n}}, Dims: p.dimensions()[b.slot], Happened: true}.Encode()
 	if err != nil {
 		return &DeniedError{Meter: p.meter, Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Hint: err.Error()}}
+	}
+	// What is left of a lease that is too small goes back first, so that the report uses it up.
+	if l := p.lease.Load(); l != nil && n > l.remaining() && !p.e.away(p.e.now()) && p.lease.CompareAndSwap(l, nil) {
+		p.e.held.stopped.add(opening{p, l})
+		p.e.todo.signal()
 	}
 	return p.e.keep(giveUp, &note{event: Event{Kind: kind.Usage, Account: p.account, Body: body}})
 }
@@ -189,13 +195,41 @@ func (e *Enforcer) sendReports(ctx context.Context) error {
 		return err
 	}
 	refused := 0
-	for i := range results {
-		if !results[i].Outcome.Accepted() {
-			refused++
-			e.cfg.Logger.Error("ledger does not take a report", "account", r.Events[i].Account, "outcome", results[i].Outcome.String(), "body", r.Events[i].Body)
+	var asks []*note
+	for i, res := range results {
+		if res.Outcome.Accepted() {
+			continue
 		}
+		ev := r.Events[i]
+		b, err := kind.DecodeUsageBody(ev.Body)
+		if err != nil {
+			return fmt.Errorf("read report in the journal: %w", err)
+		}
+		reason := ""
+		if why, err := kind.DecodeRefusal(res.Detail); err == nil {
+			reason = why.Hint
+		}
+		if tooNew := b.First(); tooNew != nil && reason == tooNew.Error() { // at feature level 1 usage can only be asked for
+			b.Happened = false
+			if ev.Body, err = b.Encode(); err != nil {
+				return err
+			}
+			asks = append(asks, &note{event: ev})
+			continue
+		}
+		refused++
+		e.cfg.Logger.Error("ledger does not take a report", "account", ev.Account, "meter", b.Quantities[0].Meter, "n", b.Quantities[0].N, "dims", b.Dims,
+			"outcome", res.Outcome.String(), "reason", reason)
 	}
-	next, err := e.journal.forget(seq)
+	var instead *signed
+	if len(asks) > 0 {
+		if instead, err = e.signReports(asks); err != nil {
+			return err
+		}
+		instead.Time = r.Time
+		e.backlog.fits(instead, math.MaxInt64)
+	}
+	next, err := e.journal.forget(seq, instead)
 	if err != nil {
 		return err
 	}
