@@ -46,7 +46,7 @@ type change struct {
 }
 
 const filesHelp = `
-Accounts, meters, quotas, customers and prices by name, in the *.yaml files of a folder:
+Accounts, meters, quotas, customers and prices by name, in the *.yaml and *.yml files of a folder:
 
   accounts:
     search: {type: team}
@@ -261,7 +261,7 @@ func planAccounts(tenant nhi.ID, w *wanted, ids map[string]nhi.ID, there map[nhi
 		}
 		plan = append(plan, change{changeView: changeView{"create", "account", name, "", w.Accounts[name].Type}, kind: kind.Account, body: func() ([]byte, error) {
 			return kind.AccountBody{ID: id, Type: w.Accounts[name].Type, Parent: above()}.Encode()
-		}, note: func() { ids[name] = id }})
+		}, note: func() { ids[name] = id }, options: nameAddendum(path.Base(name))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(ids)) {
 		if id := ids[name]; w.Accounts[name] == nil && there[id] != nil {

@@ -75,7 +75,7 @@ func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if filepath.Ext(e.Name()) == ".yaml" && e.Name() != "."+idsFile { // which an interrupted writeIDs leaves
+		if ext := filepath.Ext(e.Name()); (ext == ".yaml" || ext == ".yml") && e.Name() != "."+idsFile { // which an interrupted writeIDs leaves
 			names = append(names, filepath.Join(dir, e.Name()))
 		}
 	}
@@ -99,7 +99,7 @@ func readWanted(dir string) (*wanted, map[string]nhi.ID, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, nil, fmt.Errorf("no *.yaml in %s", dir)
+		return nil, nil, fmt.Errorf("no *.yaml or *.yml in %s", dir)
 	}
 	if ids == nil { // the file says null
 		ids = make(map[string]nhi.ID)
