@@ -66,7 +66,7 @@ func billed(input, output uint64) (in, out, net, total *big.Rat) {
 	out = new(big.Rat).Mul(units(output), big.NewRat(15, 1))
 	sum := new(big.Rat).Add(in, out)
 	net = cents(sum)
-	total = new(big.Rat).Add(net, cents(new(big.Rat).Mul(sum, big.NewRat(19, 100))))
+	total = new(big.Rat).Add(net, cents(new(big.Rat).Mul(net, big.NewRat(19, 100)))) // of the net amount as it is printed
 	return in, out, net, total
 }
 
