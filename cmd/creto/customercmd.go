@@ -34,6 +34,10 @@ type customerView struct {
 
 func (v customerView) quietID() string { return v.ID }
 
+func (v *customerView) setPersonal(p personal) {
+	v.Name, v.Email, v.Address, v.TaxID, v.ExternalIDs = p.Name, p.Email, p.Address, p.TaxID, p.ExternalIDs
+}
+
 // heldRow is an account with what was used before anybody knew whose it was.
 type heldRow struct {
 	Account  string `json:"account"`
@@ -196,7 +200,7 @@ func (a *app) customerListCmd() *cobra.Command {
 						return nil, "", err
 					}
 					rows := mapped(r.GetCustomers(), customerOf)
-					return rows, r.GetNextCursor(), withNames(ctx, a, cl, tenant, rows, func(v *customerView) (count, *string) { return v.Since, &v.Name })
+					return rows, r.GetNextCursor(), withPersonal(ctx, a, cl, tenant, rows, func(v *customerView) (count, func(personal)) { return v.Since, v.setPersonal })
 				})
 			})
 		},
@@ -224,7 +228,7 @@ func (a *app) customerShowCmd() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				v.Name, v.Email, v.Address, v.TaxID, v.ExternalIDs = p.Name, p.Email, p.Address, p.TaxID, p.ExternalIDs
+				v.setPersonal(p)
 				v.Held = mapped(r.GetHeld(), func(h *cretov1.HeldAccount) heldRow {
 					return heldRow{idOf(h.GetAccount()), count(h.GetFirstIndex()), count(h.GetLastIndex()), count(h.GetEvents()), count(h.GetAssignedIndex())}
 				})

@@ -76,20 +76,28 @@ func beside(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, 
 
 // withNames writes into rows what each is called: what stands beside the leaf that at returns. Where the caller may not see it, it stays empty.
 func withNames[T identified](ctx context.Context, a *app, cl *creto.Client, tenant []byte, rows []T, at func(*T) (leaf count, into *string)) error {
+	return withPersonal(ctx, a, cl, tenant, rows, func(row *T) (count, func(personal)) {
+		leaf, into := at(row)
+		return leaf, func(p personal) { *into = p.Name }
+	})
+}
+
+// withPersonal is withNames for all that stands beside the leaf.
+func withPersonal[T identified](ctx context.Context, a *app, cl *creto.Client, tenant []byte, rows []T, at func(*T) (leaf count, set func(personal))) error {
 	if a.settings.quiet {
 		return nil // only ids are shown
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(8)
 	for i := range rows {
-		leaf, into := at(&rows[i])
+		leaf, set := at(&rows[i])
 		id, err := nhi.ParseID(rows[i].quietID())
 		if err != nil {
 			return err
 		}
 		g.Go(func() error {
 			p, err := beside(ctx, cl, tenant, uint64(leaf), id[:])
-			*into = p.Name
+			set(p)
 			if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
 				return nil // pruned
 			}

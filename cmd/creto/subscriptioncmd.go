@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -111,29 +113,21 @@ func (a *app) planSetCmd() *cobra.Command {
 		Use: "set NAME", Short: "Say what a plan costs from now on",
 		Long: `Say what a plan costs. Subscriptions keep the version that they were set with, until they are changed.
 
-A fee is NAME=AMOUNT, in the currency's smallest unit, with :once if it is charged once and :arrears if at the end of a period.
+A fee is NAME=AMOUNT, in the currency (49.00 or 49), with :once if it is charged once and :arrears if at the end of a period.
+What is included is in its meter's unit, so define the meter first; a part of a period includes its part. The ledger keeps, and creto plan show
+prints, whole numbers: cents, and quantities at the meter's scale.
 
 Signed by the tenant's authority (--as), or under a link that allows plan.set on the tenant's root account.`,
-		Example: "  creto plan set pro --currency EUR --fee base=4900 --fee setup=10000:once --included tool_calls=1000",
+		Example: "  creto plan set pro --currency EUR --fee base=49.00 --fee setup=100:once --included tool_calls=1000",
 		Args:    exactly("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Name, b.Version = args[0], 1
 			for _, f := range fees {
-				fee, err := parseFee(f)
+				fee, err := parseFee(f, b.Currency)
 				if err != nil {
 					return err
 				}
 				b.Fees = append(b.Fees, fee)
-			}
-			if len(included) > 0 {
-				qs, err := parseQuantities(included)
-				if err != nil {
-					return err
-				}
-				for _, q := range qs {
-					b.Included = append(b.Included, kind.Included{Meter: q.Meter, Amount: q.N})
-				}
-				slices.SortFunc(b.Included, func(x, y kind.Included) int { return cmp.Compare(x.Meter, y.Meter) })
 			}
 			if book != "" {
 				raw, err := hex.DecodeString(book)
@@ -149,6 +143,9 @@ Signed by the tenant's authority (--as), or under a link that allows plan.set on
 				tenant := w.Tenant()
 				r, err := cretov1.NewCustomerServiceClient(w.client).GetPlan(ctx, &cretov1.GetPlanRequest{Tenant: tenant[:], Name: b.Name})
 				if err != nil && status.Code(err) != codes.NotFound {
+					return err
+				}
+				if b.Included, err = a.parseIncluded(ctx, w, included); err != nil {
 					return err
 				}
 				b.Version = r.GetPlan().GetVersion() + 1
@@ -167,16 +164,45 @@ Signed by the tenant's authority (--as), or under a link that allows plan.set on
 	f := c.Flags()
 	f.StringVar(&b.Currency, "currency", "", "of the fees: EUR, USD, …")
 	f.Uint8Var(&b.Months, "months", 1, "length of a billing period")
-	f.StringArrayVar(&fees, "fee", nil, "NAME=AMOUNT[:once][:arrears], in the smallest unit of the currency; repeat it")
-	f.StringArrayVar(&included, "included", nil, "METER=N that a period's price includes; repeat it")
+	f.StringArrayVar(&fees, "fee", nil, "NAME=AMOUNT[:once][:arrears], such as base=49.00; repeat it")
+	f.StringArrayVar(&included, "included", nil, "METER=N that a period's price includes, in the meter's unit; repeat it")
 	f.StringVar(&book, "book", "", "SHA-256 of its price book")
 	return c
 }
 
-func parseFee(s string) (kind.Fee, error) {
+// parseIncluded reads METER=N in the meters' units, and says what it has understood.
+func (a *app) parseIncluded(ctx context.Context, w *actor, list []string) (out []kind.Included, err error) {
+	tenant := w.Tenant()
+	for _, text := range list {
+		name, number, _ := strings.Cut(text, "=")
+		units, err := price.Parse(number)
+		if err != nil || kind.CheckMeter(name) != nil {
+			return nil, usageError(fmt.Errorf("--included %q is not METER=N", text))
+		}
+		r, err := cretov1.NewCatalogServiceClient(w.client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: name})
+		if err != nil && !creto.NotFound(err) {
+			return nil, err
+		}
+		m := r.GetMeter()
+		one, err := price.Parse(fmt.Sprint("1e", m.GetScale()))
+		if err != nil {
+			return nil, fmt.Errorf("read scale of %s: %w", name, err)
+		}
+		n, err := strconv.ParseUint(units.Mul(one).String(), 10, 63)
+		if err != nil {
+			return nil, usageError(fmt.Errorf("--included %q is no quantity of this meter, which has %d decimal places", text, m.GetScale()), "see: creto meter list")
+		}
+		a.say("included of %s: %s %s, kept as %d at scale %d; if that scale changes, set the plan again", name, units, cmp.Or(m.GetUnit(), "units"), n, m.GetScale())
+		out = append(out, kind.Included{Meter: name, Amount: n})
+	}
+	slices.SortFunc(out, func(x, y kind.Included) int { return cmp.Compare(x.Meter, y.Meter) })
+	return out, nil
+}
+
+func parseFee(s, currency string) (kind.Fee, error) {
 	name, rest, ok := strings.Cut(s, "=")
 	words := strings.Split(rest, ":")
-	n, err := parseAmount("amount", words[0])
+	n, err := parseMoney(words[0], currency)
 	fee := kind.Fee{Name: name, Amount: n}
 	for _, w := range words[1:] {
 		switch w {
@@ -188,8 +214,11 @@ func parseFee(s string) (kind.Fee, error) {
 			ok = false
 		}
 	}
-	if !ok || err != nil {
+	if !ok {
 		return fee, usageError(fmt.Errorf("--fee %q is not NAME=AMOUNT[:once][:arrears]", s))
+	}
+	if err != nil {
+		return fee, usageError(fmt.Errorf("--fee %q: %w", s, err), "an amount is in the plan's currency: base=49.00")
 	}
 	return fee, nil
 }
