@@ -96,6 +96,13 @@ func (a *app) addAdjustments(ctx context.Context, o *invoiceOptions, t *invoice.
 	for _, i := range r.issued {
 		outside := func(index uint64) bool { return index < i.GetFirstIndex() || index >= i.GetEndIndex() }
 		e, given := files[hexOf(i.GetSha256())]
+		if i.GetToNs() > h.From {
+			if given {
+				return usageError(fmt.Errorf("--adjust is for invoices that end before the log begins, and %s goes on until %s", i.GetNumber(), rfc3339(i.GetToNs())),
+					"leave it out: what is reversed within a log's own time is taken off without it")
+			}
+			continue
+		}
 		delete(files, hexOf(i.GetSha256()))
 		reversed := slices.DeleteFunc(slices.Clone(r.now), outside)
 		if !given && slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() }) {
@@ -115,10 +122,12 @@ func (a *app) addAdjustments(ctx context.Context, o *invoiceOptions, t *invoice.
 		t.Fees = append(t.Fees, fee)
 	}
 	if len(files) > 0 {
-		return usageError(errors.New("--adjust names an invoice that was not issued to this customer, or is void"), "see: creto invoice list --customer "+t.Customer)
+		return usageError(errors.New("--adjust names an invoice that was not issued to this customer, was changed since, or is void"), "see: creto invoice list --customer "+t.Customer)
 	}
 	for _, l := range r.owed {
-		if !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetFromNs() <= l.Time && l.Time < i.GetToNs() }) {
+		if !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool {
+			return i.GetFromNs() <= l.Time && l.Time < i.GetToNs() && i.GetToNs() <= h.From
+		}) {
 			missing = append(missing, "a period that has no invoice yet, "+instantNs(l.Time).String())
 			break
 		}
@@ -185,7 +194,7 @@ func (a *app) findReversals(ctx context.Context, cl *creto.Client, h *verify.Com
 		}
 	}
 	r.issued, err = issuedTo(ctx, cl, h.Tenant, customer)
-	r.issued = slices.DeleteFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetState() == "void" || i.GetToNs() > h.From })
+	r.issued = slices.DeleteFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetState() == "void" })
 	return err
 }
 

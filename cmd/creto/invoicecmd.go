@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ type invoiceOptions struct {
 	taxes, add, adjust       []string
 	discounts                []string
 	taxHook                  string
-	interim                  bool
+	interim, onePeriod       bool
 	leaveReversed            bool
 	details                  invoice.Details
 }
@@ -84,7 +85,7 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "make", Short: "Make the invoice of a period",
 		Long: "Make the invoice of a period, and write it to --out. Without --log the period from --from until --to is fetched from the cluster\n" +
-			"(default: this month so far). Without --to that is a preview, which cannot be issued: the period goes on.",
+			"(default: this month so far, by the ledger's time). Without --to that is a preview, which cannot be issued: the period goes on.",
 		Example: "  creto invoice make --book prices.yaml\n" +
 			"  creto invoice make --log november.creto-complete --book prices.yaml --tax VAT=19 --number 2026-0117 --buyer 'Example Ltd' --out november.json",
 		Args: noArgs,
@@ -94,6 +95,10 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 			}
 			if o.log == "" {
 				return a.previewInvoice(c.Context(), o)
+			}
+			if o.from != "" || o.to != "" {
+				return usageError(errors.New("--from and --to do not go with --log: an invoice is of all of its log"),
+					"leave out --log, or fetch that of the period: creto ledger export --from FROM --to TO --payloads --out FILE")
 			}
 			return a.makeInvoice(c.Context(), o)
 		},
@@ -108,6 +113,7 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
 	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: NAME=PERCENT% or NAME=AMOUNT off fees and usage; repeat it")
 	f.BoolVar(&o.interim, "interim", false, "with --customer: the billing period goes on, and what is due at its end waits for its last invoice")
+	f.BoolVar(&o.onePeriod, "one-period", false, "the log is one billing period, with one set of tiers, though it reaches into another month")
 	f.StringArrayVar(&o.add, "add", nil, "with --customer: another line, NAME=AMOUNT before taxes; repeat it")
 	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
 	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "make it though an adjustment for reversed usage of an earlier period is missing")
@@ -123,10 +129,6 @@ func (a *app) invoiceMakeCmd() *cobra.Command {
 // previewInvoice fetches the period into a file of its own and removes it afterwards.
 func (a *app) previewInvoice(ctx context.Context, o invoiceOptions) error {
 	o.details.Preview = o.to == ""
-	if o.from == "" {
-		now := time.Now().UTC()
-		o.from = time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC).Format(time.RFC3339)
-	}
 	from, to, err := timeRange(o.from, o.to)
 	if err != nil {
 		return err
@@ -142,6 +144,16 @@ func (a *app) previewInvoice(ctx context.Context, o invoiceOptions) error {
 	defer os.RemoveAll(dir)
 	o.log = filepath.Join(dir, "log.creto-complete")
 	err = a.hold(ctx, func(ctx context.Context, cl *creto.Client) error {
+		if from == 0 {
+			last := time.Unix(0, to-1)
+			if to == 0 {
+				if last, err = ledgerTime(ctx, cl); err != nil {
+					return err
+				}
+			}
+			month, _ := invoice.Month(last.UTC())
+			from = month.UnixNano()
+		}
 		if a.settings.trust == "" { // the cluster's own word, as the verdict says
 			r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
 			if err != nil {
@@ -194,6 +206,12 @@ func (a *app) makeInvoice(ctx context.Context, o invoiceOptions) error {
 	if err != nil {
 		return err
 	}
+	if terms == nil {
+		if err := a.checkTenantMonth(&o); err != nil {
+			return err
+		}
+	}
+	o.details.Salt = rand.Text()
 	if inv.Details = o.details; o.taxHook != "" {
 		more, err := askTaxes(ctx, o.taxHook, inv, a.err)
 		if err == nil {
@@ -354,7 +372,8 @@ func (a *app) invoiceVerifyCmd() *cobra.Command {
 		Use: "verify INVOICE", Short: "Compute an invoice again, and say where it differs",
 		Long: "Compute an invoice again from the log and the price book, offline. It passes if every figure is the same. If not, the first that differs\n" +
 			"is named: another book, another period, or another amount; if the log's own proof does not hold, that step is.\n" +
-			"With a connection, what the ledger knows under its number has to be exactly this invoice.",
+			"With a connection, what the ledger knows under its number has to be exactly this invoice, with its dates, seller, buyer and note.\n" +
+			"Without one, and if its state is \"not issued\", these are taken on trust; the command lists all that is.",
 		Example: "  creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt",
 		Args:    exactly("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) error {

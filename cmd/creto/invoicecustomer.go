@@ -70,7 +70,18 @@ func (a *app) termsOf(ctx context.Context, o *invoiceOptions, book *price.Book, 
 		if nobody > 0 {
 			a.say("caution: nobody is known to pay for the usage of %d accounts, external ids or leases: `creto customer unassigned`, `creto customer payer`", nobody)
 		}
-		last, err := billedBefore(ctx, cl, h, customer, r.GetCustomer().GetZone())
+		loc, err := billingZone(ctx, cl, h.Tenant, r.GetCustomer().GetZone())
+		if err != nil {
+			return err
+		}
+		if err := a.checkMonth(o, time.Unix(0, cmp.Or(h.From, used.Began, h.To)).In(loc), time.Unix(0, h.To)); err != nil {
+			return err
+		}
+		issued, err := issuedTo(ctx, cl, h.Tenant, customer)
+		if err != nil {
+			return err
+		}
+		last, err := billedUntil(issued, h.From, h.To, loc)
 		if err != nil {
 			return err
 		}
@@ -129,6 +140,7 @@ func addSources(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID, 
 			if !bytes.Equal(p.GetCustomer(), customer[:]) {
 				continue
 			}
+			s.At = idOf(p.GetAccount())
 			if p.GetFromNs() != 0 {
 				s.Trial, s.From = rfc3339(p.GetTrialNs()), rfc3339(p.GetFromNs())
 			}

@@ -110,6 +110,9 @@ Signed by a human with the role billing, by the tenant's authority (--as), or un
 			if err != nil {
 				return err
 			}
+			if d := inv.Details; d.Salt == "" && d.Seller+d.Buyer+d.Note != "" {
+				return usageError(errors.New("the invoice has no salt: its hash would tell who is named in it"), "make it again: creto invoice make")
+			}
 			body.Series = series
 			if err := body.Check(); err != nil {
 				return usageError(err)
@@ -122,7 +125,7 @@ Signed by a human with the role billing, by the tenant's authority (--as), or un
 				if n := inv.Details.Number; n != "" && n != row.GetNumber() {
 					a.say("the file's number %s gives way to %s", n, row.GetNumber())
 				}
-				inv.Details.Number, inv.Details.Issued = row.GetNumber(), time.Unix(0, row.GetIssuedNs()).UTC().Format(time.DateOnly)
+				inv.Details.Number, inv.Details.Issued = row.GetNumber(), issueDate(row)
 				if err := replaceInvoice(args[0], inv); err != nil {
 					a.say("the invoice is issued as %s; run the same command again to write that into the file", row.GetNumber())
 					return err
@@ -134,6 +137,10 @@ Signed by a human with the role billing, by the tenant's authority (--as), or un
 	c.Flags().StringVar(&series, "series", "", "what its number begins with (default "+kind.InvoiceSeries+")")
 	c.Flags().BoolVar(&leave, "leave-unpriced", false, "issue it though the book has no price for some of the usage, which is then not billed")
 	return c
+}
+
+func issueDate(i *cretov1.Invoice) string {
+	return time.Unix(0, i.GetIssuedNs()).UTC().Format(time.DateOnly)
 }
 
 // maxNamed is how many kinds of unpriced usage are named one by one: a book may know none of thousands of models.
@@ -393,7 +400,10 @@ func (a *app) ledgerState(ctx context.Context, inv *invoice.Invoice) (string, er
 		return "not checked", nil
 	case string(known.GetSha256()) != string(hash[:]) || !sameBill(inv, known):
 		return "", &failure{code: exitMalformed, err: fmt.Errorf("the ledger knows another invoice %s: of %s %s, with the hash %x", inv.Details.Number,
-			money(known.GetTotal(), known.GetCurrency()), known.GetCurrency(), known.GetSha256()), hints: []string{"ask who issued it for the file that was issued"}}
+			money(known.GetTotal(), known.GetCurrency()), known.GetCurrency(), known.GetSha256()), hints: []string{"the hash covers seller, buyer, due date and note too: ask who issued it for the file that was issued"}}
+	case inv.Details.Issued != issueDate(known):
+		return "", &failure{code: exitMalformed, err: fmt.Errorf("invoice %s was issued on %s, and the file says %q", inv.Details.Number, issueDate(known), inv.Details.Issued),
+			hints: []string{"ask who issued it for the file that was issued"}}
 	case funds != "":
 		return "", &failure{code: exitMalformed, err: fmt.Errorf("the ledger has other wallets or contracts than the invoice says: %s", funds),
 			hints: []string{"see their history: creto wallet show, creto contract show"}}

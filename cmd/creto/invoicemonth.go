@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -19,8 +19,8 @@ func sameCycle(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (c
 	issued = slices.DeleteFunc(slices.Clone(issued), func(i *cretov1.Invoice) bool { return i.GetState() == "void" || i.GetFromNs() >= to })
 	slices.SortFunc(issued, func(a, b *cretov1.Invoice) int { return cmp.Compare(a.GetFromNs(), b.GetFromNs()) })
 	monthEnd := func(ns int64) int64 {
-		at := time.Unix(0, ns).In(loc)
-		return time.Date(at.Year(), at.Month()+1, 1, 0, 0, 0, 0, loc).UnixNano()
+		_, end := invoice.Month(time.Unix(0, ns).In(loc))
+		return end.UnixNano()
 	}
 	goesOn := func(until int64) bool {
 		return len(cycle) > 0 && (cycle[len(cycle)-1].GetInterim() || until <= monthEnd(cycle[0].GetFromNs()))
@@ -62,10 +62,41 @@ func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) 
 	return last, nil
 }
 
-// billedBefore asks the ledger for what billedUntil needs.
-func billedBefore(ctx context.Context, cl *creto.Client, h *verify.CompletenessHeader, customer nhi.ID, zone string) (*cretov1.Invoice, error) {
+// checkMonth refuses a time in which several months would share one set of tiers. Of an invoice that cannot be issued it only warns.
+func (a *app) checkMonth(o *invoiceOptions, from, to time.Time) error {
+	if o.onePeriod || invoice.OneMonth(from, to, o.interim) {
+		return nil
+	}
+	first, end := invoice.Month(from)
+	problem := fmt.Errorf("the log goes on after the end of %s (%s), and its months would share one set of tiers and minimums", from.Format("January 2006"), from.Location())
+	if o.details.Preview || o.customer == "" {
+		a.say("caution: %s", problem)
+		return nil
+	}
+	return usageError(problem,
+		fmt.Sprintf("make an invoice for each month: creto ledger export --from %s --to %s --payloads --out FILE", first.Format(time.RFC3339), end.Format(time.RFC3339)),
+		"or, if all of it is one billing period by agreement: --one-period")
+}
+
+// checkTenantMonth is checkMonth for an invoice of all usage, which is made offline and so knows no zone.
+func (a *app) checkTenantMonth(o *invoiceOptions) error {
+	h, err := readLogHeader(o.log)
+	if err != nil {
+		return err
+	}
+	if h.From > 0 {
+		return a.checkMonth(o, time.Unix(0, h.From).UTC(), time.Unix(0, h.To))
+	}
+	if !o.onePeriod {
+		a.say("the log was exported without --from: all of it is priced as one month")
+	}
+	return nil
+}
+
+// billingZone returns a customer's zone, or the tenant's if it has none.
+func billingZone(ctx context.Context, cl *creto.Client, tenant nhi.ID, zone string) (*time.Location, error) {
 	if zone == "" {
-		r, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: h.Tenant[:]})
+		r, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 		if err != nil {
 			return nil, err
 		}
@@ -75,11 +106,7 @@ func billedBefore(ctx context.Context, cl *creto.Client, h *verify.CompletenessH
 	if err != nil {
 		return nil, localError(fmt.Errorf("time zone of the customer: %w", err))
 	}
-	issued, err := issuedTo(ctx, cl, h.Tenant, customer)
-	if err != nil {
-		return nil, err
-	}
-	return billedUntil(issued, h.From, h.To, loc)
+	return loc, nil
 }
 
 // issuedTo returns all invoices of a customer.

@@ -114,7 +114,7 @@ func (a *app) payersNow(ctx context.Context, o *invoiceOptions, book *price.Book
 	if given.Terms == nil {
 		return nil, credited, usageError(errors.New("--payers is for the invoice of one customer"))
 	}
-	o.customer = given.Terms.Customer
+	o.customer, o.onePeriod = given.Terms.Customer, true // as it was billed
 	now, err := a.termsOf(ctx, o, book, meters)
 	if err != nil {
 		return nil, credited, err

@@ -25,7 +25,7 @@ var invoicePage string
 // invoiceForms are the forms in which an invoice can be shown.
 var invoiceForms = map[string]func(w io.Writer, inv *invoice.Invoice) error{
 	"html": func(w io.Writer, inv *invoice.Invoice) error {
-		t, err := template.New("invoice").Funcs(template.FuncMap{"short": invoice.Short}).Parse(invoicePage)
+		t, err := template.New("invoice").Funcs(template.FuncMap{"short": invoice.Short, "grouped": invoice.Grouped, "dates": invoice.Dates}).Parse(invoicePage)
 		if err != nil {
 			return err
 		}

@@ -214,9 +214,22 @@ func (a *app) export(ctx context.Context, cl *creto.Client, req *cretov1.ExportR
 	return a.object(v)
 }
 
+// ledgerTime returns the time of the ledger's last stamp. That of a test ledger can be far ahead of this machine's.
+func ledgerTime(ctx context.Context, cl *creto.Client) (time.Time, error) {
+	r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{}) // needs no role
+	return time.Unix(0, r.GetRead().GetTimeNs()), err
+}
+
 func (a *app) fetchExport(ctx context.Context, cl *creto.Client, req *cretov1.ExportRequest, out string) (v exportView, err error) {
 	if to := time.Unix(0, req.GetToTimeNs()); to.After(time.Now()) { // no head can prove yet that nothing is missing
-		return v, usageError(fmt.Errorf("--to is in the future: %s", to.UTC().Format(time.RFC3339)), "leave it out for all until now; a whole period can be exported once it has ended")
+		now, err := ledgerTime(ctx, cl)
+		if err != nil {
+			return v, err
+		}
+		if to.After(now) {
+			return v, usageError(fmt.Errorf("--to is in the future: %s, and the ledger's time is %s", to.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)),
+				"leave it out for all until now; a whole period can be exported once it has ended")
+		}
 	}
 	n, err := a.fetchFile(ctx, out, func(ctx context.Context, progress func(done, total uint64)) (io.Reader, error) {
 		return cl.Export(ctx, req, progress)

@@ -75,6 +75,9 @@ type linkCost struct {
 
 func (r linkCost) quietID() string { return r.Link }
 
+const costIsNoBill = `All of the tenant's usage in the window fills one set of tiers, as on an invoice without --customer. A customer's invoice has tiers, included units
+and trials of its own, so the same team can have another amount there: creto invoice show --as csv.`
+
 // costOptions are what both commands ask by.
 type costOptions struct{ book, from, to string }
 
@@ -105,7 +108,9 @@ func (a *app) usageCostCmd() *cobra.Command {
 		Use: "cost", Short: "Show what was spent: by product, by account and by delegation",
 		Long: `Price what was used, by the arithmetic of invoices. Each cost stands once in each of three lists: the products, the accounts as they stand now, and the
 delegation chains that it was made under. "direct" is what an account or agent has spent itself, "total" with all below it. Limited to --account and
-below, and to --link, if they are given: then it is their part of what the whole tenant pays.`,
+below, and to --link, if they are given: then it is their part of what the whole tenant pays.
+
+` + costIsNoBill,
 		Example: "  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --book prices.yaml --account TEAM -o json",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -229,7 +234,9 @@ func (a *app) usageProveCmd() *cobra.Command {
 		Use: "prove", Short: "Fetch a file that proves what was spent",
 		Long: `Fetch a file that proves one figure of creto usage cost: that of --account and all below it, of --link and all below it, or without them the whole
 tenant's; with --meter, what was used of one. creto verify checks the file offline: that its log is complete, and that the figure follows from it
-and from the price book inside. It holds all events of the window: give it only to who may read them.`,
+and from the price book inside. It holds all events of the window: give it only to who may read them.
+
+` + costIsNoBill,
 		Example: "  creto usage prove --book prices.yaml --account TEAM --meter llm_tokens_input --from 2026-11-01 --to 2026-12-01 --out team.creto-cost\n" +
 			"  creto verify team.creto-cost --trust trust.txt",
 		Args: noArgs,

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
@@ -39,6 +40,12 @@ func (s *service) ListPayers(ctx context.Context, req *cretov1.ListPayersRequest
 			p := &cretov1.UsagePayer{SinceIndex: who.Since}
 			if !who.Customer.IsZero() {
 				p.Customer, p.FromNs, p.TrialNs = who.Customer[:], free.End, free.Start
+				if source.External != (nhi.Digest{}) {
+					p.Account = who.Account[:]
+				} else if source.Lease != 0 {
+					l, _ := meter.LookupLease(v, source.Lease) // it has a payer, so it is known
+					p.Account = l.Account[:]
+				}
 			}
 			res.Payers = append(res.Payers, p)
 		}

@@ -68,7 +68,7 @@ type Draft struct {
 
 type groupKey struct {
 	meter, dims string // values of the meter's dims, joined
-	from        Origin // whoever does not split knows the leaf's account only
+	from        Origin // whoever does not split knows the account only
 	agent       nhi.ID
 	link        nhi.LinkID
 }
@@ -153,19 +153,18 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 	if !usage || d.void[leaf.Index] {
 		return nil
 	}
-	if ok, err := d.bills(leaf, payload); !ok {
+	account, ok, err := d.bills(leaf, payload)
+	if !ok {
 		return err
 	}
-	from := Origin{Account: leaf.Account}
+	from := Origin{Account: account}
 	if d.costs != nil {
-		var err error
 		if from, err = originOf(leaf, payload); err != nil {
 			return err
 		}
 	}
 	var e said
 	if reads {
-		var err error
 		if e, err = readEvent(leaf, payload); err != nil {
 			return err
 		}
@@ -504,7 +503,7 @@ func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, pri
 	for _, l := range bill.Lines {
 		s := Step{Part: l.Part, Step: string(l.Step), Tier: l.Tier, Amount: l.Amount.String()}
 		if l.Step == price.StepUnits {
-			s.Units = l.Units.String()
+			s.Kind, s.Units, s.Rate = l.Kind, l.Units.String(), rateOf(c.charge.Tiers[l.Tier-1], l.Kind)
 		}
 		item.Steps = append(item.Steps, s)
 	}

@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 )
 
-// Hash returns the SHA-256 of what was computed: the invoice without its details, in JSON as of RFC 8785. The ledger knows an issued
-// invoice by it, so that its number, which is a detail, can be written into the file afterwards.
+// Hash returns the SHA-256 of the invoice in JSON as of RFC 8785, by which the ledger knows it. Only number and date of issue are left out:
+// the ledger gives them, and they are written into the file afterwards.
 func (inv *Invoice) Hash() [sha256.Size]byte {
 	content := *inv
-	content.Details = Details{}
+	content.Details.Number, content.Details.Issued = "", ""
 	typed, err := json.Marshal(content)
 	if err == nil {
 		// Through a map, so that keys are in order.

@@ -69,8 +69,23 @@ type Step struct {
 	Part   string `json:"part,omitempty"`
 	Step   string `json:"step"`
 	Tier   int    `json:"tier,omitempty"`
+	Kind   string `json:"kind,omitempty"` // of the events, where it chooses the price
 	Units  string `json:"units,omitempty"`
+	Rate   Rate   `json:"rate,omitzero"`
 	Amount string `json:"amount"`
+}
+
+// Rate is what a tier asks for its units: a price, or a percentage of them.
+type Rate struct {
+	Price    price.Decimal  `json:"price,omitzero"`
+	Per      price.Decimal  `json:"per,omitzero"` // units; one without it
+	Packages price.Rounding `json:"packages,omitempty"`
+	Percent  price.Decimal  `json:"percent,omitzero"`
+}
+
+func rateOf(t price.Tier, kind string) Rate {
+	byKind, none := t.ByKind[kind], new(price.Decimal)
+	return Rate{*cmp.Or(t.Price, &byKind), *cmp.Or(t.Per, none), t.Packages, *cmp.Or(t.Percent, none)}
 }
 
 // Share is what one agent under one chain used at one account, and its part of the item, in proportion to its units.
@@ -169,6 +184,8 @@ type Details struct {
 	Seller string `json:"seller,omitempty"`
 	Buyer  string `json:"buyer,omitempty"`
 	Note   string `json:"note,omitempty"`
+	// Salt is random and stands in the file alone, so that nobody can try names and addresses against the hash on the ledger.
+	Salt string `json:"salt,omitempty"`
 	// Preview says that the period went on when the invoice was made, so that nobody issues it by mistake.
 	Preview bool `json:"preview,omitempty"`
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -49,6 +48,7 @@ type Source struct {
 	Account  string `json:"account,omitempty"`
 	External string `json:"external_digest,omitempty"`
 	Lease    string `json:"lease,omitempty"`
+	At       string `json:"at,omitempty"`    // the account that an external id or a lease stands for
 	Trial    string `json:"trial,omitempty"` // when a trial began: what was used from then on costs nothing,
 	From     string `json:"from,omitempty"`  // until it ended
 	// Where it has changed hands within the log, the customer pays for its leaves from First up to End; 0 = no bound.
@@ -60,6 +60,7 @@ type Source struct {
 type stretch struct {
 	first, end uint64
 	trial      [2]int64
+	at         nhi.ID
 }
 
 func (s stretch) bills(l *verify.Leaf) bool {
@@ -104,6 +105,10 @@ func (d *Draft) Bill(t *Terms) error {
 	d.terms, d.paid = t, make(map[Origin][]stretch)
 	for _, s := range t.Usage {
 		p, err := s.origin()
+		var account nhi.ID
+		if err == nil && s.At != "" {
+			account, err = nhi.ParseID(s.At)
+		}
 		var trial [2]int64
 		for i, text := range [...]string{s.Trial, s.From} {
 			if err == nil && text != "" {
@@ -115,7 +120,7 @@ func (d *Draft) Bill(t *Terms) error {
 		if err != nil {
 			return fmt.Errorf("read terms: %w", err)
 		}
-		d.paid[p] = append(d.paid[p], stretch{s.First, s.End, trial})
+		d.paid[p] = append(d.paid[p], stretch{s.First, s.End, trial, account})
 	}
 	for _, index := range t.Without {
 		d.Omit(index)
@@ -169,16 +174,21 @@ func parseDigest(s string) (d nhi.Digest, err error) {
 	return d, err
 }
 
-// bills says whether a leaf's usage is the customer's to pay.
-func (d *Draft) bills(leaf *verify.Leaf, payload []byte) (bool, error) {
+// bills says whether a leaf's usage is the customer's to pay, and at which account it stands.
+func (d *Draft) bills(leaf *verify.Leaf, payload []byte) (nhi.ID, bool, error) {
 	if d.terms == nil {
-		return true, nil
+		return leaf.Account, true, nil
 	}
 	p, err := originOf(leaf, payload)
 	if err != nil {
-		return false, err
+		return nhi.ID{}, false, err
 	}
-	return slices.ContainsFunc(d.paid[p], func(s stretch) bool { return s.bills(leaf) }), nil
+	for _, s := range d.paid[p] {
+		if s.bills(leaf) {
+			return cmp.Or(s.at, leaf.Account), true, nil
+		}
+	}
+	return nhi.ID{}, false, nil
 }
 
 // originOf returns where a leaf's usage comes from.
@@ -197,6 +207,7 @@ func originOf(leaf *verify.Leaf, payload []byte) (Origin, error) {
 type Sources struct {
 	First, Last map[Origin]uint64 // leaves of each
 	End         uint64            // the last leaf
+	Began       int64             // time of the first leaf
 
 	draft *Draft
 }
@@ -206,7 +217,7 @@ func (d *Draft) Sources() *Sources { return &Sources{draft: d} }
 
 // Add notes one leaf.
 func (s *Sources) Add(leaf *verify.Leaf, payload []byte) error {
-	s.End = leaf.Index
+	s.Began, s.End = cmp.Or(s.Began, leaf.Time), leaf.Index
 	if s.draft == nil {
 		s.draft = new(Draft) // of no meters: quantities are all the usage there is
 	}

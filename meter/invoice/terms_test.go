@@ -159,7 +159,7 @@ func TestNothingUsed(t *testing.T) {
 	}
 }
 
-// The ledger keeps hashes of invoices: how they are made never changes, and details are not part of them.
+// The ledger keeps hashes of invoices: how they are made never changes, and only what the ledger gives is not part of them.
 func TestHash(t *testing.T) {
 	inv := &Invoice{Version: 1, Tenant: "t", From: "a", To: "b", Currency: "EUR", Net: "1.00", Total: "1.00", Items: []Item{{Charge: "<small> & \"x\""}}}
 	sum := inv.Hash()
@@ -170,6 +170,12 @@ func TestHash(t *testing.T) {
 	inv.Details.Number = "INV-000001"
 	if inv.Hash() != sum {
 		t.Error("the hash changes with the number")
+	}
+	for _, d := range []Details{{Due: "x"}, {Seller: "x"}, {Buyer: "x"}, {Note: "x"}, {Salt: "x"}} {
+		other := *inv
+		if other.Details = d; other.Hash() == sum {
+			t.Errorf("the hash does not change with %+v", d)
+		}
 	}
 	inv.Total = "2.00"
 	if inv.Hash() == sum {

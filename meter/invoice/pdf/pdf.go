@@ -32,9 +32,10 @@ const (
 	bottom = 25.0
 	line   = 5.0
 
-	unitsWidth  = 35.0
-	amountWidth = 35.0
-	itemWidth   = width - unitsWidth - amountWidth
+	unitsWidth  = 28.0
+	priceWidth  = 38.0
+	amountWidth = 26.0
+	itemWidth   = width - unitsWidth - priceWidth - amountWidth
 )
 
 // page writes from top to bottom.
@@ -49,6 +50,10 @@ func Write(w io.Writer, inv *invoice.Invoice) error {
 	font, err := sfnt.Parse(goregular.TTF)
 	if err != nil {
 		return fmt.Errorf("read font: %w", err)
+	}
+	rows, err := inv.Rows()
+	if err != nil {
+		return err
 	}
 	p := &page{Fpdf: fpdf.New("P", "mm", "A4", ""), font: font}
 	p.AddUTF8FontFromBytes("go", "", goregular.TTF)
@@ -72,7 +77,7 @@ func Write(w io.Writer, inv *invoice.Invoice) error {
 	})
 	p.AddPage()
 	p.head(title, inv)
-	p.items(inv)
+	p.table(rows, inv.Currency)
 	p.sums(inv)
 	p.rest(inv)
 	if p.err != nil {
@@ -125,90 +130,89 @@ func (p *page) head(title string, inv *invoice.Invoice) {
 	}
 	left := p.GetY()
 	p.SetY(top)
-	for _, row := range [][2]string{{"Issued", d.Issued}, {"Due", d.Due}, {"Period from", moment(inv.From)}, {"until before", moment(inv.To)}} {
+	for _, row := range [][2]string{{"Issued", d.Issued}, {"Due", d.Due}, {"Period", invoice.Dates(inv.From, inv.To)}} {
 		if row[1] == "" {
 			continue
 		}
 		p.SetX(margin + width/2)
 		p.style("", 9, 110)
-		p.CellFormat(25, line, row[0], "", 0, "L", false, 0, "")
+		p.CellFormat(14, line, row[0], "", 0, "L", false, 0, "")
 		p.style("", 9, 0)
-		p.MultiCell(width/2-25, line, p.text(row[1]), "", "L", false)
+		p.MultiCell(width/2-14, line, p.text(row[1]), "", "L", false)
 	}
 	p.SetY(max(left, p.GetY()) + 6)
 }
 
-// moment leaves out a time of day that is midnight.
-func moment(s string) string { return strings.TrimSuffix(s, "T00:00:00Z") }
-
-func (p *page) items(inv *invoice.Invoice) {
-	p.style("B", 9, 0)
-	p.columns("Item", "Units", inv.Currency, "B")
-	if inv.Terms != nil {
-		for _, f := range inv.Terms.Fees {
-			about := f.Plan
-			if f.From != "" {
-				about = strings.TrimPrefix(fmt.Sprintf("%s, %d of %d days from %s", f.Plan, f.Days, f.Of, moment(f.From)), ", ")
-			}
-			p.item(f.Name, about, "", f.Amount)
-		}
+// table writes the rows, under a heading on each page.
+func (p *page) table(rows []invoice.Row, currency string) {
+	heading := func() {
+		p.style("B", 9, 0)
+		p.row(invoice.Row{Name: "Item", Quantity: "Quantity", Price: "Unit price", Amount: currency}, 0)
+		p.rule(0)
 	}
-	for _, i := range inv.Items {
-		about := fmt.Sprintf("%s, %d events", i.Meter, i.Events)
-		if i.Included != "" {
-			about += ", " + i.Included + " included in the plan"
-		}
-		p.item(i.Charge, about, strings.TrimSpace(invoice.Short(i.Units)+" "+i.Unit), invoice.Short(i.Amount))
-	}
-	for _, l := range inv.Lines {
-		p.item(l.Title(), "", "", l.Amount)
-	}
-}
-
-// item writes one line of the table and keeps it on one page.
-func (p *page) item(name, about, units, amount string) {
-	name, about = p.text(name), p.text(about)
-	p.style("", 10, 0)
-	lines := len(p.SplitText(name, itemWidth-2)) + 1
-	if _, height := p.GetPageSize(); p.GetY()+float64(lines)*line > height-bottom {
-		p.AddPage()
+	heading()
+	p.SetHeaderFunc(heading)
+	defer p.SetHeaderFunc(nil)
+	for _, r := range rows {
+		p.room(float64(2+min(len(r.Parts), 8)) * line) // an item of many parts goes on over the page
 		p.style("", 10, 0)
-	}
-	y := p.GetY() + 1
-	p.SetY(y)
-	p.MultiCell(itemWidth, line, name, "", "L", false)
-	if about != "" {
+		p.row(r, 0)
 		p.style("", 8, 110)
-		p.MultiCell(itemWidth, 4, about, "", "L", false)
+		if r.About != "" {
+			p.MultiCell(width-amountWidth, 4, p.text(r.About), "", "L", false)
+		}
+		for _, part := range r.Parts {
+			p.row(part, 4)
+		}
+		p.rule(210)
 	}
-	end := p.GetY() + 1
-	p.style("", 10, 0)
-	p.SetXY(margin+itemWidth, y)
-	p.CellFormat(unitsWidth, line, p.text(units), "", 0, "R", false, 0, "")
-	p.CellFormat(amountWidth, line, p.text(amount), "", 0, "R", false, 0, "")
-	p.SetDrawColor(210, 210, 210)
-	p.Line(margin, end, margin+width, end)
-	p.SetDrawColor(0, 0, 0)
-	p.SetY(end)
 }
 
-func (p *page) columns(item, units, amount, border string) {
-	p.CellFormat(itemWidth, 7, p.text(item), border, 0, "L", false, 0, "")
-	p.CellFormat(unitsWidth, 7, p.text(units), border, 0, "R", false, 0, "")
-	p.CellFormat(amountWidth, 7, p.text(amount), border, 1, "R", false, 0, "")
+// row writes one line of the table and keeps it on one page. A number that is too wide for its column is set smaller.
+func (p *page) row(r invoice.Row, indent float64) {
+	name := p.text(r.Name)
+	p.room(float64(max(1, len(p.SplitText(name, itemWidth-indent)))) * line)
+	p.SetX(margin + itemWidth)
+	size, _ := p.GetFontSize()
+	widths := [...]float64{unitsWidth, priceWidth, amountWidth}
+	for i, text := range [...]string{p.text(r.Quantity), p.text(r.Price), p.text(r.Amount)} {
+		p.SetFontSize(size / max(1, p.GetStringWidth(text)/(widths[i]-2)))
+		p.CellFormat(widths[i], line, text, "", 0, "R", false, 0, "")
+		p.SetFontSize(size)
+	}
+	p.SetX(margin + indent)
+	p.MultiCell(itemWidth-indent, line, name, "", "L", false)
+}
+
+// room begins a page unless so much is left of this one.
+func (p *page) room(need float64) {
+	if _, height := p.GetPageSize(); p.GetY()+need > height-bottom {
+		p.AddPage()
+	}
+}
+
+func (p *page) rule(grey int) {
+	y := p.GetY() + 1
+	p.SetDrawColor(grey, grey, grey)
+	p.Line(margin, y, margin+width, y)
+	p.SetDrawColor(0, 0, 0)
+	p.SetY(y + 1)
+}
+
+func (p *page) sum(name, amount, border string) {
+	p.CellFormat(width/2, 7, p.text(name), border, 0, "L", false, 0, "")
+	p.CellFormat(width/2, 7, p.text(amount), border, 1, "R", false, 0, "")
 }
 
 func (p *page) sums(inv *invoice.Invoice) {
-	if _, height := p.GetPageSize(); p.GetY()+float64(len(inv.Taxes)+2)*7 > height-bottom {
-		p.AddPage()
-	}
+	p.room(float64(len(inv.Taxes)+2) * 7)
 	p.style("", 10, 0)
-	p.columns("Net", "", inv.Net, "")
+	p.sum("Net", invoice.Grouped(inv.Net), "")
 	for _, t := range inv.Taxes {
-		p.columns(t.Name+" "+t.Percent+" %", "", t.Amount, "")
+		p.sum(t.Name+" "+t.Percent+" %", invoice.Grouped(t.Amount), "")
 	}
 	p.style("B", 11, 0)
-	p.columns("Total", "", inv.Total+" "+inv.Currency, "T")
+	p.sum("Total", invoice.Grouped(inv.Total)+" "+inv.Currency, "T")
 }
 
 // rest is the balances of funds, what is not in the total, what people have noted, and what the invoice was made of.

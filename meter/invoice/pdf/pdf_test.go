@@ -14,7 +14,7 @@ func sample(items int) *invoice.Invoice {
 	inv := &invoice.Invoice{
 		Version: invoice.Version, Tenant: "gsjwbfvuxvbfmqq32ucwaorqx4", From: "2026-11-01T00:00:00Z", To: "2026-12-01T00:00:00Z", Currency: "EUR",
 		Log: invoice.Interval{First: 12, End: 4711, Leaves: 4699}, Book: invoice.BookRef{ID: "example-2026", SHA256: fmt.Sprintf("%064x", 7)},
-		Terms: &invoice.Terms{Fees: []invoice.Fee{{Plan: "pro", Name: "base", From: "2026-11-01T00:00:00Z", Days: 30, Of: 30, Amount: "49.00"}}},
+		Terms: &invoice.Terms{Fees: []invoice.Fee{{Plan: "pro", Name: "base", From: "2026-11-01T00:00:00Z", To: "2026-12-01T00:00:00Z", Price: "49", Days: 30, Of: 30, Amount: "49.00"}}},
 		Net:   "1231.38", Total: "1465.34", Taxes: []invoice.Tax{{Name: "VAT", Percent: "19", Amount: "233.96"}},
 		Unpriced: []invoice.Unknown{{Meter: "disk", Units: "7"}},
 		Details:  invoice.Details{Number: "INV-000007", Issued: "2026-12-01", Due: "2026-12-31", Seller: "Żółć Software Ελλάς", Buyer: "Пример ООО\nStraße 1\nDE123", Note: "Thank you."},
@@ -27,7 +27,7 @@ func sample(items int) *invoice.Invoice {
 
 // An invoice is written on as many pages as it needs, each time with the same bytes. With CRETO_PDF set to a file, it is kept to be looked at.
 func TestWrite(t *testing.T) {
-	for _, tt := range []struct{ items, pages int }{{3, 1}, {60, 4}} {
+	for _, tt := range []struct{ items, pages int }{{3, 1}, {60, 5}} {
 		var a, b bytes.Buffer
 		if err := errors.Join(Write(&a, sample(tt.items)), Write(&b, sample(tt.items))); err != nil {
 			t.Fatal(err)
@@ -61,7 +61,7 @@ func TestGlyphs(t *testing.T) {
 // Lines of funds and their balances are on the page.
 func TestFundsAreShown(t *testing.T) {
 	lined, balanced := sample(1), sample(1)
-	lined.Lines, balanced.Balances = []invoice.Line{{Name: "漢"}}, []invoice.Balance{{Name: "漢"}}
+	lined.Lines, balanced.Balances = []invoice.Line{{Name: "漢", Amount: "1"}}, []invoice.Balance{{Name: "漢"}}
 	for _, inv := range []*invoice.Invoice{lined, balanced} {
 		if _, shown := errors.AsType[*GlyphError](Write(new(bytes.Buffer), inv)); !shown {
 			t.Errorf("the font was not asked for the name in %v %v", inv.Lines, inv.Balances)

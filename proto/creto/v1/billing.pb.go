@@ -1166,7 +1166,9 @@ type UsagePayer struct {
 	// When the trial began: what was used before it is paid for.
 	TrialNs int64 `protobuf:"varint,3,opt,name=trial_ns,json=trialNs,proto3" json:"trial_ns,omitempty"`
 	// From which leaf on this answer holds. Whoever has earlier usage of the source asks again.
-	SinceIndex    uint64 `protobuf:"varint,4,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
+	SinceIndex uint64 `protobuf:"varint,4,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
+	// Of an external id or a lease: the account that it stands for.
+	Account       []byte `protobuf:"bytes,5,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1227,6 +1229,13 @@ func (x *UsagePayer) GetSinceIndex() uint64 {
 		return x.SinceIndex
 	}
 	return 0
+}
+
+func (x *UsagePayer) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
 }
 
 type ListFeesRequest struct {
@@ -2304,14 +2313,15 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\blease_id\x18\x04 \x01(\x04R\aleaseId\"j\n" +
 	"\x12ListPayersResponse\x12,\n" +
 	"\x06payers\x18\x01 \x03(\v2\x14.creto.v1.UsagePayerR\x06payers\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"}\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x97\x01\n" +
 	"\n" +
 	"UsagePayer\x12\x1a\n" +
 	"\bcustomer\x18\x01 \x01(\fR\bcustomer\x12\x17\n" +
 	"\afrom_ns\x18\x02 \x01(\x03R\x06fromNs\x12\x19\n" +
 	"\btrial_ns\x18\x03 \x01(\x03R\atrialNs\x12\x1f\n" +
 	"\vsince_index\x18\x04 \x01(\x04R\n" +
-	"sinceIndex\"\x8d\x01\n" +
+	"sinceIndex\x12\x18\n" +
+	"\aaccount\x18\x05 \x01(\fR\aaccount\"\x8d\x01\n" +
 	"\x0fListFeesRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12+\n" +
 	"\fsubscription\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\fsubscription\x12\x17\n" +
