@@ -43,6 +43,7 @@ type change struct {
 
 	options []creto.EventOption
 	next    string // what somebody else has to do then
+	refusal error  // why this caller must not make it; then no step is made
 }
 
 const filesHelp = `
@@ -124,6 +125,11 @@ func (a *app) applyCmd() *cobra.Command {
 				if len(plan) == 0 {
 					a.say("nothing to do")
 					return nil
+				}
+				for _, c := range plan {
+					if c.refusal != nil {
+						return c.refusal
+					}
 				}
 				for _, c := range plan {
 					a.say("%s %s %s %s", c.Do, c.What, c.Name, c.To)

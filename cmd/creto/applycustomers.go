@@ -156,6 +156,9 @@ func (a *app) changeCustomer(ctx context.Context, cl *creto.Client, tenant nhi.I
 	if was.Zone == b.Zone && slices.Equal(was.Externals, b.Externals) && len(differ) == 0 {
 		return nil, nil
 	}
+	if status.Code(err) == codes.PermissionDenied { // the plan can be shown, but not carried out
+		step.refusal = refuseToDrop(ctx, cl, tenant[:], old.GetSinceIndex(), step.Name)
+	}
 	for _, text := range have.ExternalIDs {
 		if slices.Contains(b.Externals, kind.External(tenant, kind.ExternalCustomer, text)) && !slices.Contains(want.ExternalIDs, text) {
 			want.ExternalIDs = append(want.ExternalIDs, text)

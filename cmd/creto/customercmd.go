@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -134,8 +136,9 @@ func (a *app) customerUpdateCmd() *cobra.Command {
 	var drop []string
 	c := &cobra.Command{
 		Use: "update CUSTOMER", Short: "Change a customer's names, zone and ids at other systems",
-		Long: `Change a customer. Name, addresses and tax number that are not given anew are copied to the new leaf if you may read them, so that invoices
-keep them; "creto erase subject CUSTOMER" erases all copies. Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
+		Long: `Change a customer. Name, addresses and tax number that are not given anew are copied to the new leaf, so that invoices
+keep them: if you may not read them, the change is refused. "creto erase subject CUSTOMER" erases all copies.
+Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
 		Example: "  creto customer update CUSTOMER --external-id cus_82 --drop-external-id cus_81",
 		Args:    exactly("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -157,7 +160,13 @@ keep them; "creto erase subject CUSTOMER" erases all copies. Ids of other system
 				if zone != "" {
 					b.Zone = zone
 				}
-				was, err := personalOf(ctx, w.client, tenant[:], old.GetSinceIndex())
+				was, err := beside(ctx, w.client, tenant[:], old.GetSinceIndex(), nil)
+				switch status.Code(err) {
+				case codes.PermissionDenied:
+					err = refuseToDrop(ctx, w.client, tenant[:], old.GetSinceIndex(), id.String())
+				case codes.NotFound, codes.OutOfRange:
+					err = nil // pruned
+				}
 				if err != nil {
 					return err
 				}

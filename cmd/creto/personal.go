@@ -48,6 +48,22 @@ func personalOf(ctx context.Context, cl *creto.Client, tenant []byte, index uint
 	return p, err
 }
 
+// refuseToDrop is for a caller who changes a customer and may not read addenda. The new leaf replaces the one at index, so it refuses
+// unless it can see that nothing stands beside that.
+func refuseToDrop(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, customer string) error {
+	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index})
+	switch code := status.Code(err); {
+	case code == codes.NotFound, code == codes.OutOfRange, err == nil && r.GetEvent().GetAddendaState() != "present":
+		return nil
+	case err != nil && code != codes.PermissionDenied:
+		return err
+	}
+	return &failure{
+		code: exitRefused, err: fmt.Errorf("changing customer %s would drop its name, addresses and tax id, which you may not read", customer),
+		hints: []string{"use a read token whose role has event.addenda; `creto role show` lists the roles"},
+	}
+}
+
 // beside fetches what stands beside a leaf whose event names an id; nothing, if it is about somebody else.
 func beside(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, id []byte) (p personal, err error) {
 	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithAddenda: true})
