@@ -34,7 +34,7 @@ func (m *Meter) decideCorrect(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 		return refuse(verify.OutcomeConflict, "the counter of this instance has less excess than that")
 	}
 	k.excess -= b.Excess
-	k.give(b.Excess)
+	k.give(b.Excess, drawing{})
 	k.over -= b.Over
 	k.dirty = true
 	return ledger.Decision{

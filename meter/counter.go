@@ -92,6 +92,26 @@ func (c *counter) room() uint64 {
 	return min(room, subSat(kind.MaxAmount, c.charged+c.open))
 }
 
+// drawing is what a lease took out of credits when it was granted.
+type drawing struct {
+	amount uint64
+	above  uint64 // what took room then and no credit had paid for
+}
+
+// lend sets n units aside for a lease, and returns what credits gave.
+func (c *counter) lend(n uint64) drawing {
+	before := c.covered
+	c.take(n)
+	if c.holds {
+		c.open += n // ≤ limit
+		c.dirty = true
+	}
+	if c.covered == before {
+		return drawing{}
+	}
+	return drawing{c.covered - before, subSat(addSat(c.taken(), c.others()), c.covered)}
+}
+
 // take is called before n units take room: what the limit does not leave comes out of the credits.
 func (c *counter) take(n uint64) {
 	if c.standing == nil {
@@ -108,13 +128,18 @@ func (c *counter) take(n uint64) {
 
 // give is called when n units take room no longer. Those that had none, or have none since the limit was lowered, are just gone; of the
 // others credits get theirs back first, since the limit comes anew by itself.
-func (c *counter) give(n uint64) {
+//
+// What a lease has drawn from credits goes back to them even under a lowered limit: only what has come without room since is paid first.
+func (c *counter) give(n uint64, d drawing) {
 	if c.standing == nil || c.covered == 0 {
 		return
 	}
-	room, now := addSat(addSat(c.limit, c.carried), c.covered), addSat(c.taken(), c.others())
-	n -= subSat(addSat(now, n), room) - subSat(now, room)
-	if part := min(n, c.covered); part > 0 {
+	freed := func(limit uint64) uint64 {
+		room, now := addSat(limit, c.covered), addSat(c.taken(), c.others())
+		return n - (subSat(addSat(now, n), room) - subSat(now, room))
+	}
+	back := max(freed(addSat(c.limit, c.carried)), min(freed(d.above), d.amount))
+	if part := min(back, c.covered); part > 0 {
 		c.covered -= part
 		c.standing.refill(part)
 	}

@@ -100,6 +100,34 @@ func TestCreditsPayForNothingTwice(t *testing.T) {
 	}
 }
 
+// A unit costs credits one unit, through a lease as without one, however far the limit lies below what was used.
+func TestLeaseReturnsCreditsUnderALoweredLimit(t *testing.T) {
+	for name, tt := range map[string]struct{ used, atGrant, direct, fact, left uint64 }{
+		"lowered before the grant":       {used: 100, atGrant: 50, left: 999},
+		"lowered during the lease":       {used: 100, atGrant: 100, left: 999},
+		"a fact found them in the lease": {used: 100, atGrant: 50, fact: 30, left: 969},
+		"no more than the lease drew":    {used: 60, atGrant: 100, direct: 40, left: 960},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			limit := func(n uint64) {
+				w.quota(kind.QuotaBody{Account: acctTeam, Meter: "tok", Period: kind.Day, Limit: n, Mode: kind.Block})
+			}
+			limit(100)
+			w.ok(w.use(acctTeam, tt.used))
+			w.ok(w.credit(1000, 0, 0))
+			limit(tt.atGrant)
+			g := w.grant(acctTeam, 1000)
+			limit(50)
+			w.ok(w.use(acctTeam, tt.direct))
+			w.fact(acctTeam, tt.fact)
+			w.ok(w.close(kind.Close, g.Lease, 1))
+			w.wantLefts(tt.left)
+			w.want(w.use(acctTeam, tt.left+1), verify.OutcomeQuotaExhausted)
+		})
+	}
+}
+
 func TestCreditsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.quota(kind.QuotaBody{Account: acctTeam, Meter: "tok", Period: kind.Day, Limit: 0, Mode: kind.Block})

@@ -69,6 +69,17 @@ type Lease struct {
 	Expires   int64  // ns
 
 	charges []counterRef
+	drawn   map[int]drawing // by place in charges; nil unless credits gave something
+}
+
+func (l *Lease) noteDrawn(i int, d drawing) {
+	if d.amount == 0 {
+		return
+	}
+	if l.drawn == nil {
+		l.drawn = make(map[int]drawing)
+	}
+	l.drawn[i] = d
 }
 
 func (l *Lease) unsettled() uint64 { return l.Granted - l.Settled }
@@ -86,7 +97,7 @@ func (l *Lease) row() []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, l.GrantedAt), l.Expires)
 	b = append(b, byte(len(l.charges)))
 	for i := range l.charges {
-		c := &l.charges[i]
+		c, drawn := &l.charges[i], l.drawn[i]
 		flags := byte(0)
 		if c.link {
 			flags |= 1
@@ -94,10 +105,16 @@ func (l *Lease) row() []byte {
 		if c.holds {
 			flags |= 2
 		}
+		if drawn.amount > 0 { // from feature level 2 on, like credits
+			flags |= 4
+		}
 		b = append(append(b, flags, byte(c.inst.Period)), c.id[:]...)
 		b = binary.AppendVarint(binary.AppendVarint(b, c.inst.Start), c.inst.End)
 		if c.link {
 			b = binary.AppendUvarint(b, c.budget)
+		}
+		if drawn.amount > 0 {
+			b = binary.AppendUvarint(binary.AppendUvarint(b, drawn.amount), drawn.above)
 		}
 	}
 	return b
@@ -124,6 +141,9 @@ func LookupLease(v ledger.View, id uint64) (*Lease, bool) {
 		l.charges[i].inst.Start, l.charges[i].inst.End = r.int(), r.int()
 		if l.charges[i].link {
 			l.charges[i].budget = r.uint()
+		}
+		if flags&4 != 0 {
+			l.noteDrawn(i, drawing{r.uint(), r.uint()})
 		}
 	}
 	r.end(TableLease, key)
@@ -252,11 +272,7 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 		grant := kind.Grant{Lease: l.ID, Granted: g}
 		for _, j := range list {
 			k := &c.counters[j]
-			k.take(g)
-			if k.holds {
-				k.open += g // ≤ limit
-				k.dirty = true
-			}
+			l.noteDrawn(len(l.charges), k.lend(g))
 			l.charges = append(l.charges, k.counterRef)
 			l.Expires = min(l.Expires, k.inst.End)
 			if p := grant.Period; p == nil || k.inst.End < p.End {
@@ -487,7 +503,7 @@ func (m *Meter) decideClose(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 		if l.charges[i].holds {
 			k := &c.counters[c.loadLease(l, i)]
 			c.release(k, returned)
-			k.give(returned)
+			k.give(returned, l.drawn[i])
 		}
 	}
 	if l.State == LeaseOpen {
