@@ -3,6 +3,7 @@ package meter_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,7 +13,8 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 )
 
-// Three holders under one limit, in random orders of spends, new limits, crashes, partitions, lost answers and jumps of the ledger's clock.
+// Three holders under one limit, in random orders of spends, new limits, crashes, partitions, lost answers, failovers, and jumps of the
+// ledger's clock in both directions.
 // TestModel holds the ledger's half of the protocol to Q1–Q6; this holds both halves together.
 func TestModelOfHolders(t *testing.T) {
 	type step struct {
@@ -20,10 +22,13 @@ func TestModelOfHolders(t *testing.T) {
 		who  int
 		n    uint64
 	}
-	steps := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) step {
-		what := rapid.SampledFrom([]string{"spend", "limit", "spend", "crash", "spend", "wait", "cut", "lose", "jump"})
-		return step{what.Draw(t, "what"), rapid.IntRange(0, 2).Draw(t, "who"), rapid.Uint64Range(1, 100).Draw(t, "n")}
-	}), 40, 40)
+	whats := []string{"spend", "limit", "spend", "crash", "spend", "wait", "cut", "lose", "jump", "replay", "spend", "transfer", "back"}
+	steps := rapid.Custom(func(t *rapid.T) (script []step) { // every script has every fault
+		for _, what := range rapid.Permutation(slices.Repeat(whats, 3)).Draw(t, "order") {
+			script = append(script, step{what, rapid.IntRange(0, 2).Draw(t, "who"), rapid.Uint64Range(1, 100).Draw(t, "n")})
+		}
+		return script
+	})
 	for seed := range 10 {
 		script := steps.Example(seed)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -64,6 +69,8 @@ func TestModelOfHolders(t *testing.T) {
 						time.Sleep(pushTime)
 					case "crash":
 						lives[s.who] = l.a.live(l.crash())
+					case "replay", "transfer":
+						w.failover(s.what == "transfer")
 					case "wait":
 						time.Sleep(span)
 					}
@@ -73,6 +80,8 @@ func TestModelOfHolders(t *testing.T) {
 						cut[s.who] = time.Now().Add(span)
 					case "lose":
 						lose[s.who] = time.Now().Add(span)
+					case "back":
+						w.began = w.began.Add(10 * span)
 					case "jump":
 						w.began = w.began.Add(-100 * span)
 					}

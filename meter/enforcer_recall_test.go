@@ -304,8 +304,11 @@ func TestLeaderChangeRefusesNoHolder(t *testing.T) {
 		l.lose = func() bool { return l.broken.Load() != nil }
 		w.mu.Unlock()
 		l.broken.Store(&errCut)
-		time.AfterFunc(3*time.Second, func() { l.broken.Store(nil) })
 		for second := range 15 {
+			if second == 3 {
+				w.failover(false)
+				l.broken.Store(nil)
+			}
 			if !b.TrySpend(1) {
 				t.Fatalf("refused %d s after the leader was lost", second)
 			}

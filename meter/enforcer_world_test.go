@@ -42,6 +42,11 @@ func newWorldAt(t *testing.T, level uint32) *world {
 	w.f = ledgertest.NewWith(t, ledgertest.Options{Kinds: w.m.Kinds(), Level: level, Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})
+	t.Cleanup(func() { // after holders have ended, whichever replica leads then
+		if err := w.f.Log.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 	w.hub = recall.NewHub(w.m)
 	w.human = w.f.Register("human", registry.Human)
 	w.admit(kind.Account, kind.AccountBody{ID: w.team, Type: "team"})
@@ -52,6 +57,37 @@ func newWorldAt(t *testing.T, level uint32) *world {
 func (w *world) at() {
 	w.f.Now = ledgertest.Start.Add(time.Since(w.began)).UnixNano()
 	w.f.Tick()
+}
+
+// failover hands the ledger to another replica in a new term. That has replayed the whole log, or has been sent a copy of the state;
+// either way its state must be the same (Q6).
+func (w *world) failover(transfer bool) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f, old := w.f, w.f.Log
+	f.Term++
+	cfg := f.Config
+	cfg.Dir, cfg.Kinds = fmt.Sprint("term", f.Term), meter.New().Kinds()
+	if transfer {
+		if _, err := old.Checkpoint(cfg.Dir); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	next, err := ledger.Open(cfg)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	if f.Log = next; !transfer {
+		_, err = next.Apply(f.Entries)
+	}
+	h := house{Fixture: f}
+	if got, want := h.hash(f.Log), h.hash(old); err != nil || got != want {
+		w.t.Errorf("Q6: got state %x (%v) in term %d, want %x", got, err, f.Term, want)
+	}
+	if err := old.Close(); err != nil {
+		w.t.Error(err)
+	}
 }
 
 func (w *world) admit(name string, body any) {
@@ -127,13 +163,15 @@ func (a *agent) Sign(events []enforce.Event) ([]byte, error) {
 	return canon.Marshal(r)
 }
 
+const commitTime = 5 * time.Millisecond
+
 var errCut = fmt.Errorf("no way to the ledger: %w", enforce.ErrAway)
 
 func (a *agent) Send(ctx context.Context, b []byte) ([]enforce.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	time.Sleep(5 * time.Millisecond) // a commit
+	time.Sleep(commitTime)
 	a.w.mu.Lock()
 	defer a.w.mu.Unlock()
 	a.calls++

@@ -563,6 +563,7 @@ func TestModel(t *testing.T) {
 				}
 				m.through(nhi.ID{}, []modelCharge{{modelCounter: c}}, func() { m.beyond = append(m.beyond, b) })
 			},
+			"failover": func(*rapid.T) { w.m = New() }, // Q6: a new leader has the state and nothing else
 			"wait": func(rt *rapid.T) {
 				d := rapid.SampledFrom([]time.Duration{time.Second, time.Minute, time.Hour, 13 * time.Hour}).Draw(rt, "d")
 				w.advance(w.now + int64(d))

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -307,6 +308,9 @@ func (e *Enforcer) recover(ctx context.Context) error {
 		}
 		jobs = append(jobs, job{Event{Kind: kind.Close, Account: h.Account, Body: body}, func(r *Result, _ int64, c *change) {
 			e.cfg.Logger.Info("lease of an earlier run", "lease", id, "spent_at_most", h.Mark, "outcome", r.Outcome.String())
+			if r.Outcome == verify.OutcomeConflict {
+				e.cfg.Logger.Warn("journal is older than the ledger: the rest of the lease stays burned until it is written off", "lease", id)
+			}
 			c.closed = append(c.closed, id)
 		}})
 	}

@@ -271,3 +271,20 @@ func TestLeaseEndsWhileTheMachineSleeps(t *testing.T) {
 		<-done
 	})
 }
+
+// Leases that were granted at one moment, as after an election, are not due at one moment, and none after half its time.
+func TestRenewalsAreSpread(t *testing.T) {
+	e, err := New(Config{Ledger: new(generous)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, ttl := e.Budget(nhi.ID{1}, "tok").pool, int64(DefaultTTL)
+	first, last := ttl, int64(0)
+	for range 1000 { // that all fall into one half of the range has a chance below 2^-980
+		l := p.newLease(&kind.Grant{Granted: 1, Expires: ttl}, 0, 0, 1, 1)
+		first, last = min(first, l.renew), max(last, l.renew)
+	}
+	if last-first < ttl/32 || first < ttl/2-ttl/16 || last > ttl/2 {
+		t.Errorf("got renewals from %v to %v, want them all over the sixteenth before %v", time.Duration(first), time.Duration(last), DefaultTTL/2)
+	}
+}
