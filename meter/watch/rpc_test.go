@@ -331,7 +331,7 @@ func TestTakenBackBeforeItWasPruned(t *testing.T) {
 // A caller who takes nothing is cut off, and told where to go on.
 func TestSlowReaderIsCutOff(t *testing.T) {
 	h := newHouse(t)
-	h.service.patience = 10 * time.Millisecond
+	h.service.patience = 2 * time.Second
 	first := h.use(h.red, "tok", 1).Index
 	second := h.use(h.red, "tok", 2).Index
 	ctx, cancel := context.WithCancel(t.Context())

@@ -69,7 +69,7 @@ func TestRunAndReport(t *testing.T) {
 
 func TestFailuresAreReported(t *testing.T) {
 	w := newWorld(t)
-	w.start(&fake{class: kind.Process, run: func(_ context.Context, s backend.Spec) (*backend.Result, error) {
+	a := w.start(&fake{class: kind.Process, run: func(_ context.Context, s backend.Spec) (*backend.Result, error) {
 		if s.Command[0] == "/absent" {
 			return nil, fmt.Errorf("%w: \"é%s\"", backend.ErrNoProgram, strings.Repeat("x", 300))
 		}
@@ -77,6 +77,7 @@ func TestFailuresAreReported(t *testing.T) {
 		r.Status, r.Reason, r.ExitCode = kind.Killed, backend.ReasonWall, kind.NoExitCode
 		return r, nil
 	}}, nil)
+	defer a.end()
 	s := w.await(w.claim(func(b *kind.ClaimBody) { b.Command = []string{"/absent"} }))
 	run, err := kind.OpenStatement(t.Context(), w.node.Key.Public(), s.GetStatement())
 	if err != nil {

@@ -68,8 +68,11 @@ func newHouse(t *testing.T) *house {
 	var gone *cluster.Party
 	gone, h.revoked = worker(nil)
 	must(h.tenant.Revoke(t.Context(), gone.ID))(t)
-	soon := time.Now().Add(2 * time.Second)
-	_, h.expired = worker(func(l *registry.Link) { l.Expires = soon.UnixMilli() })
+	var soon time.Time
+	_, h.expired = worker(func(l *registry.Link) {
+		soon = time.Now().Add(6 * time.Second) // it has to be registered first
+		l.Expires = soon.UnixMilli()
+	})
 	key := must(nhi.GenerateKey(rand.Reader))(t)
 	h.stranger = must(h.tenant.Act(&cluster.Party{ID: h.party.ID, Key: key, Link: h.party.Link}, h.account))(t)
 	err = cluster.Eventually(t.Context(), 10*time.Second, "a chain to expire", func(context.Context) error {

@@ -286,6 +286,9 @@ func (s *Server) openExport(snap *ledger.Snapshot, req *cretov1.ExportRequest) (
 	if e.to == 0 {
 		e.to = last.Time
 	}
+	if e.to > last.Time {
+		return nil, errNoLaterHead
+	}
 	_, _, err = snap.SealedHead(e.tenant.Slot, e.at.Size)
 	if errors.Is(err, ledger.ErrNotFound) {
 		return nil, errNotPublished
@@ -295,6 +298,12 @@ func (s *Server) openExport(snap *ledger.Snapshot, req *cretov1.ExportRequest) (
 	}
 	e.read, err = s.readInfo(snap, e.tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE)
 	return e, err
+}
+
+// errNoLaterHead: only a head behind an interval proves that nothing of it is missing, and heads are made for new leaves.
+var errNoLaterHead = &Error{
+	Kind: KindUnavailable, Message: "the end of the interval is not published yet",
+	Hint: "it is within a second of the next event of any tenant; on a ledger that is quiet, record one, or leave the end out",
 }
 
 // errSlowExport ends an export whose reader is slow: the state that it is made from holds up the removal of erased bytes.
