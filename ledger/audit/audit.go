@@ -77,7 +77,7 @@ func New(cfg Config) (*Auditor, error) {
 	if cfg.Interval == 0 {
 		cfg.Interval = DefaultInterval
 	}
-	a := &Auditor{cfg: cfg}
+	a := &Auditor{cfg: cfg, pace: pace{machine: machineTicks}}
 	b, err := os.ReadFile(cfg.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -8,9 +8,14 @@ const (
 	mostRest = 49
 )
 
-// pace decides how much of one processor the audit takes: all of it where processors are free, a fiftieth where they are not. It learns
-// that from its own work: how long that took beside how long it was computing. The zero value takes a fiftieth.
+// ticks is the time of all processors of the machine since it started, and how much of it nobody wanted, in any unit; zero where that is not known.
+type ticks struct{ all, idle uint64 }
+
+// pace decides how much of one processor the audit takes: all of it while a third of the machine is idle, down to a fiftieth while it is not. It begins
+// with a fiftieth.
 type pace struct {
+	machine   func() ticks
+	before    ticks         // at the end of the last stint
 	less      int           // how far below mostRest
 	wall, cpu time.Duration // of the stint under way
 }
@@ -24,13 +29,14 @@ func (p *pace) rest(wall, cpu time.Duration, known bool) time.Duration {
 	if p.cpu < stint {
 		return 0
 	}
-	times := mostRest - p.less
-	if p.wall > p.cpu*3/2 { // it waited for a processor, or for the disk
-		times = min(mostRest, 4*times+3)
+	now, times := p.machine(), mostRest-p.less
+	full := 3*(now.idle-p.before.idle) < now.all-p.before.all
+	if held := p.wall > 4*p.cpu; full || held { // held back on an idle machine: by a container's limit, or by the disk
+		times = min(mostRest, 2*times+1)
 	} else {
-		times = times * 2 / 3
+		times /= 2
 	}
 	rest := time.Duration(times) * p.cpu
-	*p = pace{less: mostRest - times}
+	*p = pace{machine: p.machine, before: now, less: mostRest - times}
 	return rest
 }
