@@ -81,7 +81,7 @@ func (o *OfflineLog) Bounds() (first, last, term uint64, err error) {
 
 // Entries calls fn with the entries from to to, inclusive.
 func (o *OfflineLog) Entries(from, to uint64, fn func(e OfflineEntry) error) error {
-	for i := from; i <= to; i++ {
+	for i := max(from, 1); i <= to; i++ { // the bounds of an empty log are 0 and 0
 		var l raft.Log
 		if err := guard(func() error { return o.wal.GetLog(i, &l) }); err != nil {
 			return fmt.Errorf("read log entry %d: %w", i, err)
