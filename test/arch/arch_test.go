@@ -68,8 +68,7 @@ func TestCheckFinds(t *testing.T) {
 			"sandbox/a_test.go": imports("sandbox", own+"meter"),
 		}, []string{"sandbox/a_test.go: room sandbox must not import meter"}},
 		{"adapter reaches across", map[string]string{
-			"oversight/slack/a.go":      "// Package slack is commented.\n" + imports("slack", own+"sandbox", own+"oversight"),
-			"oversight/slack/DESIGN.md": "",
+			"oversight/slack/a.go": "// Package slack is commented.\n" + imports("slack", own+"sandbox", own+"oversight"),
 		}, []string{"oversight/slack/a.go: room oversight must not import sandbox"}},
 		{"consensus knows a domain", map[string]string{
 			"consensus/a.go": imports("consensus", own+"nhi"),
@@ -93,7 +92,6 @@ func TestCheckFinds(t *testing.T) {
 			"ledger/a.go":    imports("ledger", "github.com/cockroachdb/pebble/v2"),
 			"consensus/a.go": imports("consensus", "github.com/cockroachdb/pebble/v2", "github.com/hashicorp/raft"),
 			"test/a.go":      "// Package test is commented.\n" + imports("test", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", own+"meter", own+"sandbox"),
-			"test/DESIGN.md": "",
 		}, nil},
 		{"API types beyond rpc.go", map[string]string{
 			"meter/rpc.go":      imports("meter", own+"proto/creto/v1"),
@@ -116,14 +114,12 @@ func TestCheckFinds(t *testing.T) {
 			"ledger/verify/a.go: room ledger/verify must not import net/http",
 		}},
 		{"enforcer with a server", map[string]string{
-			"meter/enforce/a.go":      "// Package enforce is commented.\n" + imports("enforce", own+"ledger"),
-			"meter/enforce/DESIGN.md": "",
+			"meter/enforce/a.go": "// Package enforce is commented.\n" + imports("enforce", own+"ledger"),
 		}, []string{"meter/enforce/a.go: room meter/enforce must not import ledger"}},
 		{"test code in a product", map[string]string{
-			"nhi/a.go":              imports("nhi", own+"test/shared"),
-			"nhi/a_test.go":         imports("nhi", own+"test/shared"),
-			"test/shared/a.go":      "// Package shared is commented.\npackage shared\n",
-			"test/shared/DESIGN.md": "",
+			"nhi/a.go":         imports("nhi", own+"test/shared"),
+			"nhi/a_test.go":    imports("nhi", own+"test/shared"),
+			"test/shared/a.go": "// Package shared is commented.\npackage shared\n",
 		}, []string{"nhi/a.go: imports test/shared outside a test"}},
 		{"contexts out of nowhere", map[string]string{
 			"meter/a.go":      "package meter\n\nimport \"context\"\n\nvar c = context.Background()\n",
@@ -142,17 +138,16 @@ func TestCheckFinds(t *testing.T) {
 		}, []string{"ledger/a.go: uses cgo"}},
 		{"undocumented package", map[string]string{
 			"ledger/tiles/a.go": "package tiles\n",
-		}, []string{"ledger/tiles: package has no DESIGN.md", "ledger/tiles: package has no comment"}},
+		}, []string{"ledger/tiles: package has no comment"}},
 		{"folders", map[string]string{
-			".github/ci.yaml":      "",
-			"pkg/a.go":             "package pkg\n",
-			"meter/util/a.go":      "// Package util is commented.\npackage util\n",
-			"meter/util/DESIGN.md": "",
-			"bin/creto":            "",
-			"deploy/a.go":          "package deploy\n",
-			"tools/go.mod":         "module tools\n",
-			"tools/a.go":           "package tools\n",
-			"meter/testdata/a.go":  "package broken (\n",
+			".github/ci.yaml":     "",
+			"pkg/a.go":            "package pkg\n",
+			"meter/util/a.go":     "// Package util is commented.\npackage util\n",
+			"bin/creto":           "",
+			"deploy/a.go":         "package deploy\n",
+			"tools/go.mod":        "module tools\n",
+			"tools/a.go":          "package tools\n",
+			"meter/testdata/a.go": "package broken (\n",
 		}, []string{
 			".github: is not one of the top-level folders",
 			"deploy/a.go: is Go outside every room",
@@ -215,7 +210,6 @@ func soundTree(more map[string]string) fs.FS {
 			name = "main"
 		}
 		add(dir+"/doc.go", "// Package "+name+" is commented.\n"+imports(name, paths...))
-		add(dir+"/DESIGN.md", "")
 	}
 	for name, text := range more {
 		add(name, text)

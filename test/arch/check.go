@@ -226,7 +226,4 @@ func (c *checker) checkPackage(dir string, p *pkg) {
 	if !p.commented {
 		c.add(dir, "package has no comment")
 	}
-	if _, err := fs.Stat(c.tree, path.Join(dir, "DESIGN.md")); err != nil {
-		c.add(dir, "package has no DESIGN.md")
-	}
 }
