@@ -26,7 +26,7 @@ func (h hung) Wrap([]byte, []byte) ([]byte, error) {
 	return nil, keyring.ErrUnavailable
 }
 
-// docs/retention.md: "A key that cannot be reached makes events with addenda unavailable, and nothing else."
+// docs/operations/retention.md: "A key that cannot be reached makes events with addenda unavailable, and nothing else."
 func TestHungKEKStopsNothingElse(t *testing.T) {
 	w := newWorld(t)
 	human := w.Register("human", registry.Human)

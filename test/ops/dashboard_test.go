@@ -157,7 +157,7 @@ func TestDashboard(t *testing.T) {
 			for _, name := range names {
 				shown[name] = true
 				if !knownMetric(docs, name) {
-					t.Errorf("panel %q shows %s, which docs/metrics.md does not list", p.Title, name)
+					t.Errorf("panel %q shows %s, which docs/reference/metrics.md does not list", p.Title, name)
 				}
 			}
 		}

@@ -118,7 +118,7 @@ func TestEveryAlertHasAUnitTest(t *testing.T) {
 
 var metricName = regexp.MustCompile(`\b(?:creto|process|go)_[a-z0-9_]+\b`)
 
-// knownMetric holds the metrics of an expression against docs/metrics.md, and so against what nodes give.
+// knownMetric holds the metrics of an expression against docs/reference/metrics.md, and so against what nodes give.
 func knownMetric(docs map[string]documented, name string) bool {
 	if _, ok := docs[name]; ok {
 		return true
@@ -145,7 +145,7 @@ func TestRunbooks(t *testing.T) {
 		}
 		for _, name := range metricName.FindAllString(r.Expr, -1) {
 			if !knownMetric(docs, name) {
-				t.Errorf("%s looks at %s, which docs/metrics.md does not list", r.Alert, name)
+				t.Errorf("%s looks at %s, which docs/reference/metrics.md does not list", r.Alert, name)
 			}
 		}
 		page := r.Annotations["runbook_url"]
@@ -176,7 +176,7 @@ func TestRunbooks(t *testing.T) {
 		}
 		for _, name := range metricName.FindAllString(text, -1) {
 			if !knownMetric(docs, name) {
-				t.Errorf("%s names %s, which docs/metrics.md does not list", page, name)
+				t.Errorf("%s names %s, which docs/reference/metrics.md does not list", page, name)
 			}
 		}
 	}
@@ -208,7 +208,7 @@ func TestRunbooks(t *testing.T) {
 
 // The tests that pages name exist.
 func TestPagesNameTestsThatExist(t *testing.T) {
-	for _, page := range []string{"docs/outage.md", "docs/threat-model.md"} {
+	for _, page := range []string{"docs/operations/outage.md", "docs/threat-model.md"} {
 		shown := drilled.FindAllStringSubmatch(read(t, page), -1)
 		if len(shown) == 0 {
 			t.Errorf("%s names no test", page)

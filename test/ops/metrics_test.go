@@ -19,13 +19,13 @@ type documented struct {
 	labels             []string
 }
 
-// documentedMetrics reads the tables of docs/metrics.md.
+// documentedMetrics reads the tables of docs/reference/metrics.md.
 func documentedMetrics(t *testing.T) map[string]documented {
 	t.Helper()
 	out := make(map[string]documented)
-	for _, m := range metricRow.FindAllStringSubmatch(read(t, "docs/metrics.md"), -1) {
+	for _, m := range metricRow.FindAllStringSubmatch(read(t, "docs/reference/metrics.md"), -1) {
 		if _, twice := out[m[1]]; twice {
-			t.Errorf("docs/metrics.md lists %s twice", m[1])
+			t.Errorf("docs/reference/metrics.md lists %s twice", m[1])
 		}
 		d := documented{typ: m[2], unit: strings.TrimSpace(m[3]), meaning: strings.TrimSpace(m[5])}
 		for _, l := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(m[4], -1) {
@@ -35,12 +35,12 @@ func documentedMetrics(t *testing.T) map[string]documented {
 		out[m[1]] = d
 	}
 	if len(out) == 0 {
-		t.Fatal("docs/metrics.md lists no metric in rows of the form | `name` | type | unit | labels | meaning |")
+		t.Fatal("docs/reference/metrics.md lists no metric in rows of the form | `name` | type | unit | labels | meaning |")
 	}
 	return out
 }
 
-// Every metric that a node of a cluster gives stands in docs/metrics.md with its type and labels, and every one that stands there is given.
+// Every metric that a node of a cluster gives stands in docs/reference/metrics.md with its type and labels, and every one that stands there is given.
 func TestMetricsAreDocumented(t *testing.T) {
 	d := startDev(t, node.DevConfig{})
 	for _, s := range d.Servers() {
@@ -62,14 +62,14 @@ func TestMetricsAreDocumented(t *testing.T) {
 		labels := slices.Sorted(maps.Keys(m.labels))
 		d, ok := docs[name]
 		if !ok {
-			t.Errorf("docs/metrics.md lacks a row:\n| `%s` | %s | UNIT | %s | %s |", name, m.typ, quoteAll(labels), m.help)
+			t.Errorf("docs/reference/metrics.md lacks a row:\n| `%s` | %s | UNIT | %s | %s |", name, m.typ, quoteAll(labels), m.help)
 			continue
 		}
 		if d.typ != m.typ {
-			t.Errorf("%s: docs/metrics.md says %s, it is a %s", name, d.typ, m.typ)
+			t.Errorf("%s: docs/reference/metrics.md says %s, it is a %s", name, d.typ, m.typ)
 		}
 		if !slices.Equal(d.labels, labels) {
-			t.Errorf("%s: docs/metrics.md says labels %v, it has %v", name, d.labels, labels)
+			t.Errorf("%s: docs/reference/metrics.md says labels %v, it has %v", name, d.labels, labels)
 		}
 		if m.help == "" || d.unit == "" || d.meaning == "" {
 			t.Errorf("%s: a help text, a unit or a meaning is missing", name)
@@ -77,7 +77,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(docs)) {
 		if given[name] == nil && (runtime.GOOS == "linux" || !strings.HasPrefix(name, "process_")) {
-			t.Errorf("docs/metrics.md lists %s, which no node of a cluster gives", name)
+			t.Errorf("docs/reference/metrics.md lists %s, which no node of a cluster gives", name)
 		}
 	}
 }

@@ -33,10 +33,10 @@ import (
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
 
-// documentedListeners are the listeners in the table of docs/ports.md.
+// documentedListeners are the listeners in the table of docs/reference/ports.md.
 func documentedListeners(t *testing.T) (names []string) {
 	t.Helper()
-	f, err := os.Open(filepath.Join("..", "..", "..", "docs", "ports.md"))
+	f, err := os.Open(filepath.Join("..", "..", "..", "docs", "reference", "ports.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,11 +52,11 @@ func documentedListeners(t *testing.T) (names []string) {
 			names = append(names, strings.Trim(cells[1], " `"))
 		}
 	}
-	t.Fatal("docs/ports.md has no table of listeners")
+	t.Fatal("docs/reference/ports.md has no table of listeners")
 	return nil
 }
 
-// Whoever sends a byte now and then, at whatever stage of a connection, is cut off by every listener that docs/ports.md names, and
+// Whoever sends a byte now and then, at whatever stage of a connection, is cut off by every listener that docs/reference/ports.md names, and
 // who sends in time is served beside it.
 func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
 	s, made := startTLS(t)
@@ -100,7 +100,7 @@ func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
 	}
 	for _, name := range documentedListeners(t) {
 		if !covered[name] {
-			t.Errorf("listener %s stands in docs/ports.md and not in this test", name)
+			t.Errorf("listener %s stands in docs/reference/ports.md and not in this test", name)
 		}
 	}
 	ctx, stop := context.WithTimeout(t.Context(), 90*time.Second)
@@ -262,9 +262,9 @@ func callGiant(t *testing.T, cc *grpc.ClientConn, method string, tenant []byte, 
 	return s.RecvMsg(dynamicpb.NewMessage(md.Output()))
 }
 
-// Every method of the API has a bound of its requests in docs/ports.md: 4 MiB where events or price books travel, 1 MiB elsewhere.
+// Every method of the API has a bound of its requests in docs/reference/ports.md: 4 MiB where events or price books travel, 1 MiB elsewhere.
 func TestLargeMethodsAreDocumented(t *testing.T) {
-	ports, err := os.ReadFile("../../../docs/ports.md")
+	ports, err := os.ReadFile("../../../docs/reference/ports.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,10 +274,10 @@ func TestLargeMethodsAreDocumented(t *testing.T) {
 		}
 		for m := range largeMethods {
 			if name := m[strings.LastIndexByte(m, '/')+1:]; !strings.Contains(line, "`"+name+"`") {
-				t.Errorf("%s takes large requests, which docs/ports.md does not say", m)
+				t.Errorf("%s takes large requests, which docs/reference/ports.md does not say", m)
 			}
 		}
 		return
 	}
-	t.Error("docs/ports.md does not say how large messages may be")
+	t.Error("docs/reference/ports.md does not say how large messages may be")
 }

@@ -36,7 +36,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// outageRow is | `method` | `CODE` | `CODE` | `CODE` | … | of docs/outage.md.
+// outageRow is | `method` | `CODE` | `CODE` | `CODE` | … | of docs/operations/outage.md.
 var outageRow = regexp.MustCompile("(?m)^\\| `([^`]+)`( stale)? \\| `([A-Z_0-9]+)` \\| `([A-Z_0-9]+)` \\| `([A-Z_0-9]+)` \\|")
 
 // outageCall is one row: who asks, and what.
@@ -342,10 +342,10 @@ func (c *cluster) cosignRequest(i int) (node int, req *cretov1.CosignRequest) {
 }
 
 // What every method of the API and every HTTP listener answers 3 s, 10 s and 10 min after the majority is gone, on a node that
-// followed and on one that led, is what docs/outage.md says; and what was waiting is settled when the majority is back. The ten
+// followed and on one that led, is what docs/operations/outage.md says; and what was waiting is settled when the majority is back. The ten
 // minutes pass on the ledger's clock.
 func TestOutage(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/outage.md")
+	text, err := os.ReadFile("../../../docs/operations/outage.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,12 +375,12 @@ func outage(t *testing.T, led bool, want map[string][3]string) {
 	}
 	for m := range methods {
 		if !covered[m] {
-			t.Errorf("%s has no row in docs/outage.md and no call here", m)
+			t.Errorf("%s has no row in docs/operations/outage.md and no call here", m)
 		}
 	}
 	for row := range want {
 		if !rows[row] {
-			t.Errorf("docs/outage.md has a row %s that nothing here calls", row)
+			t.Errorf("docs/operations/outage.md has a row %s that nothing here calls", row)
 		}
 	}
 	var stopped []int
@@ -422,7 +422,7 @@ func outage(t *testing.T, led bool, want map[string][3]string) {
 		all.Wait()
 		for _, row := range slices.Sorted(maps.Keys(got)) {
 			if w := want[row][column]; w != got[row] {
-				t.Errorf("after %v: %s: got %s, docs/outage.md says %q", at, row, got[row], w)
+				t.Errorf("after %v: %s: got %s, docs/operations/outage.md says %q", at, row, got[row], w)
 			}
 		}
 	}

@@ -96,7 +96,7 @@ func forge(t *testing.T, caDir string, p spiffe.Principal, from, to time.Time) *
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair.PrivateKey}
 }
 
-// Every listener speaks TLS 1.3 only and lets in whom docs/ports.md says.
+// Every listener speaks TLS 1.3 only and lets in whom docs/reference/ports.md says.
 func TestListenersSpeakTLS(t *testing.T) {
 	s, made := startTLS(t)
 	now := time.Now()
