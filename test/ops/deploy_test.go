@@ -225,7 +225,8 @@ func TestPagesNameTestsThatExist(t *testing.T) {
 func TestThreatModelIsComplete(t *testing.T) {
 	text := read(t, "docs/threat-model.md")
 	for _, who := range []string{
-		"The operator", "A leader that lies", "Who has a node's key", "Who has the log key", "A witness", "An agent, or who stole its key", "An approver", "The network", "An auditor",
+		"Operator", "Malicious leader", "Stolen node keys", "Stolen log key", "Witness",
+		"Malicious agent or stolen agent key", "Approver", "Network attacker", "Auditor",
 	} {
 		_, section, ok := strings.Cut(text, "\n### "+who+"\n")
 		if !ok {
@@ -233,7 +234,7 @@ func TestThreatModelIsComplete(t *testing.T) {
 			continue
 		}
 		section, _, _ = strings.Cut(section, "\n##")
-		for _, want := range []string{"\n- **Can** ", "\n- **Cannot** ", "\n- **Shows by** ", "\n- Held by `"} {
+		for _, want := range []string{"\n- **Can** ", "\n- **Cannot** ", "\n- **Detection:** ", "\n- **Tests:** `"} {
 			if strings.Count(section, want) != 1 {
 				t.Errorf("%s: got %d of %q, want 1", who, strings.Count(section, want), strings.TrimSpace(want))
 			}
