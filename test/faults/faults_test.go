@@ -3,40 +3,56 @@ package faults
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// names are the mutations of mutate.sh, which DESIGN.md explains.
-func names(t *testing.T) []string {
-	t.Helper()
+// TestMutationsNameExistingTests checks that each mutation's test pattern matches a test in its
+// package, so that a renamed or moved test is noticed without running the mutations.
+func TestMutationsNameExistingTests(t *testing.T) {
 	script, err := os.ReadFile("mutate.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out []string
-	for line := range strings.Lines(string(script)) {
-		if f := strings.Fields(line); len(f) > 2 && f[0] == "mutation" && strings.HasPrefix(f[2], "./") {
-			out = append(out, f[1])
+	mutations := regexp.MustCompile(`(?m)^mutation (\S+) (\./\S+) (\S+)`).FindAllStringSubmatch(string(script), -1)
+	if len(mutations) < 20 {
+		t.Fatalf("got %d mutations, want at least 20", len(mutations))
+	}
+	tests := make(map[string][]string)
+	for _, m := range mutations {
+		name, pkg := m[1], m[2]
+		pattern, _, _ := strings.Cut(strings.Trim(m[3], `'"`), "/")
+		if tests[pkg] == nil {
+			tests[pkg] = testNames(t, filepath.Join("..", "..", pkg))
+		}
+		if !slices.ContainsFunc(tests[pkg], regexp.MustCompile(pattern).MatchString) {
+			t.Errorf("mutation %s: no test in %s matches %s", name, pkg, pattern)
 		}
 	}
-	if len(out) < 20 {
-		t.Fatalf("got %d mutations, want at least 20", len(out))
-	}
-	return out
 }
 
-// TestDesignListsEveryMutation keeps the list and the script together.
-func TestDesignListsEveryMutation(t *testing.T) {
-	design, err := os.ReadFile("DESIGN.md")
+// testNames returns the names of the tests in dir.
+func testNames(t *testing.T, dir string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range names(t) {
-		if !strings.Contains(string(design), "| "+name+" |") {
-			t.Errorf("mutation %s does not stand in DESIGN.md", name)
+	testFunc := regexp.MustCompile(`\nfunc (Test\w+)`)
+	var names []string
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range testFunc.FindAllSubmatch(source, -1) {
+			names = append(names, string(m[1]))
 		}
 	}
+	return names
 }
 
 // TestEveryPlaceIsThere: code that has moved takes its mutation along.

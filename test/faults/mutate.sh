@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Breaks one rule of the code after the other, in a scratch copy of the committed tree, and shows that the named test fails.
-# usage: test/faults/mutate.sh [NAME…]   (all of DESIGN.md's list by default)
+# usage: test/faults/mutate.sh [NAME…]   (all mutations by default)
 #        test/faults/mutate.sh --places  (only says whether the place of each is there, once, in the working tree)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
