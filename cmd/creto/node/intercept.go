@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/textid"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -207,6 +208,10 @@ func (s *callStream) RecvMsg(m any) error {
 	}
 	if err != nil {
 		return err
+	}
+	// Authorization, limits and handlers read only the bytes form of an ID.
+	if err := textid.Resolve(m); err != nil {
+		return &Error{Kind: KindInvalid, Message: err.Error(), Cause: err}
 	}
 	g := s.wrapper.guard
 	applied, now := g.applied(), time.Now()

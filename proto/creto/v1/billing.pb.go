@@ -84,7 +84,7 @@ func (x *ListBooksRequest) GetCursor() string {
 
 type ListBooksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their hashes.
+	// Sorted by hash.
 	Books         []*PriceBook `protobuf:"bytes,1,rep,name=books,proto3" json:"books,omitempty"`
 	NextCursor    string       `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
@@ -147,7 +147,7 @@ type GetBookRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Sha256 []byte                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,18 +256,18 @@ func (x *GetBookResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// PriceBook is in force from effective_ns until until_ns, if it was activated.
+// PriceBook describes a price book. Once activated, it applies from effective_ns to until_ns.
 type PriceBook struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Sha256      []byte                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Id          string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Currency    string                 `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	EffectiveNs int64                  `protobuf:"varint,4,opt,name=effective_ns,json=effectiveNs,proto3" json:"effective_ns,omitempty"`
-	// When the next book of this id takes its place; absent: none does.
+	// When the next book with this ID replaces it. Unset if there is none.
 	UntilNs       *int64 `protobuf:"varint,5,opt,name=until_ns,json=untilNs,proto3,oneof" json:"until_ns,omitempty"`
 	ProposedBy    []byte `protobuf:"bytes,6,opt,name=proposed_by,json=proposedBy,proto3" json:"proposed_by,omitempty"`
 	ProposedIndex uint64 `protobuf:"varint,7,opt,name=proposed_index,json=proposedIndex,proto3" json:"proposed_index,omitempty"`
-	// Absent: it is proposed and nothing else.
+	// Unset if the book is proposed but not activated.
 	ActivatedIndex *uint64 `protobuf:"varint,8,opt,name=activated_index,json=activatedIndex,proto3,oneof" json:"activated_index,omitempty"`
 	ActivatedBy    []byte  `protobuf:"bytes,9,opt,name=activated_by,json=activatedBy,proto3" json:"activated_by,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -370,7 +370,7 @@ func (x *PriceBook) GetActivatedBy() []byte {
 type ListInvoicesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Of this customer alone; empty: all.
+	// Filter by customer. Empty means all customers.
 	Customer      []byte `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
 	PageSize      uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor        string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
@@ -438,7 +438,7 @@ func (x *ListInvoicesRequest) GetCursor() string {
 
 type ListInvoicesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their numbers; without their credit notes. A page may be empty with more to come.
+	// Sorted by number, without credit notes. A page can be empty even if more pages follow.
 	Invoices      []*Invoice `protobuf:"bytes,1,rep,name=invoices,proto3" json:"invoices,omitempty"`
 	NextCursor    string     `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo  `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
@@ -505,7 +505,7 @@ type GetInvoiceRequest struct {
 	//	*GetInvoiceRequest_Number
 	//	*GetInvoiceRequest_Billed
 	Which isGetInvoiceRequest_Which `protobuf_oneof:"which"`
-	// As of this leaf; absent: now. Not with billed.
+	// Read as of this log index. Unset means now. Cannot be combined with billed.
 	Index         *uint64 `protobuf:"varint,4,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -589,7 +589,7 @@ type GetInvoiceRequest_Number struct {
 }
 
 type GetInvoiceRequest_Billed struct {
-	// The one that bills a customer for a moment, if it is not void.
+	// Selects the non-void invoice that covers a customer at a point in time.
 	Billed *BilledMoment `protobuf:"bytes,3,opt,name=billed,proto3,oneof"`
 }
 
@@ -701,11 +701,11 @@ func (x *GetInvoiceResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// Invoice is what the ledger knows of an invoice, which itself is a file.
+// Invoice is the ledger's record of an invoice file.
 type Invoice struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number string                 `protobuf:"bytes,1,opt,name=number,proto3" json:"number,omitempty"`
-	// Of what was computed.
+	// Hash of the computed invoice.
 	Sha256     []byte `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Customer   []byte `protobuf:"bytes,3,opt,name=customer,proto3" json:"customer,omitempty"`
 	FromNs     int64  `protobuf:"varint,4,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
@@ -714,21 +714,21 @@ type Invoice struct {
 	EndIndex   uint64 `protobuf:"varint,7,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	Book       []byte `protobuf:"bytes,8,opt,name=book,proto3" json:"book,omitempty"`
 	Currency   string `protobuf:"bytes,9,opt,name=currency,proto3" json:"currency,omitempty"`
-	// In the currency's smallest unit, as all amounts here.
+	// All invoice amounts are in the currency's smallest unit.
 	Total    uint64 `protobuf:"varint,10,opt,name=total,proto3" json:"total,omitempty"`
 	Credited uint64 `protobuf:"varint,11,opt,name=credited,proto3" json:"credited,omitempty"`
-	// issued, paid, disputed, void
+	// One of issued, paid, disputed or void.
 	State string `protobuf:"bytes,12,opt,name=state,proto3" json:"state,omitempty"`
-	// Of the last change.
+	// Reason for the last state change.
 	Reason      string `protobuf:"bytes,13,opt,name=reason,proto3" json:"reason,omitempty"`
 	IssuedIndex uint64 `protobuf:"varint,14,opt,name=issued_index,json=issuedIndex,proto3" json:"issued_index,omitempty"`
 	IssuedNs    int64  `protobuf:"varint,15,opt,name=issued_ns,json=issuedNs,proto3" json:"issued_ns,omitempty"`
 	SinceIndex  uint64 `protobuf:"varint,16,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
-	// The newest first, at most 100.
+	// Newest first, at most 100.
 	CreditNotes []*CreditNote `protobuf:"bytes,17,rep,name=credit_notes,json=creditNotes,proto3" json:"credit_notes,omitempty"`
-	// The next invoice goes on with the same billing period.
+	// True if the next invoice continues the same billing period.
 	Interim bool `protobuf:"varint,18,opt,name=interim,proto3" json:"interim,omitempty"`
-	// The total is owed to the customer.
+	// True if the total is owed to the customer.
 	Refund        bool `protobuf:"varint,19,opt,name=refund,proto3" json:"refund,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -976,7 +976,7 @@ func (x *CreditNote) GetIndex() uint64 {
 type ListPayersRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The period's last leaf.
+	// Log index of the period's last leaf.
 	EndIndex      uint64         `protobuf:"varint,2,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	Sources       []*UsageSource `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1034,12 +1034,12 @@ func (x *ListPayersRequest) GetSources() []*UsageSource {
 	return nil
 }
 
-// UsageSource is an account, an id of another system that usage names instead, or a lease that was settled without naming its account.
+// UsageSource is an account, an external ID, or a lease that was settled without an account.
 type UsageSource struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Account    []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	ExternalId []byte                 `protobuf:"bytes,2,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
-	// The last leaf of its usage that is asked about; 0: the period's last.
+	// Log index of the last usage to resolve. 0 means the end of the period.
 	LastIndex     uint64 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LeaseId       uint64 `protobuf:"varint,4,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1106,7 +1106,7 @@ func (x *UsageSource) GetLeaseId() uint64 {
 
 type ListPayersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each source, in their order.
+	// One per source, in request order.
 	Payers        []*UsagePayer `protobuf:"bytes,1,rep,name=payers,proto3" json:"payers,omitempty"`
 	Read          *ReadInfo     `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1159,15 +1159,15 @@ func (x *ListPayersResponse) GetRead() *ReadInfo {
 
 type UsagePayer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: nobody is known to pay.
+	// Empty if no payer is known.
 	Customer []byte `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// The end of a trial, in which usage costs nothing; 0: there is none.
+	// End of the free trial. 0 if there is no trial.
 	FromNs int64 `protobuf:"varint,2,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
-	// When the trial began: what was used before it is paid for.
+	// Start of the trial. Earlier usage is billed.
 	TrialNs int64 `protobuf:"varint,3,opt,name=trial_ns,json=trialNs,proto3" json:"trial_ns,omitempty"`
-	// From which leaf on this answer holds. Whoever has earlier usage of the source asks again.
+	// First log index for which this result is valid. Query again for earlier usage.
 	SinceIndex uint64 `protobuf:"varint,4,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
-	// Of an external id or a lease: the account that it stands for.
+	// The account that an external ID or lease resolves to.
 	Account       []byte `protobuf:"bytes,5,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1310,7 +1310,7 @@ type ListFeesResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Fees     []*DueFee              `protobuf:"bytes,1,rep,name=fees,proto3" json:"fees,omitempty"`
 	Included []*Quantity            `protobuf:"bytes,2,rep,name=included,proto3" json:"included,omitempty"`
-	// Price book that the plan names, if it names one.
+	// The plan's price book, if any.
 	Book          []byte    `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1375,18 +1375,18 @@ func (x *ListFeesResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// DueFee is a fee for days of a subscription's period.
+// DueFee is a fee prorated over days of a subscription period.
 type DueFee struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Plan  string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// For a whole period, in the currency's smallest unit.
+	// Fee for a full period, in the currency's smallest unit.
 	Amount uint64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	Days   uint32 `protobuf:"varint,4,opt,name=days,proto3" json:"days,omitempty"`
 	OfDays uint32 `protobuf:"varint,5,opt,name=of_days,json=ofDays,proto3" json:"of_days,omitempty"`
 	FromNs int64  `protobuf:"varint,6,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
 	ToNs   int64  `protobuf:"varint,7,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
-	// The days were charged in advance, and are given back.
+	// True if this refunds days that were charged in advance.
 	Refund        bool `protobuf:"varint,8,opt,name=refund,proto3" json:"refund,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1481,11 +1481,11 @@ func (x *DueFee) GetRefund() bool {
 type ListFundsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Of this customer alone; empty: all.
+	// Filter by customer. Empty means all customers.
 	Customer []byte `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor   string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// With a customer: those that its next invoice settles, all in one page.
+	// Return, in one page, the funds that the customer's next invoice settles. Requires customer.
 	Open          *OpenFunds `protobuf:"bytes,5,opt,name=open,proto3" json:"open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1558,9 +1558,9 @@ func (x *ListFundsRequest) GetOpen() *OpenFunds {
 
 type OpenFunds struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When the invoice's period ends.
+	// End of the invoice period.
 	ToNs int64 `protobuf:"varint,1,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1612,7 +1612,7 @@ func (x *OpenFunds) GetIndex() uint64 {
 
 type ListFundsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their ids. A page may be empty with more to come.
+	// Sorted by ID. A page can be empty even if more pages follow.
 	Funds         []*Fund   `protobuf:"bytes,1,rep,name=funds,proto3" json:"funds,omitempty"`
 	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
@@ -1675,7 +1675,7 @@ type GetFundRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Id     []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1735,7 +1735,7 @@ func (x *GetFundRequest) GetIndex() uint64 {
 type GetFundResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Fund  *Fund                  `protobuf:"bytes,1,opt,name=fund,proto3" json:"fund,omitempty"`
-	// The newest first, at most 100.
+	// Newest first, at most 100.
 	History       []*FundEntry `protobuf:"bytes,2,rep,name=history,proto3" json:"history,omitempty"`
 	Read          *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1798,48 +1798,48 @@ type Fund struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Customer []byte                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
-	// wallet, or of a contract: prepaid, postpaid
+	// One of wallet, prepaid (contract) or postpaid (contract).
 	Type     string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
 	Name     string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	Currency string `protobuf:"bytes,5,opt,name=currency,proto3" json:"currency,omitempty"`
-	// Credit or commitment of a term, and what is billed for it in advance.
+	// Credit or commitment per term. The price field is the amount billed for it in advance.
 	Amount uint64 `protobuf:"varint,6,opt,name=amount,proto3" json:"amount,omitempty"`
 	Price  uint64 `protobuf:"varint,7,opt,name=price,proto3" json:"price,omitempty"`
-	// Lower ones are drawn first.
+	// Funds with lower values are drawn first.
 	Priority uint32 `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Whose charges draw on it; empty: all.
+	// Meters whose charges draw on the fund. Empty means all meters.
 	Meters []string `protobuf:"bytes,9,rep,name=meters,proto3" json:"meters,omitempty"`
-	// Fees draw on it, too.
+	// True if fees also draw on the fund.
 	Fees bool `protobuf:"varint,10,opt,name=fees,proto3" json:"fees,omitempty"`
-	// 0: no bound.
+	// The fund is valid from start_ns to end_ns. 0 means unbounded.
 	StartNs int64 `protobuf:"varint,11,opt,name=start_ns,json=startNs,proto3" json:"start_ns,omitempty"`
 	EndNs   int64 `protobuf:"varint,12,opt,name=end_ns,json=endNs,proto3" json:"end_ns,omitempty"`
-	// After which a new term begins, by the calendar of the zone; 0: there is one term.
+	// Term length in calendar months, in the fund's time zone. 0 means a single term.
 	Months uint32 `protobuf:"varint,13,opt,name=months,proto3" json:"months,omitempty"`
 	Zone   string `protobuf:"bytes,14,opt,name=zone,proto3" json:"zone,omitempty"`
-	// What the next term keeps of unused credit; a maximum of 0 is none.
+	// Percentage of unused credit that rolls over, up to rollover_max (0 means no cap).
 	RolloverPercent uint32 `protobuf:"varint,15,opt,name=rollover_percent,json=rolloverPercent,proto3" json:"rollover_percent,omitempty"`
 	RolloverMax     uint64 `protobuf:"varint,16,opt,name=rollover_max,json=rolloverMax,proto3" json:"rollover_max,omitempty"`
-	// An invoice that leaves less than the first sells what is missing from the second.
+	// An invoice that leaves the balance below this amount tops it up to top_up_to.
 	TopUpBelow uint64         `protobuf:"varint,17,opt,name=top_up_below,json=topUpBelow,proto3" json:"top_up_below,omitempty"`
 	TopUpTo    uint64         `protobuf:"varint,18,opt,name=top_up_to,json=topUpTo,proto3" json:"top_up_to,omitempty"`
 	Overage    []*OverageTier `protobuf:"bytes,19,rep,name=overage,proto3" json:"overage,omitempty"`
-	// open, ended, canceled
+	// One of open, ended or canceled.
 	State string `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`
-	// Credit, or commitment that is not met yet, after the usage before settled_ns.
+	// Remaining credit or unmet commitment, counting usage before settled_ns.
 	Balance uint64 `protobuf:"varint,21,opt,name=balance,proto3" json:"balance,omitempty"`
 	// Price of credit that the next invoice bills.
 	Unbilled uint64 `protobuf:"varint,22,opt,name=unbilled,proto3" json:"unbilled,omitempty"`
-	// In the running term: of the fund, and beyond it.
+	// Amount drawn in the current term. The over field is the spend beyond the fund.
 	Spent      uint64 `protobuf:"varint,23,opt,name=spent,proto3" json:"spent,omitempty"`
 	Over       uint64 `protobuf:"varint,24,opt,name=over,proto3" json:"over,omitempty"`
 	SettledNs  int64  `protobuf:"varint,25,opt,name=settled_ns,json=settledNs,proto3" json:"settled_ns,omitempty"`
 	SinceIndex uint64 `protobuf:"varint,26,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
-	// If open ones were asked for: when new terms begin, after settled_ns and up to to_ns.
+	// Start times of new terms after settled_ns and up to to_ns. Only set if the request has open.
 	RenewalsNs []int64 `protobuf:"varint,27,rep,packed,name=renewals_ns,json=renewalsNs,proto3" json:"renewals_ns,omitempty"`
-	// When the term began in which the last invoice left it; 0: it is the first.
+	// Start of the term that was current after the last invoice. 0 for the first term.
 	RenewedNs int64 `protobuf:"varint,28,opt,name=renewed_ns,json=renewedNs,proto3" json:"renewed_ns,omitempty"`
-	// In all terms, and not returned.
+	// Net amount drawn across all terms.
 	Drawn         uint64 `protobuf:"varint,29,opt,name=drawn,proto3" json:"drawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2078,12 +2078,12 @@ func (x *Fund) GetDrawn() uint64 {
 	return 0
 }
 
-// OverageTier prices what a term spends beyond its commitment.
+// OverageTier prices spend above a term's commitment.
 type OverageTier struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0: the last tier.
+	// Upper bound of the tier. 0 for the last tier.
 	UpTo uint64 `protobuf:"varint,1,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
-	// In ten thousandths of the book's price.
+	// Basis points of the price book's price.
 	Rate          uint32 `protobuf:"varint,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2133,15 +2133,15 @@ func (x *OverageTier) GetRate() uint32 {
 	return 0
 }
 
-// FundEntry is a leaf that changed a fund.
+// FundEntry is a change to a fund.
 type FundEntry struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Index  uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	TimeNs int64                  `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	Kind   string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// A reason, or the number of an invoice.
+	// A reason or an invoice number.
 	Note string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
-	// After it.
+	// Balance after the change.
 	Balance       uint64 `protobuf:"varint,5,opt,name=balance,proto3" json:"balance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

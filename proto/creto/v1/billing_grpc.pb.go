@@ -33,22 +33,24 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BillingService answers which prices are in force and which invoices there are. Books and invoices are files; the ledger knows their
-// hashes, and what has become of them.
+// BillingService reads price books, invoices, wallets and contracts. Price books and invoices are
+// files; the ledger stores their hashes and status.
 type BillingServiceClient interface {
+	// ListBooks returns a page of price books.
 	ListBooks(ctx context.Context, in *ListBooksRequest, opts ...grpc.CallOption) (*ListBooksResponse, error)
-	// GetBook returns a price book by its hash, now or as of an index of the log.
+	// GetBook returns a price book by hash, either now or as of a log index.
 	GetBook(ctx context.Context, in *GetBookRequest, opts ...grpc.CallOption) (*GetBookResponse, error)
+	// ListInvoices returns a page of invoices.
 	ListInvoices(ctx context.Context, in *ListInvoicesRequest, opts ...grpc.CallOption) (*ListInvoicesResponse, error)
 	// GetInvoice returns an invoice with its credit notes.
 	GetInvoice(ctx context.Context, in *GetInvoiceRequest, opts ...grpc.CallOption) (*GetInvoiceResponse, error)
-	// ListPayers returns who pays for what was used in a period, for each source of usage that is asked about.
+	// ListPayers returns the paying customer for each given usage source in a period.
 	ListPayers(ctx context.Context, in *ListPayersRequest, opts ...grpc.CallOption) (*ListPayersResponse, error)
-	// ListFees returns what a subscription costs in a period, whatever is used.
+	// ListFees returns a subscription's fixed fees for a period.
 	ListFees(ctx context.Context, in *ListFeesRequest, opts ...grpc.CallOption) (*ListFeesResponse, error)
 	// ListFunds returns wallets and contracts with their balances.
 	ListFunds(ctx context.Context, in *ListFundsRequest, opts ...grpc.CallOption) (*ListFundsResponse, error)
-	// GetFund returns a wallet or a contract with its history, now or as of an index of the log.
+	// GetFund returns a wallet or contract with its history, either now or as of a log index.
 	GetFund(ctx context.Context, in *GetFundRequest, opts ...grpc.CallOption) (*GetFundResponse, error)
 }
 
@@ -144,22 +146,24 @@ func (c *billingServiceClient) GetFund(ctx context.Context, in *GetFundRequest, 
 // All implementations must embed UnimplementedBillingServiceServer
 // for forward compatibility.
 //
-// BillingService answers which prices are in force and which invoices there are. Books and invoices are files; the ledger knows their
-// hashes, and what has become of them.
+// BillingService reads price books, invoices, wallets and contracts. Price books and invoices are
+// files; the ledger stores their hashes and status.
 type BillingServiceServer interface {
+	// ListBooks returns a page of price books.
 	ListBooks(context.Context, *ListBooksRequest) (*ListBooksResponse, error)
-	// GetBook returns a price book by its hash, now or as of an index of the log.
+	// GetBook returns a price book by hash, either now or as of a log index.
 	GetBook(context.Context, *GetBookRequest) (*GetBookResponse, error)
+	// ListInvoices returns a page of invoices.
 	ListInvoices(context.Context, *ListInvoicesRequest) (*ListInvoicesResponse, error)
 	// GetInvoice returns an invoice with its credit notes.
 	GetInvoice(context.Context, *GetInvoiceRequest) (*GetInvoiceResponse, error)
-	// ListPayers returns who pays for what was used in a period, for each source of usage that is asked about.
+	// ListPayers returns the paying customer for each given usage source in a period.
 	ListPayers(context.Context, *ListPayersRequest) (*ListPayersResponse, error)
-	// ListFees returns what a subscription costs in a period, whatever is used.
+	// ListFees returns a subscription's fixed fees for a period.
 	ListFees(context.Context, *ListFeesRequest) (*ListFeesResponse, error)
 	// ListFunds returns wallets and contracts with their balances.
 	ListFunds(context.Context, *ListFundsRequest) (*ListFundsResponse, error)
-	// GetFund returns a wallet or a contract with its history, now or as of an index of the log.
+	// GetFund returns a wallet or contract with its history, either now or as of a log index.
 	GetFund(context.Context, *GetFundRequest) (*GetFundResponse, error)
 	mustEmbedUnimplementedBillingServiceServer()
 }

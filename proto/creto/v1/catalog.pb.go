@@ -23,11 +23,13 @@ const (
 )
 
 type ListMetersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Tenant      []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	PageSize    uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor      string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Consistency Consistency            `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -88,6 +90,13 @@ func (x *ListMetersRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListMetersRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
 }
 
 type ListMetersResponse struct {
@@ -154,9 +163,11 @@ type GetMeterRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// As of this leaf; absent: now.
-	Index         *uint64     `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
-	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Read as of this log index. Unset means now.
+	Index       *uint64     `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
+	Consistency Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +230,13 @@ func (x *GetMeterRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *GetMeterRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
 type GetMeterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Meter         *Meter                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
@@ -271,26 +289,26 @@ func (x *GetMeterResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// Meter is what a name means.
+// Meter is a meter's definition.
 type Meter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Of the tenant's last definition; 0: it has made none.
+	// Version of the tenant's latest definition. 0 if the tenant has not defined the meter.
 	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Unit    string `protobuf:"bytes,3,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Decimal places: a quantity n in a leaf is n * 10^-scale units.
+	// Decimal places: a recorded quantity n equals n * 10^-scale units.
 	Scale uint32 `protobuf:"varint,4,opt,name=scale,proto3" json:"scale,omitempty"`
-	// sum, count, max, latest, unique_count, weighted_sum, average.
+	// One of sum, count, max, latest, unique_count, weighted_sum or average.
 	Aggregation string `protobuf:"bytes,5,opt,name=aggregation,proto3" json:"aggregation,omitempty"`
-	// Kind of the events that it is made of; empty: all that report usage.
+	// Event kind to aggregate. Empty means all usage events.
 	Kind string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Quantity of those events, or for unique_count the dimension. Empty: the quantity of the meter's own name.
+	// Quantity to aggregate, or the dimension for unique_count. Defaults to the meter's name.
 	Property string         `protobuf:"bytes,7,opt,name=property,proto3" json:"property,omitempty"`
 	Filters  []*MeterFilter `protobuf:"bytes,8,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Dimensions that it can be told apart by.
+	// Dimensions available for grouping.
 	GroupBy     []string `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
 	Description string   `protobuf:"bytes,10,opt,name=description,proto3" json:"description,omitempty"`
-	// Leaf that says so; 0: a standard meter.
+	// Log index of the definition. 0 for a standard meter.
 	SinceIndex    uint64 `protobuf:"varint,11,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	Standard      bool   `protobuf:"varint,12,opt,name=standard,proto3" json:"standard,omitempty"`
 	Retired       bool   `protobuf:"varint,13,opt,name=retired,proto3" json:"retired,omitempty"`
@@ -419,7 +437,7 @@ func (x *Meter) GetRetired() bool {
 	return false
 }
 
-// MeterFilter passes events whose dimension has one of some values.
+// MeterFilter matches events whose dimension has one of the given values.
 type MeterFilter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dimension     string                 `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
@@ -476,22 +494,28 @@ type QueryMeterRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// None: the whole tenant. Descendants are included; an event counts once.
+	// Filter by accounts and their descendants. Each event counts once. Empty means the whole tenant.
 	Account    [][]byte `protobuf:"bytes,3,rep,name=account,proto3" json:"account,omitempty"`
 	FromTimeNs int64    `protobuf:"varint,4,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	// 0: up to now.
+	// End of the time range. 0 means now.
 	ToTimeNs int64 `protobuf:"varint,5,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// minute, hour, day, week, month or empty for one row.
+	// One of minute, hour, day, week or month. Empty means a single window.
 	Window string `protobuf:"bytes,6,opt,name=window,proto3" json:"window,omitempty"`
-	// Dimensions of the events.
+	// Event dimensions to group by.
 	GroupBy []string `protobuf:"bytes,7,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// Besides those of the definition.
+	// Applied in addition to the meter's own filters.
 	Filters     []*MeterFilter `protobuf:"bytes,8,rep,name=filters,proto3" json:"filters,omitempty"`
 	Consistency Consistency    `protobuf:"varint,9,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
-	// By whose clocks windows begin, as IANA names time zones; empty: the tenant's.
+	// IANA time zone for window boundaries. Defaults to the tenant's time zone.
 	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Only events of this agent; empty: all.
-	Agent         []byte `protobuf:"bytes,11,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Filter by agent. Empty means all agents.
+	Agent []byte `protobuf:"bytes,11,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the IDs as printed by the CLI.
+	AccountText []string `protobuf:"bytes,103,rep,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to agent: the ID as printed by the CLI.
+	AgentText     string `protobuf:"bytes,111,opt,name=agent_text,json=agentText,proto3" json:"agent_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -603,17 +627,38 @@ func (x *QueryMeterRequest) GetAgent() []byte {
 	return nil
 }
 
+func (x *QueryMeterRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *QueryMeterRequest) GetAccountText() []string {
+	if x != nil {
+		return x.AccountText
+	}
+	return nil
+}
+
+func (x *QueryMeterRequest) GetAgentText() string {
+	if x != nil {
+		return x.AgentText
+	}
+	return ""
+}
+
 type MeterRow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	FromTimeNs int64                  `protobuf:"varint,1,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	ToTimeNs   int64                  `protobuf:"varint,2,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// By the request's group_by; "": the event does not say.
+	// Dimension values in group_by order. A missing dimension is an empty string.
 	Group []string `protobuf:"bytes,3,rep,name=group,proto3" json:"group,omitempty"`
 	// Decimal number of units.
 	Value string `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
-	// False: value is rounded, or at least that much.
+	// False if the value is rounded or is a lower bound.
 	Exact bool `protobuf:"varint,5,opt,name=exact,proto3" json:"exact,omitempty"`
-	// Events.
+	// Number of events.
 	Count         uint64 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -693,15 +738,16 @@ func (x *MeterRow) GetCount() uint64 {
 
 type QueryMeterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the name means; unit and scale are its.
+	// The meter's definition, including its unit and scale.
 	Meter *Meter      `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
 	Rows  []*MeterRow `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
-	// False: events of the window were pruned, and are missing.
+	// False if events in the time range were pruned and are not counted.
 	Whole bool      `protobuf:"varint,3,opt,name=whole,proto3" json:"whole,omitempty"`
 	Read  *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
-	// Where the answer ends, if the window has more events than one question reads: ask again from there, or by StreamMeter. 0: it is all there is.
+	// End of a partial result, if the range has too many events for one query. Query again from this
+	// time, or use StreamMeter. 0 if the result is complete.
 	UntilTimeNs int64 `protobuf:"varint,5,opt,name=until_time_ns,json=untilTimeNs,proto3" json:"until_time_ns,omitempty"`
-	// Of StreamMeter only.
+	// Set only by StreamMeter.
 	Progress      *Progress `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -783,7 +829,7 @@ type ListDefinitionsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Names  []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
-	// Commit times; the last is exclusive.
+	// Start of the commit time range. The end, to_time_ns, is exclusive.
 	FromTimeNs    int64 `protobuf:"varint,3,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	ToTimeNs      int64 `protobuf:"varint,4,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -850,7 +896,7 @@ func (x *ListDefinitionsRequest) GetToTimeNs() int64 {
 
 type ListDefinitionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of the names, without those that the tenant has not defined.
+	// In the order of the names. Meters that the tenant has not defined are omitted.
 	Definitions   []*MeterDefinition `protobuf:"bytes,1,rep,name=definitions,proto3" json:"definitions,omitempty"`
 	Read          *ReadInfo          `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -901,7 +947,7 @@ func (x *ListDefinitionsResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// MeterDefinition is what a name meant at the end of a period. Fields are as in Meter.
+// MeterDefinition is a meter's definition at the end of a period. See Meter for the fields.
 type MeterDefinition struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -909,11 +955,11 @@ type MeterDefinition struct {
 	Scale       uint32                 `protobuf:"varint,3,opt,name=scale,proto3" json:"scale,omitempty"`
 	Aggregation string                 `protobuf:"bytes,4,opt,name=aggregation,proto3" json:"aggregation,omitempty"`
 	Kind        string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The kind is a type of events of another system.
+	// True if kind is an event type from an external system.
 	External bool           `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
 	Property string         `protobuf:"bytes,7,opt,name=property,proto3" json:"property,omitempty"`
 	Filters  []*MeterFilter `protobuf:"bytes,8,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Within the period, the earliest first.
+	// Earlier scales within the period, oldest first.
 	FormerScales  []*FormerScale `protobuf:"bytes,9,rep,name=former_scales,json=formerScales,proto3" json:"former_scales,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1012,7 +1058,7 @@ func (x *MeterDefinition) GetFormerScales() []*FormerScale {
 	return nil
 }
 
-// FormerScale is the scale of the quantities before a leaf.
+// FormerScale is the scale of quantities recorded before a log index.
 type FormerScale struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BeforeIndex   uint64                 `protobuf:"varint,1,opt,name=before_index,json=beforeIndex,proto3" json:"before_index,omitempty"`
@@ -1069,22 +1115,26 @@ var File_creto_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/catalog.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xc0\x01\n" +
+	"\x16creto/v1/catalog.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xea\x01\n" +
 	"\x11ListMetersRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
 	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12A\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\x86\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\x86\x01\n" +
 	"\x12ListMetersResponse\x12'\n" +
 	"\x06meters\x18\x01 \x03(\v2\x0f.creto.v1.MeterR\x06meters\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb9\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe3\x01\n" +
 	"\x0fGetMeterRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x04name\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x04name\x12\x19\n" +
 	"\x05index\x18\x03 \x01(\x04H\x00R\x05index\x88\x01\x01\x12A\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistencyB\b\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantTextB\b\n" +
 	"\x06_index\"a\n" +
 	"\x10GetMeterResponse\x12%\n" +
 	"\x05meter\x18\x01 \x01(\v2\x0f.creto.v1.MeterR\x05meter\x12&\n" +
@@ -1107,7 +1157,7 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\aretired\x18\r \x01(\bR\aretired\"C\n" +
 	"\vMeterFilter\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
-	"\x06values\x18\x02 \x03(\tR\x06values\"\xd8\x03\n" +
+	"\x06values\x18\x02 \x03(\tR\x06values\"\xdd\x04\n" +
 	"\x11QueryMeterRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x04name\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x04name\x12(\n" +
@@ -1122,7 +1172,12 @@ const file_creto_v1_catalog_proto_rawDesc = "" +
 	"\vconsistency\x18\t \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12\x1b\n" +
 	"\x04zone\x18\n" +
 	" \x01(\tB\a\xbaH\x04r\x02\x18@R\x04zone\x12\x1d\n" +
-	"\x05agent\x18\v \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\"\xa2\x01\n" +
+	"\x05agent\x18\v \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x121\n" +
+	"\faccount_text\x18g \x03(\tB\x0e\xbaH\v\x92\x01\b\x10d\"\x04r\x02\x18\x1aR\vaccountText\x12&\n" +
+	"\n" +
+	"agent_text\x18o \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\tagentText\"\xa2\x01\n" +
 	"\bMeterRow\x12 \n" +
 	"\ffrom_time_ns\x18\x01 \x01(\x03R\n" +
 	"fromTimeNs\x12\x1c\n" +

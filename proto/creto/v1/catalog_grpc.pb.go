@@ -30,17 +30,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// CatalogService answers what the names of meters mean.
+// CatalogService reads meter definitions and aggregates usage by them.
 type CatalogServiceClient interface {
-	// ListMeters returns the standard meters and those that the tenant has defined, by name.
+	// ListMeters returns standard and tenant-defined meters, sorted by name.
 	ListMeters(ctx context.Context, in *ListMetersRequest, opts ...grpc.CallOption) (*ListMetersResponse, error)
-	// GetMeter returns what a name means, or meant at an index of the log.
+	// GetMeter returns a meter's definition, either now or as of a log index.
 	GetMeter(ctx context.Context, in *GetMeterRequest, opts ...grpc.CallOption) (*GetMeterResponse, error)
-	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
+	// QueryMeter aggregates raw events according to a meter's definition.
 	QueryMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (*QueryMeterResponse, error)
-	// StreamMeter is QueryMeter for a window of any size: messages of progress, then the answer.
+	// StreamMeter is QueryMeter for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamMeter(ctx context.Context, in *QueryMeterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryMeterResponse], error)
-	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
+	// ListDefinitions returns meter definitions as they appear on an invoice for a period.
 	ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error)
 }
 
@@ -115,17 +116,18 @@ func (c *catalogServiceClient) ListDefinitions(ctx context.Context, in *ListDefi
 // All implementations must embed UnimplementedCatalogServiceServer
 // for forward compatibility.
 //
-// CatalogService answers what the names of meters mean.
+// CatalogService reads meter definitions and aggregates usage by them.
 type CatalogServiceServer interface {
-	// ListMeters returns the standard meters and those that the tenant has defined, by name.
+	// ListMeters returns standard and tenant-defined meters, sorted by name.
 	ListMeters(context.Context, *ListMetersRequest) (*ListMetersResponse, error)
-	// GetMeter returns what a name means, or meant at an index of the log.
+	// GetMeter returns a meter's definition, either now or as of a log index.
 	GetMeter(context.Context, *GetMeterRequest) (*GetMeterResponse, error)
-	// QueryMeter adds up what a meter comes to by its definition, from the events themselves.
+	// QueryMeter aggregates raw events according to a meter's definition.
 	QueryMeter(context.Context, *QueryMeterRequest) (*QueryMeterResponse, error)
-	// StreamMeter is QueryMeter for a window of any size: messages of progress, then the answer.
+	// StreamMeter is QueryMeter for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamMeter(*QueryMeterRequest, grpc.ServerStreamingServer[QueryMeterResponse]) error
-	// ListDefinitions returns the tenant's definitions of some meters, as an invoice of a period states them.
+	// ListDefinitions returns meter definitions as they appear on an invoice for a period.
 	ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error)
 	mustEmbedUnimplementedCatalogServiceServer()
 }

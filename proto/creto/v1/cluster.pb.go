@@ -64,19 +64,17 @@ type Member struct {
 	RaftAddr string                 `protobuf:"bytes,2,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	Voter    bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
 	Leader   bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Seconds since the leader last heard of it; negative when unknown.
+	// Seconds since the leader's last contact with the member. Negative if unknown.
 	LastContactSeconds float64 `protobuf:"fixed64,5,opt,name=last_contact_seconds,json=lastContactSeconds,proto3" json:"last_contact_seconds,omitempty"`
-	// What follows only the leader knows, and nodes that can ask it.
-	// Log entries that it lacks; meaningless unless known.
+	// Number of Raft entries that the member is missing. Valid only if known is true.
 	Lag uint64 `protobuf:"varint,20,opt,name=lag,proto3" json:"lag,omitempty"`
-	// It answers, and is not far behind.
+	// True if the member responds and is nearly up to date.
 	Healthy bool `protobuf:"varint,21,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// It needs entries that the leader's log has no more, and takes over the
-	// state of another node.
+	// True if the member needs a state transfer because the leader has compacted entries it lacks.
 	NeedsState bool `protobuf:"varint,22,opt,name=needs_state,json=needsState,proto3" json:"needs_state,omitempty"`
-	// Whether the three above, and last_contact_seconds, are the leader's word.
+	// True if lag, healthy, needs_state and last_contact_seconds come from the leader.
 	Known bool `protobuf:"varint,23,opt,name=known,proto3" json:"known,omitempty"`
-	// For how long it has been healthy.
+	// How long the member has been healthy.
 	HealthySeconds float64 `protobuf:"fixed64,24,opt,name=healthy_seconds,json=healthySeconds,proto3" json:"healthy_seconds,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -182,15 +180,15 @@ func (x *Member) GetHealthySeconds() float64 {
 	return 0
 }
 
-// StateTransfer is how far this node is with taking over the state of another.
+// StateTransfer is the progress of a state transfer to this node.
 type StateTransfer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	From  string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// Position of the state in the log.
+	// Raft index of the snapshot.
 	RaftIndex  uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	DoneBytes  uint64 `protobuf:"varint,3,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
 	TotalBytes uint64 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// Received by this process; what was there before is in done_bytes only.
+	// Bytes received by this process. done_bytes also counts data that was already present.
 	ReceivedBytes uint64 `protobuf:"varint,5,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -285,29 +283,26 @@ type StatusResponse struct {
 	Test                 bool                   `protobuf:"varint,20,opt,name=test,proto3" json:"test,omitempty"`
 	Tenants              uint32                 `protobuf:"varint,21,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	CertificateExpiresNs int64                  `protobuf:"varint,22,opt,name=certificate_expires_ns,json=certificateExpiresNs,proto3" json:"certificate_expires_ns,omitempty"`
-	// About the system log, stale: what this node has applied. Absent before the
-	// genesis.
+	// This node's possibly stale view of the system log. Unset before genesis.
 	Read *ReadInfo `protobuf:"bytes,23,opt,name=read,proto3" json:"read,omitempty"`
-	// The highest feature level that this node's binary knows; 0 means 1, which
-	// does not say so.
+	// Highest feature level that this node's binary supports. Level 1 binaries report 0.
 	SupportedLevel uint32      `protobuf:"varint,30,opt,name=supported_level,json=supportedLevel,proto3" json:"supported_level,omitempty"`
 	Time           *TimeStatus `protobuf:"bytes,40,opt,name=time,proto3" json:"time,omitempty"`
-	// Newest size of the spine that the witnesses have cosigned; zero without
-	// witnesses.
+	// Latest spine size cosigned by witnesses. 0 without witnesses.
 	WitnessedEpoch uint64           `protobuf:"varint,50,opt,name=witnessed_epoch,json=witnessedEpoch,proto3" json:"witnessed_epoch,omitempty"`
 	Witnesses      []*WitnessStatus `protobuf:"bytes,51,rep,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// First entry in this node's Raft log.
 	FirstIndex uint64 `protobuf:"varint,60,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
-	// Room on the file system of the node's directory.
+	// Free space on the data directory's file system.
 	DiskFreeBytes uint64 `protobuf:"varint,61,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
-	// Absent unless one is under way.
+	// Set only during a state transfer.
 	Transfer *StateTransfer `protobuf:"bytes,62,opt,name=transfer,proto3" json:"transfer,omitempty"`
-	// It has taken over state and signs no heads before one of the quorum agrees
-	// with it.
+	// True if transferred state is not yet verified. The node signs no checkpoints until its state
+	// matches one signed by a quorum.
 	Unproven bool `protobuf:"varint,63,opt,name=unproven,proto3" json:"unproven,omitempty"`
-	// It admits no calls of clients: see Drain.
+	// True if the node rejects client calls. See Drain.
 	Draining bool `protobuf:"varint,64,opt,name=draining,proto3" json:"draining,omitempty"`
-	// Copies of its state that it holds for others.
+	// Number of snapshots pinned for other nodes.
 	HeldStates    uint32       `protobuf:"varint,65,opt,name=held_states,json=heldStates,proto3" json:"held_states,omitempty"`
 	Audit         *AuditStatus `protobuf:"bytes,52,opt,name=audit,proto3" json:"audit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -582,31 +577,30 @@ func (x *StatusResponse) GetAudit() *AuditStatus {
 	return nil
 }
 
-// TimeStatus says how far consensus time can be relied on.
+// TimeStatus describes the reliability of consensus time.
 type TimeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Quality of the last stamp that this node has applied: GOOD, CARRIED,
-	// SINGLE, STALE or TAINTED; TEST is appended on test ledgers.
+	// Quality of the last applied timestamp: GOOD, CARRIED, SINGLE, STALE or TAINTED. Test ledgers
+	// append TEST.
 	Quality string `protobuf:"bytes,1,opt,name=quality,proto3" json:"quality,omitempty"`
-	// Number of the certificate in force; zero before the first.
+	// Number of the current time certificate. 0 before the first.
 	Certificate uint64 `protobuf:"varint,2,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	// When it was made, the time was between these; no stamp lies beyond the
-	// ceiling.
+	// The time was between low_ns and high_ns when the certificate was issued. No timestamp exceeds
+	// ceiling_ns.
 	LowNs     int64 `protobuf:"varint,3,opt,name=low_ns,json=lowNs,proto3" json:"low_ns,omitempty"`
 	HighNs    int64 `protobuf:"varint,4,opt,name=high_ns,json=highNs,proto3" json:"high_ns,omitempty"`
 	CeilingNs int64 `protobuf:"varint,5,opt,name=ceiling_ns,json=ceilingNs,proto3" json:"ceiling_ns,omitempty"`
-	// Commit time and Raft term of its command.
+	// Commit time of the certificate. The term field is its Raft term.
 	TakenNs int64  `protobuf:"varint,6,opt,name=taken_ns,json=takenNs,proto3" json:"taken_ns,omitempty"`
 	Term    uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	// What became of each voter's clock in the last round that this node has
-	// applied; empty before the first.
+	// State of each voter's clock in the last applied round. Empty before the first round.
 	Clocks []*ClockState `protobuf:"bytes,8,rep,name=clocks,proto3" json:"clocks,omitempty"`
-	// This node's own clock.
+	// Error bound of this node's clock.
 	OwnMaxErrorNs   int64 `protobuf:"varint,9,opt,name=own_max_error_ns,json=ownMaxErrorNs,proto3" json:"own_max_error_ns,omitempty"`
 	OwnSynchronised bool  `protobuf:"varint,10,opt,name=own_synchronised,json=ownSynchronised,proto3" json:"own_synchronised,omitempty"`
-	// It was moved by hand within the last minute.
+	// True if this node's clock was stepped within the last minute.
 	OwnStepped bool `protobuf:"varint,11,opt,name=own_stepped,json=ownStepped,proto3" json:"own_stepped,omitempty"`
-	// Absent while no authority contradicts.
+	// Set only if a timestamp authority contradicts consensus time.
 	Taint         *Taint `protobuf:"bytes,12,opt,name=taint,proto3" json:"taint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -726,19 +720,19 @@ func (x *TimeStatus) GetTaint() *Taint {
 	return nil
 }
 
-// Taint is what an outside authority contradicts.
+// Taint is a conflict between consensus time and an external timestamp authority.
 type Taint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the leaf system.time.tainted: what time.clear names.
+	// Log index of the system.time.tainted leaf, which time.clear refers to.
 	Index     uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	SinceNs   int64  `protobuf:"varint,2,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"`
 	Authority string `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"`
-	// The stamp, and what the authority says.
+	// The ledger's timestamp. authority_ns is the authority's.
 	StampNs     int64 `protobuf:"varint,4,opt,name=stamp_ns,json=stampNs,proto3" json:"stamp_ns,omitempty"`
 	AuthorityNs int64 `protobuf:"varint,5,opt,name=authority_ns,json=authorityNs,proto3" json:"authority_ns,omitempty"`
-	// The stamp is later than it can be; otherwise earlier.
+	// True if the ledger's timestamp is too late, false if it is too early.
 	StampIsLate bool `protobuf:"varint,6,opt,name=stamp_is_late,json=stampIsLate,proto3" json:"stamp_is_late,omitempty"`
-	// The first of the two admins; empty before.
+	// The first of the two admins required to clear the taint. Empty until one has signed.
 	ClearedBy     string `protobuf:"bytes,7,opt,name=cleared_by,json=clearedBy,proto3" json:"cleared_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -823,15 +817,13 @@ func (x *Taint) GetClearedBy() string {
 	return ""
 }
 
-// ClockState is what a round of the leader found out about one voter's clock.
+// ClockState is the result of the leader's check of one voter's clock.
 type ClockState struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// "agrees", "outvoted", "stepped", "unsure", "silent", or "refused" for an
-	// answer that does not count.
+	// One of agrees, outvoted, stepped, unsure, silent or refused (an invalid response).
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// What its node is told of leap seconds: "smear" or "step"; empty where it
-	// has not said so in the last round.
+	// The node's leap second mode, smear or step. Empty if not reported in the last round.
 	Leap          string `protobuf:"bytes,3,opt,name=leap,proto3" json:"leap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -888,14 +880,13 @@ func (x *ClockState) GetLeap() string {
 	return ""
 }
 
-// AuditStatus says how far this node has verified the signatures of what the
-// log holds.
+// AuditStatus is this node's progress in verifying the signatures in the log.
 type AuditStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Epochs, from and to included; zero before the first.
+	// The audit covers from_epoch through to_epoch, inclusive. 0 before the first audit.
 	FromEpoch uint64 `protobuf:"varint,1,opt,name=from_epoch,json=fromEpoch,proto3" json:"from_epoch,omitempty"`
 	ToEpoch   uint64 `protobuf:"varint,2,opt,name=to_epoch,json=toEpoch,proto3" json:"to_epoch,omitempty"`
-	// Signed leaves in them, and those of them whose signature did not hold.
+	// Number of signed leaves audited. The bad field counts those with invalid signatures.
 	Leaves        uint64 `protobuf:"varint,3,opt,name=leaves,proto3" json:"leaves,omitempty"`
 	Bad           uint64 `protobuf:"varint,4,opt,name=bad,proto3" json:"bad,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -960,13 +951,13 @@ func (x *AuditStatus) GetBad() uint64 {
 	return 0
 }
 
-// WitnessStatus says how a witness is doing, as this node knows it.
+// WitnessStatus is this node's view of a witness.
 type WitnessStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Size of the spine that it has cosigned.
+	// Spine size that the witness has cosigned.
 	Size uint64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	// Requests that failed in a row, and why the last one did.
+	// Number of consecutive failed requests. The problem field has the last error.
 	Failures      uint32 `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"`
 	Problem       string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1034,7 +1025,7 @@ func (x *WitnessStatus) GetProblem() string {
 type JoinRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// voter or sandbox.
+	// Either voter or sandbox.
 	Role   string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	NodeId []byte `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// PKCS #10 request for the node's SVID.
@@ -1154,7 +1145,7 @@ type JoinResponse struct {
 	SvidChain []byte                 `protobuf:"bytes,1,opt,name=svid_chain,json=svidChain,proto3" json:"svid_chain,omitempty"`
 	Bundle    []byte                 `protobuf:"bytes,2,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	Genesis   []byte                 `protobuf:"bytes,3,opt,name=genesis,proto3" json:"genesis,omitempty"`
-	// Voters only: seed of the log key and the key-encryption key.
+	// Seed of the log key. Only voters receive it and the key-encryption key (kek).
 	LogKey        []byte         `protobuf:"bytes,4,opt,name=log_key,json=logKey,proto3" json:"log_key,omitempty"`
 	Kek           []byte         `protobuf:"bytes,5,opt,name=kek,proto3" json:"kek,omitempty"`
 	Peers         []*PeerAddress `protobuf:"bytes,6,rep,name=peers,proto3" json:"peers,omitempty"`
@@ -1394,8 +1385,7 @@ func (x *PeerAddress) GetGrpcAddr() string {
 type ChangeMemberRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Envelope *Envelope              `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	// Remove a voter even though the remaining ones then are fewer than the
-	// least quorum, or not enough of them answer.
+	// Remove a voter even if that leaves fewer than the minimum quorum or too few reachable voters.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1615,7 +1605,7 @@ func (*DrainRequest) Descriptor() ([]byte, []int) {
 
 type DrainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if no other node leads.
+	// Empty if no other node is the leader.
 	LeaderId      string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1857,7 +1847,7 @@ type CosignRequest struct {
 	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Size   uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
 	Root   []byte                 `protobuf:"bytes,4,opt,name=root,proto3" json:"root,omitempty"`
-	// Signature lines of the node over the checkpoint, C2SP types 04 and 06.
+	// The node's checkpoint signature lines, C2SP types 04 and 06.
 	Lines         []string `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1928,8 +1918,7 @@ func (x *CosignRequest) GetLines() []string {
 	return nil
 }
 
-// CosignResponse carries the answering node's own newest cosignatures, so that
-// one exchange brings both sides up to date.
+// CosignResponse carries the responder's latest cosignatures, so one call updates both nodes.
 type CosignResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -2001,8 +1990,7 @@ func (x *CosignResponse) GetLines() []string {
 type ObserveClockRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nonce []byte                 `protobuf:"bytes,1,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	// Hash of the time certificate in force, as the caller knows it; empty before
-	// the first.
+	// Hash of the caller's current time certificate. Empty before the first.
 	Previous      []byte `protobuf:"bytes,2,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2054,7 +2042,7 @@ func (x *ObserveClockRequest) GetPrevious() []byte {
 
 type ObserveClockResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Canonical CBOR, and the node's signature over it.
+	// The signed clock reading, in canonical CBOR.
 	Statement     []byte `protobuf:"bytes,1,opt,name=statement,proto3" json:"statement,omitempty"`
 	Signature     []byte `protobuf:"bytes,2,opt,name=signature,proto3" json:"signature,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2107,7 +2095,7 @@ func (x *ObserveClockResponse) GetSignature() []byte {
 
 type WitnessedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The note with the log's, the nodes' and the witnesses' signatures.
+	// The checkpoint note, signed by the log, the nodes and the witnesses.
 	Note          []byte `protobuf:"bytes,1,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2188,7 +2176,7 @@ func (*WitnessedResponse) Descriptor() ([]byte, []int) {
 
 type PinStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The copy must reach at least this log entry.
+	// Minimum Raft index of the snapshot.
 	MinIndex      uint64 `protobuf:"varint,1,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2462,7 +2450,7 @@ func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
 
 type DisputeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the system log.
+	// Empty means the system log.
 	Tenant        []byte `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2515,7 +2503,7 @@ func (x *DisputeRequest) GetIndex() uint64 {
 
 type DisputeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether the leaf is void, and the leaf that says so.
+	// True if the leaf is void. The index field identifies the leaf that voided it.
 	Void          bool   `protobuf:"varint,1,opt,name=void,proto3" json:"void,omitempty"`
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields

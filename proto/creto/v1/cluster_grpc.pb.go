@@ -32,30 +32,27 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService is for operators (the admin listener, or an admin SVID), and
-// for nodes that join and stay.
+// ClusterService manages the cluster. Operators call it on the admin socket or with an admin SVID.
+// Nodes call it to join and to renew their certificates.
 type ClusterServiceClient interface {
+	// Status returns this node's view of the cluster.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
-	// Join redeems a single-use join token: the node is registered on the system
-	// log and given its SVID and the cluster's secrets. It needs no client
-	// certificate; the token is the authority.
+	// Join redeems a single-use join token. It registers the node in the system log and returns its
+	// SVID and the cluster's secrets. No client certificate is required.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
-	// Renew gives a node that is a member, and says so with its current SVID, the
-	// next one for the same principal. Only a node that has the cluster's CA can;
-	// others answer unavailable.
+	// Renew issues a new SVID to a member that authenticates with its current one. Nodes without the
+	// cluster's CA return UNAVAILABLE.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// ChangeMember commits the signed admin.member event and then makes the Raft
-	// membership change that cites its leaf. Only the leader does, which looks
-	// whether a voter can be spared; EventService.Submit refuses such events.
+	// ChangeMember commits a signed admin.member event, then changes the Raft membership. Only the
+	// leader serves it, and it checks that removing a voter is safe. EventService.Submit rejects
+	// these events.
 	ChangeMember(ctx context.Context, in *ChangeMemberRequest, opts ...grpc.CallOption) (*ChangeMemberResponse, error)
-	// TransferLeadership asks the leader to hand over to the most caught-up
-	// voter.
+	// TransferLeadership transfers leadership to the most up-to-date voter.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
-	// Drain makes this node ready to be stopped: it hands the leadership over,
-	// admits no further calls of clients, and answers when those under way are
-	// done. A restart ends it.
+	// Drain prepares this node for shutdown. It transfers leadership, rejects new client calls and
+	// returns when in-flight calls finish. The node stays drained until it restarts.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// SetClock moves the clock of a ledger whose genesis says test.
+	// SetClock adjusts the clock of a test ledger.
 	SetClock(ctx context.Context, in *SetClockRequest, opts ...grpc.CallOption) (*SetClockResponse, error)
 }
 
@@ -141,30 +138,27 @@ func (c *clusterServiceClient) SetClock(ctx context.Context, in *SetClockRequest
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService is for operators (the admin listener, or an admin SVID), and
-// for nodes that join and stay.
+// ClusterService manages the cluster. Operators call it on the admin socket or with an admin SVID.
+// Nodes call it to join and to renew their certificates.
 type ClusterServiceServer interface {
+	// Status returns this node's view of the cluster.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
-	// Join redeems a single-use join token: the node is registered on the system
-	// log and given its SVID and the cluster's secrets. It needs no client
-	// certificate; the token is the authority.
+	// Join redeems a single-use join token. It registers the node in the system log and returns its
+	// SVID and the cluster's secrets. No client certificate is required.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
-	// Renew gives a node that is a member, and says so with its current SVID, the
-	// next one for the same principal. Only a node that has the cluster's CA can;
-	// others answer unavailable.
+	// Renew issues a new SVID to a member that authenticates with its current one. Nodes without the
+	// cluster's CA return UNAVAILABLE.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// ChangeMember commits the signed admin.member event and then makes the Raft
-	// membership change that cites its leaf. Only the leader does, which looks
-	// whether a voter can be spared; EventService.Submit refuses such events.
+	// ChangeMember commits a signed admin.member event, then changes the Raft membership. Only the
+	// leader serves it, and it checks that removing a voter is safe. EventService.Submit rejects
+	// these events.
 	ChangeMember(context.Context, *ChangeMemberRequest) (*ChangeMemberResponse, error)
-	// TransferLeadership asks the leader to hand over to the most caught-up
-	// voter.
+	// TransferLeadership transfers leadership to the most up-to-date voter.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
-	// Drain makes this node ready to be stopped: it hands the leadership over,
-	// admits no further calls of clients, and answers when those under way are
-	// done. A restart ends it.
+	// Drain prepares this node for shutdown. It transfers leadership, rejects new client calls and
+	// returns when in-flight calls finish. The node stays drained until it restarts.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
-	// SetClock moves the clock of a ledger whose genesis says test.
+	// SetClock adjusts the clock of a test ledger.
 	SetClock(context.Context, *SetClockRequest) (*SetClockResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
@@ -400,27 +394,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService is spoken between nodes only (node SVIDs).
+// NodeService is the internal API between nodes. It requires a node SVID.
 type NodeServiceClient interface {
-	// Forward passes envelopes to the leader, one hop.
+	// Forward sends envelopes to the leader. A request is forwarded at most once.
 	Forward(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
-	// ReadIndex returns the log position a linearizable read must have applied.
+	// ReadIndex returns the Raft index that a node must apply before serving a linearizable read.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
-	// Cosign hands over a node's cosignatures of a spine checkpoint.
+	// Cosign delivers a node's cosignatures for a spine checkpoint.
 	Cosign(ctx context.Context, in *CosignRequest, opts ...grpc.CallOption) (*CosignResponse, error)
-	// ObserveClock returns what the node says about its own clock, signed.
+	// ObserveClock returns a signed reading of the node's clock.
 	ObserveClock(ctx context.Context, in *ObserveClockRequest, opts ...grpc.CallOption) (*ObserveClockResponse, error)
-	// Witnessed hands over a spine checkpoint that witnesses have cosigned.
+	// Witnessed delivers a spine checkpoint cosigned by witnesses.
 	Witnessed(ctx context.Context, in *WitnessedRequest, opts ...grpc.CallOption) (*WitnessedResponse, error)
-	// PinState holds a copy of this node's state, of a log position at or behind
-	// the one that is asked for, and returns its manifest in pieces. The copy is
-	// kept while it is read from, within the node's bounds.
+	// PinState pins a state snapshot at or after the requested Raft index and streams its manifest.
+	// The node keeps the snapshot while it is being read, subject to its transfer limits.
 	PinState(ctx context.Context, in *PinStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PinStateResponse], error)
-	// StateChunk returns one chunk of a file of a copy, at the node's rate.
+	// StateChunk returns one chunk of a snapshot file. It is rate limited.
 	StateChunk(ctx context.Context, in *StateChunkRequest, opts ...grpc.CallOption) (*StateChunkResponse, error)
-	// ReleaseState gives a copy up.
+	// ReleaseState releases a pinned snapshot.
 	ReleaseState(ctx context.Context, in *ReleaseStateRequest, opts ...grpc.CallOption) (*ReleaseStateResponse, error)
-	// Dispute tells the leader of a leaf whose signature does not hold.
+	// Dispute reports a leaf with an invalid signature to the leader.
 	Dispute(ctx context.Context, in *DisputeRequest, opts ...grpc.CallOption) (*DisputeResponse, error)
 }
 
@@ -535,27 +528,26 @@ func (c *nodeServiceClient) Dispute(ctx context.Context, in *DisputeRequest, opt
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService is spoken between nodes only (node SVIDs).
+// NodeService is the internal API between nodes. It requires a node SVID.
 type NodeServiceServer interface {
-	// Forward passes envelopes to the leader, one hop.
+	// Forward sends envelopes to the leader. A request is forwarded at most once.
 	Forward(context.Context, *SubmitRequest) (*SubmitResponse, error)
-	// ReadIndex returns the log position a linearizable read must have applied.
+	// ReadIndex returns the Raft index that a node must apply before serving a linearizable read.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
-	// Cosign hands over a node's cosignatures of a spine checkpoint.
+	// Cosign delivers a node's cosignatures for a spine checkpoint.
 	Cosign(context.Context, *CosignRequest) (*CosignResponse, error)
-	// ObserveClock returns what the node says about its own clock, signed.
+	// ObserveClock returns a signed reading of the node's clock.
 	ObserveClock(context.Context, *ObserveClockRequest) (*ObserveClockResponse, error)
-	// Witnessed hands over a spine checkpoint that witnesses have cosigned.
+	// Witnessed delivers a spine checkpoint cosigned by witnesses.
 	Witnessed(context.Context, *WitnessedRequest) (*WitnessedResponse, error)
-	// PinState holds a copy of this node's state, of a log position at or behind
-	// the one that is asked for, and returns its manifest in pieces. The copy is
-	// kept while it is read from, within the node's bounds.
+	// PinState pins a state snapshot at or after the requested Raft index and streams its manifest.
+	// The node keeps the snapshot while it is being read, subject to its transfer limits.
 	PinState(*PinStateRequest, grpc.ServerStreamingServer[PinStateResponse]) error
-	// StateChunk returns one chunk of a file of a copy, at the node's rate.
+	// StateChunk returns one chunk of a snapshot file. It is rate limited.
 	StateChunk(context.Context, *StateChunkRequest) (*StateChunkResponse, error)
-	// ReleaseState gives a copy up.
+	// ReleaseState releases a pinned snapshot.
 	ReleaseState(context.Context, *ReleaseStateRequest) (*ReleaseStateResponse, error)
-	// Dispute tells the leader of a leaf whose signature does not hold.
+	// Dispute reports a leaf with an invalid signature to the leader.
 	Dispute(context.Context, *DisputeRequest) (*DisputeResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

@@ -22,15 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Consistency says what a read may be answered from.
+// Consistency selects the consistency level of a read.
 type Consistency int32
 
 const (
-	// Linearizable: the answer reflects every write acknowledged before the
-	// request arrived. This is the default.
+	// The default, linearizable: the response reflects every write acknowledged before the request.
 	Consistency_CONSISTENCY_UNSPECIFIED  Consistency = 0
 	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 1
-	// Stale: whatever the answering node has applied; ReadInfo says as of when.
+	// Read the node's local state, which may be stale. ReadInfo reports its position and time.
 	Consistency_CONSISTENCY_STALE Consistency = 2
 )
 
@@ -75,18 +74,18 @@ func (Consistency) EnumDescriptor() ([]byte, []int) {
 	return file_creto_v1_common_proto_rawDescGZIP(), []int{0}
 }
 
-// ReadInfo accompanies every read.
+// ReadInfo describes the state that a read was served from.
 type ReadInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True when the answer reflects every write acknowledged before the request.
+	// True if the response reflects every write acknowledged before the request.
 	Linearizable bool `protobuf:"varint,1,opt,name=linearizable,proto3" json:"linearizable,omitempty"`
-	// Number of leaves of the tenant's log the answer was computed from.
+	// Size of the tenant's log at the time of the read.
 	TreeSize uint64 `protobuf:"varint,2,opt,name=tree_size,json=treeSize,proto3" json:"tree_size,omitempty"`
-	// Consensus time of the last applied stamp, Unix nanoseconds.
+	// Last applied consensus time, in Unix nanoseconds.
 	TimeNs int64 `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// GOOD, CARRIED, SINGLE, STALE or TAINTED; TEST is appended on test ledgers.
+	// One of GOOD, CARRIED, SINGLE, STALE or TAINTED. Test ledgers append TEST.
 	TimeQuality string `protobuf:"bytes,4,opt,name=time_quality,json=timeQuality,proto3" json:"time_quality,omitempty"`
-	// Node that answered.
+	// Node that served the read.
 	NodeId        string `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -157,7 +156,7 @@ func (x *ReadInfo) GetNodeId() string {
 	return ""
 }
 
-// Quantity is an amount of one meter at the scale of the meter's catalogue.
+// Quantity is an amount of one meter, at the scale in the meter's definition.
 type Quantity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Meter         string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
@@ -210,12 +209,12 @@ func (x *Quantity) GetN() uint64 {
 	return 0
 }
 
-// Progress says how far a long query has come. A message that has it has nothing else: the answer follows.
+// Progress reports on a long query. A response with progress has no other fields set.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows that were read.
+	// Rows read so far.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	// 0: not known.
+	// Total rows. 0 if unknown.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,16 +25,22 @@ const (
 type QueryCostRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: the whole tenant. Descendants are included, as they are now.
+	// Filter by account and its current descendants. Empty means the whole tenant.
 	Account []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// Only what was used under this link, or under links below it.
+	// Filter by delegation link and its descendants.
 	LinkId     []byte `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	FromTimeNs int64  `protobuf:"varint,4,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	// 0: up to now.
+	// End of the time range. 0 means now.
 	ToTimeNs int64 `protobuf:"varint,5,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// The price book, as JSON: the ledger knows its hash and not its text.
-	Book          string      `protobuf:"bytes,6,opt,name=book,proto3" json:"book,omitempty"`
-	Consistency   Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// The price book as JSON. The ledger stores only its hash.
+	Book        string      `protobuf:"bytes,6,opt,name=book,proto3" json:"book,omitempty"`
+	Consistency Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to link_id: the ID as printed by the CLI.
+	LinkIdText    string `protobuf:"bytes,103,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,28 +124,50 @@ func (x *QueryCostRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *QueryCostRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *QueryCostRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+func (x *QueryCostRequest) GetLinkIdText() string {
+	if x != nil {
+		return x.LinkIdText
+	}
+	return ""
+}
+
 type QueryCostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Exact decimal: what the rows of each list add up to.
+	// Exact decimal total. Each breakdown adds up to it.
 	Amount string `protobuf:"bytes,1,opt,name=amount,proto3" json:"amount,omitempty"`
-	// The same, rounded as the book says. Of the whole tenant, it is the net amount of the invoice.
+	// Total rounded by the price book's rules. For a whole tenant, this is the invoice's net amount.
 	Rounded  string         `protobuf:"bytes,2,opt,name=rounded,proto3" json:"rounded,omitempty"`
 	Currency string         `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	Products []*ProductCost `protobuf:"bytes,4,rep,name=products,proto3" json:"products,omitempty"`
-	// Each account behind the one above it.
+	// Parents come before their children.
 	Accounts []*AccountCost `protobuf:"bytes,5,rep,name=accounts,proto3" json:"accounts,omitempty"`
-	// Each link behind the one above it.
+	// Parents come before their children.
 	Links []*LinkCost `protobuf:"bytes,6,rep,name=links,proto3" json:"links,omitempty"`
-	// False: why says what is missing.
+	// False if the result is incomplete. The why field gives the reason.
 	Exact      bool   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
 	Why        string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	BookSha256 []byte `protobuf:"bytes,9,opt,name=book_sha256,json=bookSha256,proto3" json:"book_sha256,omitempty"`
-	// Why the book is not the one in force for the window; empty: it is.
+	// Why the given price book is not the active one for the time range. Empty if it is.
 	BookProblem string    `protobuf:"bytes,10,opt,name=book_problem,json=bookProblem,proto3" json:"book_problem,omitempty"`
 	Read        *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
-	// Of StreamCost only.
+	// Set only by StreamCost.
 	Progress *Progress `protobuf:"bytes,12,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Reports that were taken back after the window. They are left out here; the window's invoice and proof have them.
+	// Usage reports reversed after the time range. This result excludes them; the invoice and proof
+	// for the range include them.
 	ReversedLater uint64 `protobuf:"varint,13,opt,name=reversed_later,json=reversedLater,proto3" json:"reversed_later,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,10 +294,10 @@ func (x *QueryCostResponse) GetReversedLater() uint64 {
 	return 0
 }
 
-// ProductCost is what one product has cost.
+// ProductCost is the cost of one product.
 type ProductCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// inference, sandbox, messages, approvals, tools or metering, which is everything else.
+	// One of inference, sandbox, messages, approvals, tools or metering (everything else).
 	Product       string        `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
 	Amount        string        `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	Charges       []*ChargeCost `protobuf:"bytes,3,rep,name=charges,proto3" json:"charges,omitempty"`
@@ -328,11 +356,11 @@ func (x *ProductCost) GetCharges() []*ChargeCost {
 	return nil
 }
 
-// ChargeCost is what was used of a meter, by the charge that prices it.
+// ChargeCost is the usage and cost of one meter under one charge.
 type ChargeCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Meter string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Empty: the book has no price for it, and it is in no amount.
+	// Empty if the price book has no price for this usage. No amount then includes it.
 	Charge        string `protobuf:"bytes,2,opt,name=charge,proto3" json:"charge,omitempty"`
 	Units         string `protobuf:"bytes,3,opt,name=units,proto3" json:"units,omitempty"`
 	Events        uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
@@ -406,15 +434,15 @@ func (x *ChargeCost) GetAmount() string {
 	return ""
 }
 
-// AccountCost is what an account has cost, where it stands now.
+// AccountCost is the cost of an account at its current position in the account tree.
 type AccountCost struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Account []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
-	// Empty at the first.
+	// Empty in the first row.
 	Parent []byte `protobuf:"bytes,2,opt,name=parent,proto3" json:"parent,omitempty"`
 	Depth  uint32 `protobuf:"varint,3,opt,name=depth,proto3" json:"depth,omitempty"`
 	Direct string `protobuf:"bytes,4,opt,name=direct,proto3" json:"direct,omitempty"`
-	// With all accounts below it.
+	// Cost including descendant accounts.
 	Total         string `protobuf:"bytes,5,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,18 +513,18 @@ func (x *AccountCost) GetTotal() string {
 	return ""
 }
 
-// LinkCost is what was spent under a link.
+// LinkCost is the cost incurred under a delegation link.
 type LinkCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: by identities that acted for themselves, or by nobody in particular.
+	// Empty for usage without a delegation.
 	LinkId []byte `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Parent []byte `protobuf:"bytes,2,opt,name=parent,proto3" json:"parent,omitempty"`
-	// Who delegated to whom.
+	// The identity that delegated to the subject.
 	Issuer  []byte `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	Subject []byte `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
 	Depth   uint32 `protobuf:"varint,5,opt,name=depth,proto3" json:"depth,omitempty"`
 	Direct  string `protobuf:"bytes,6,opt,name=direct,proto3" json:"direct,omitempty"`
-	// With all to whom the subject has delegated.
+	// Cost including sub-delegations.
 	Total         string `protobuf:"bytes,7,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -584,15 +612,21 @@ func (x *LinkCost) GetTotal() string {
 type GetCostProofRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Whose cost: of an account and all below it, or of a link and all below it. Both empty: the whole tenant's.
+	// Set account or link_id to prove the cost of that subtree. Omit both for the whole tenant.
 	Account []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	LinkId  []byte `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// Empty: all meters.
+	// Filter by meter. Empty means all meters.
 	Meter      string `protobuf:"bytes,4,opt,name=meter,proto3" json:"meter,omitempty"`
 	FromTimeNs int64  `protobuf:"varint,5,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	// 0: all that there is. A proof is about time that has passed and is published.
-	ToTimeNs      int64  `protobuf:"varint,6,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	Book          string `protobuf:"bytes,7,opt,name=book,proto3" json:"book,omitempty"`
+	// End of the time range, which must be past and published. 0 means everything available.
+	ToTimeNs int64  `protobuf:"varint,6,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	Book     string `protobuf:"bytes,7,opt,name=book,proto3" json:"book,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to link_id: the ID as printed by the CLI.
+	LinkIdText    string `protobuf:"bytes,103,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,11 +710,32 @@ func (x *GetCostProofRequest) GetBook() string {
 	return ""
 }
 
+func (x *GetCostProofRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *GetCostProofRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+func (x *GetCostProofRequest) GetLinkIdText() string {
+	if x != nil {
+		return x.LinkIdText
+	}
+	return ""
+}
+
 var File_creto_v1_cost_proto protoreflect.FileDescriptor
 
 const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
-	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xaf\x02\n" +
+	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xb0\x03\n" +
 	"\x10QueryCostRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
@@ -690,7 +745,12 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
 	"to_time_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
 	"\x04book\x18\x06 \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book\x12A\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xdc\x03\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
+	"\flink_id_text\x18g \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
+	"linkIdText\"\xdc\x03\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -731,7 +791,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\asubject\x18\x04 \x01(\fR\asubject\x12\x14\n" +
 	"\x05depth\x18\x05 \x01(\rR\x05depth\x12\x16\n" +
 	"\x06direct\x18\x06 \x01(\tR\x06direct\x12\x14\n" +
-	"\x05total\x18\a \x01(\tR\x05total\"\x8e\x02\n" +
+	"\x05total\x18\a \x01(\tR\x05total\"\x8f\x03\n" +
 	"\x13GetCostProofRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
@@ -741,7 +801,12 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"fromTimeNs\x12%\n" +
 	"\n" +
 	"to_time_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
-	"\x04book\x18\a \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book2\xe4\x01\n" +
+	"\x04book\x18\a \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
+	"\flink_id_text\x18g \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
+	"linkIdText2\xe4\x01\n" +
 	"\vCostService\x12D\n" +
 	"\tQueryCost\x12\x1a.creto.v1.QueryCostRequest\x1a\x1b.creto.v1.QueryCostResponse\x12G\n" +
 	"\n" +

@@ -28,13 +28,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// CostService answers what was spent, by the same arithmetic as invoices.
+// CostService prices usage with the same arithmetic as invoices.
 type CostServiceClient interface {
-	// QueryCost says what a part of the account tree has cost in a window: by product, by account and by delegation, each cost once in each.
+	// QueryCost returns the cost of an account subtree for a time range, broken down by product,
+	// account and delegation. Each breakdown counts every cost once.
 	QueryCost(ctx context.Context, in *QueryCostRequest, opts ...grpc.CallOption) (*QueryCostResponse, error)
-	// StreamCost is QueryCost for a window of any size: messages of progress, then the answer.
+	// StreamCost is QueryCost for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamCost(ctx context.Context, in *QueryCostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryCostResponse], error)
-	// GetCostProof streams a file that proves one figure of QueryCost to whoever has the trust file: docs/formats.md, 8.
+	// GetCostProof streams a proof of one QueryCost amount, which can be verified with the trust
+	// file. See docs/formats.md.
 	GetCostProof(ctx context.Context, in *GetCostProofRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportChunk], error)
 }
 
@@ -98,13 +101,16 @@ type CostService_GetCostProofClient = grpc.ServerStreamingClient[ExportChunk]
 // All implementations must embed UnimplementedCostServiceServer
 // for forward compatibility.
 //
-// CostService answers what was spent, by the same arithmetic as invoices.
+// CostService prices usage with the same arithmetic as invoices.
 type CostServiceServer interface {
-	// QueryCost says what a part of the account tree has cost in a window: by product, by account and by delegation, each cost once in each.
+	// QueryCost returns the cost of an account subtree for a time range, broken down by product,
+	// account and delegation. Each breakdown counts every cost once.
 	QueryCost(context.Context, *QueryCostRequest) (*QueryCostResponse, error)
-	// StreamCost is QueryCost for a window of any size: messages of progress, then the answer.
+	// StreamCost is QueryCost for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamCost(*QueryCostRequest, grpc.ServerStreamingServer[QueryCostResponse]) error
-	// GetCostProof streams a file that proves one figure of QueryCost to whoever has the trust file: docs/formats.md, 8.
+	// GetCostProof streams a proof of one QueryCost amount, which can be verified with the trust
+	// file. See docs/formats.md.
 	GetCostProof(*GetCostProofRequest, grpc.ServerStreamingServer[ExportChunk]) error
 	mustEmbedUnimplementedCostServiceServer()
 }

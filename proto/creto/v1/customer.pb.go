@@ -146,7 +146,7 @@ type GetCustomerRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Id     []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -206,7 +206,8 @@ func (x *GetCustomerRequest) GetIndex() uint64 {
 type GetCustomerResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Customer *Customer              `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Accounts with what was used under its external ids before anybody knew them: it pays for these too.
+	// Accounts holding usage recorded before the customer's external IDs were mapped. The customer
+	// also pays for these.
 	Held          []*HeldAccount `protobuf:"bytes,2,rep,name=held,proto3" json:"held,omitempty"`
 	Read          *ReadInfo      `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -267,14 +268,14 @@ func (x *GetCustomerResponse) GetRead() *ReadInfo {
 type Customer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// It pays for what is used here and below.
+	// The customer pays for this account and its descendants.
 	Account  []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
-	// Of its periods; empty: the tenant's.
+	// Time zone of billing periods. Empty means the tenant's time zone.
 	Zone string `protobuf:"bytes,4,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Digests of the ids by which other systems know it.
+	// Digests of the customer's external IDs.
 	ExternalIds [][]byte `protobuf:"bytes,5,rep,name=external_ids,json=externalIds,proto3" json:"external_ids,omitempty"`
-	// Leaf that says so; its addenda have the names.
+	// Log index of this version. That event's addenda contain the names.
 	SinceIndex    uint64 `protobuf:"varint,6,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -560,7 +561,7 @@ type GetPlanRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -676,10 +677,10 @@ type Plan struct {
 	Currency string                 `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	// Length of a billing period.
 	Months uint32 `protobuf:"varint,4,opt,name=months,proto3" json:"months,omitempty"`
-	// Digest of its price book; empty: it has none.
+	// Digest of the plan's price book, if any.
 	Book []byte `protobuf:"bytes,5,opt,name=book,proto3" json:"book,omitempty"`
 	Fees []*Fee `protobuf:"bytes,6,rep,name=fees,proto3" json:"fees,omitempty"`
-	// What costs nothing up to an amount in each period.
+	// Free allowance per period.
 	Included      []*Quantity `protobuf:"bytes,7,rep,name=included,proto3" json:"included,omitempty"`
 	SinceIndex    uint64      `protobuf:"varint,8,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -777,9 +778,9 @@ type Fee struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// In the currency's smallest unit.
 	Amount uint64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
-	// With the first period only.
+	// True if charged only in the first period.
 	Once bool `protobuf:"varint,3,opt,name=once,proto3" json:"once,omitempty"`
-	// At the end of a period instead of its beginning.
+	// True if charged at the end of the period instead of the start.
 	Arrears       bool `protobuf:"varint,4,opt,name=arrears,proto3" json:"arrears,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -846,7 +847,7 @@ func (x *Fee) GetArrears() bool {
 type ListSubscriptionsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: of all customers.
+	// Filter by customer. Empty means all customers.
 	Customer      []byte `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
 	PageSize      uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor        string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
@@ -914,7 +915,7 @@ func (x *ListSubscriptionsRequest) GetCursor() string {
 
 type ListSubscriptionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// May be fewer than page_size, or none, with more to come.
+	// A page can be short or empty even if more pages follow.
 	Subscriptions []*Subscription `protobuf:"bytes,1,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	NextCursor    string          `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo       `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
@@ -977,22 +978,22 @@ type Subscription struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Customer []byte                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Where its usage is charged.
+	// Account that usage is charged to.
 	Account []byte `protobuf:"bytes,3,opt,name=account,proto3" json:"account,omitempty"`
 	Plan    string `protobuf:"bytes,4,opt,name=plan,proto3" json:"plan,omitempty"`
-	// The plan's version that it was set with, by the index of its leaf.
+	// Log index of the subscribed plan version.
 	PlanIndex  uint64 `protobuf:"varint,5,opt,name=plan_index,json=planIndex,proto3" json:"plan_index,omitempty"`
 	ExternalId []byte `protobuf:"bytes,6,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	// Day of the month on which periods begin.
 	Anchor     uint32 `protobuf:"varint,7,opt,name=anchor,proto3" json:"anchor,omitempty"`
 	StartNs    int64  `protobuf:"varint,8,opt,name=start_ns,json=startNs,proto3" json:"start_ns,omitempty"`
 	TrialEndNs int64  `protobuf:"varint,9,opt,name=trial_end_ns,json=trialEndNs,proto3" json:"trial_end_ns,omitempty"`
-	// active, paused, canceled; pending before it begins.
+	// One of pending (not started), active, paused or canceled.
 	Standing      string `protobuf:"bytes,10,opt,name=standing,proto3" json:"standing,omitempty"`
 	SinceIndex    uint64 `protobuf:"varint,11,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	PeriodStartNs int64  `protobuf:"varint,12,opt,name=period_start_ns,json=periodStartNs,proto3" json:"period_start_ns,omitempty"`
 	PeriodEndNs   int64  `protobuf:"varint,13,opt,name=period_end_ns,json=periodEndNs,proto3" json:"period_end_ns,omitempty"`
-	// A change that is to come, by the index of its leaf; 0: none.
+	// Log index of a scheduled change. 0 if there is none.
 	NextIndex     uint64 `protobuf:"varint,14,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	NextFromNs    int64  `protobuf:"varint,15,opt,name=next_from_ns,json=nextFromNs,proto3" json:"next_from_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1143,7 +1144,7 @@ type ResolvePayerRequest struct {
 	//	*ResolvePayerRequest_ExternalSubscriptionId
 	//	*ResolvePayerRequest_ExternalCustomerId
 	Of isResolvePayerRequest_Of `protobuf_oneof:"of"`
-	// As of this leaf; absent: now.
+	// Read as of this log index. Unset means now.
 	Index         *uint64 `protobuf:"varint,5,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1236,12 +1237,12 @@ type ResolvePayerRequest_Account struct {
 }
 
 type ResolvePayerRequest_ExternalSubscriptionId struct {
-	// As the other system writes it.
+	// A subscription's ID in an external system.
 	ExternalSubscriptionId string `protobuf:"bytes,3,opt,name=external_subscription_id,json=externalSubscriptionId,proto3,oneof"`
 }
 
 type ResolvePayerRequest_ExternalCustomerId struct {
-	// A customer's id at another system, or the subject of its events.
+	// A customer's ID in an external system, or the subject of its events.
 	ExternalCustomerId string `protobuf:"bytes,4,opt,name=external_customer_id,json=externalCustomerId,proto3,oneof"`
 }
 
@@ -1254,9 +1255,9 @@ func (*ResolvePayerRequest_ExternalCustomerId) isResolvePayerRequest_Of() {}
 type ResolvePayerResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Customer []byte                 `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Empty: none is charged there.
+	// Empty if the account has no subscription.
 	Subscription []byte `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// That they pay for: what comes next is charged there or below.
+	// The payer's account. New usage is charged to it or to a descendant.
 	Account       []byte    `protobuf:"bytes,3,opt,name=account,proto3" json:"account,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1326,7 +1327,7 @@ type ListUnassignedRequest struct {
 	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	PageSize uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor   string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Only this one, if it is there.
+	// Filter by the digest of an external ID.
 	ExternalId    []byte `protobuf:"bytes,4,opt,name=external_id,json=externalId,proto3,oneof" json:"external_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1452,7 +1453,8 @@ func (x *ListUnassignedResponse) GetRead() *ReadInfo {
 
 type UnassignedId struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Digest of the id; the addenda of its events have the text. 32 zero bytes: what further ones used together.
+	// Digest of the external ID; its events' addenda contain the text. 32 zero bytes identify the
+	// overflow entry shared by all further IDs.
 	ExternalId    []byte `protobuf:"bytes,1,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	Account       []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	FirstIndex    uint64 `protobuf:"varint,3,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`

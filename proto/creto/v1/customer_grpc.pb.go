@@ -32,18 +32,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// CustomerService answers whose bill it is. Names and addresses are addenda of the events that it names.
+// CustomerService reads customers, plans and subscriptions. Names and addresses are stored in the
+// addenda of the events that responses refer to.
 type CustomerServiceClient interface {
+	// ListCustomers returns a page of customers.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
-	// GetCustomer returns a customer, now or as of an index of the log.
+	// GetCustomer returns a customer, either now or as of a log index.
 	GetCustomer(ctx context.Context, in *GetCustomerRequest, opts ...grpc.CallOption) (*GetCustomerResponse, error)
+	// ListPlans returns a page of plans.
 	ListPlans(ctx context.Context, in *ListPlansRequest, opts ...grpc.CallOption) (*ListPlansResponse, error)
-	// GetPlan returns a plan, now or as of an index of the log.
+	// GetPlan returns a plan, either now or as of a log index.
 	GetPlan(ctx context.Context, in *GetPlanRequest, opts ...grpc.CallOption) (*GetPlanResponse, error)
+	// ListSubscriptions returns a page of subscriptions.
 	ListSubscriptions(ctx context.Context, in *ListSubscriptionsRequest, opts ...grpc.CallOption) (*ListSubscriptionsResponse, error)
-	// ResolvePayer returns who pays for an account, or for an id of another system.
+	// ResolvePayer returns the customer that pays for an account or external ID.
 	ResolvePayer(ctx context.Context, in *ResolvePayerRequest, opts ...grpc.CallOption) (*ResolvePayerResponse, error)
-	// ListUnassigned returns the ids of other systems that nobody knows, and where their usage is kept.
+	// ListUnassigned returns external IDs not mapped to a customer, and the accounts holding their
+	// usage.
 	ListUnassigned(ctx context.Context, in *ListUnassignedRequest, opts ...grpc.CallOption) (*ListUnassignedResponse, error)
 }
 
@@ -129,18 +134,23 @@ func (c *customerServiceClient) ListUnassigned(ctx context.Context, in *ListUnas
 // All implementations must embed UnimplementedCustomerServiceServer
 // for forward compatibility.
 //
-// CustomerService answers whose bill it is. Names and addresses are addenda of the events that it names.
+// CustomerService reads customers, plans and subscriptions. Names and addresses are stored in the
+// addenda of the events that responses refer to.
 type CustomerServiceServer interface {
+	// ListCustomers returns a page of customers.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
-	// GetCustomer returns a customer, now or as of an index of the log.
+	// GetCustomer returns a customer, either now or as of a log index.
 	GetCustomer(context.Context, *GetCustomerRequest) (*GetCustomerResponse, error)
+	// ListPlans returns a page of plans.
 	ListPlans(context.Context, *ListPlansRequest) (*ListPlansResponse, error)
-	// GetPlan returns a plan, now or as of an index of the log.
+	// GetPlan returns a plan, either now or as of a log index.
 	GetPlan(context.Context, *GetPlanRequest) (*GetPlanResponse, error)
+	// ListSubscriptions returns a page of subscriptions.
 	ListSubscriptions(context.Context, *ListSubscriptionsRequest) (*ListSubscriptionsResponse, error)
-	// ResolvePayer returns who pays for an account, or for an id of another system.
+	// ResolvePayer returns the customer that pays for an account or external ID.
 	ResolvePayer(context.Context, *ResolvePayerRequest) (*ResolvePayerResponse, error)
-	// ListUnassigned returns the ids of other systems that nobody knows, and where their usage is kept.
+	// ListUnassigned returns external IDs not mapped to a customer, and the accounts holding their
+	// usage.
 	ListUnassigned(context.Context, *ListUnassignedRequest) (*ListUnassignedResponse, error)
 	mustEmbedUnimplementedCustomerServiceServer()
 }

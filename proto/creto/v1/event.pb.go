@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Height says how far the answer must have come before it is given.
+// Height is the commit stage that Submit waits for.
 type Height int32
 
 const (
-	// Durable on a quorum and in the tenant's log.
+	// The default, sequenced: durable on a quorum and in the tenant's log.
 	Height_HEIGHT_UNSPECIFIED Height = 0
 	Height_HEIGHT_SEQUENCED   Height = 1
-	// Also under a checkpoint cosigned by the node quorum.
+	// Also covered by a checkpoint cosigned by a quorum of nodes.
 	Height_HEIGHT_PUBLISHED Height = 2
 )
 
@@ -78,17 +78,16 @@ type Result_State int32
 
 const (
 	Result_STATE_UNSPECIFIED Result_State = 0
-	// Has a leaf; outcome says whether it was accepted.
+	// The event is in the log. Check outcome to see whether it was accepted.
 	Result_STATE_SEQUENCED Result_State = 1
-	// The same event was sequenced before; the stored answer is repeated.
+	// The event was already in the log. The original result is returned.
 	Result_STATE_DUPLICATE Result_State = 2
-	// The same id was used with another intent.
+	// The event ID was already used with different content.
 	Result_STATE_CONFLICT Result_State = 3
-	// The event was refused before it could get a leaf.
+	// The event was rejected and is not in the log.
 	Result_STATE_INVALID Result_State = 4
-	// Nothing happened, and there is no leaf: authority changed while it was
-	// decided, or the ledger's time may be behind. Send the same bytes again.
-	// (That a time is STALE is another matter: see time_quality.)
+	// Nothing was recorded because authorization changed during the request or the ledger's clock
+	// may be behind. Retry with the same bytes. This is distinct from the time quality STALE.
 	Result_STATE_STALE Result_State = 5
 )
 
@@ -139,8 +138,8 @@ func (Result_State) EnumDescriptor() ([]byte, []int) {
 	return file_creto_v1_event_proto_rawDescGZIP(), []int{4, 0}
 }
 
-// Addendum is personal or bulky data, opaque to the ledger. Its salted digest
-// stands in the signed event; the node seals it before it is proposed.
+// Addendum is personal or large data that is opaque to the ledger. The signed event contains its
+// salted digest. The node encrypts the data before replicating it.
 type Addendum struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Salt          []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
@@ -246,7 +245,7 @@ type Envelope struct {
 	KeyId     []byte   `protobuf:"bytes,2,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Signature []byte   `protobuf:"bytes,3,opt,name=signature,proto3" json:"signature,omitempty"`
 	Batch     bool     `protobuf:"varint,4,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Addenda by position of the payload. Empty when no payload has any.
+	// Addenda for each payload, in order. Empty if no payload has any.
 	Addenda       []*Addenda `protobuf:"bytes,5,rep,name=addenda,proto3" json:"addenda,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -377,7 +376,7 @@ func (x *SubmitRequest) GetWait() Height {
 	return Height_HEIGHT_UNSPECIFIED
 }
 
-// Result is what became of one event.
+// Result is the result of submitting one event.
 type Result struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	State       Result_State           `protobuf:"varint,1,opt,name=state,proto3,enum=creto.v1.Result_State" json:"state,omitempty"`
@@ -385,20 +384,19 @@ type Result struct {
 	LeafHash    []byte                 `protobuf:"bytes,3,opt,name=leaf_hash,json=leafHash,proto3" json:"leaf_hash,omitempty"`
 	TimeNs      int64                  `protobuf:"varint,4,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	TimeQuality string                 `protobuf:"bytes,5,opt,name=time_quality,json=timeQuality,proto3" json:"time_quality,omitempty"`
-	// accepted, denied, needs_approval, quota_exhausted, … (docs/formats.md);
-	// undecided (255) with STATE_STALE. Only an event that has a leaf is accepted.
+	// For example accepted, denied, needs_approval or quota_exhausted; see docs/formats.md. With
+	// STATE_STALE it is undecided (code 255). Only an event in the log can be accepted.
 	Outcome     string `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	OutcomeCode uint32 `protobuf:"varint,7,opt,name=outcome_code,json=outcomeCode,proto3" json:"outcome_code,omitempty"`
-	// Canonical CBOR, shape by kind (docs/formats.md).
+	// Canonical CBOR whose schema depends on the event kind. See docs/formats.md.
 	Detail []byte `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Signed receipt (canonical CBOR); empty for events without a leaf. All
-	// receipts of one command stand under one signature, so that it is given once
-	// for the whole answer; see receipt_signature.
+	// Signed receipt in canonical CBOR. Empty if the event is not in the log. Receipts from one Raft
+	// command share a signature, which is sent once; see receipt_signature.
 	Receipt []byte `protobuf:"bytes,9,opt,name=receipt,proto3" json:"receipt,omitempty"`
-	// Why, in words, when the event was not accepted.
+	// Human-readable reason if the event was not accepted.
 	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Which of the answer's receipt_signatures, counted from 1, belongs into
-	// field 8 of the receipt, which is empty then. 0: the receipt is whole.
+	// 1-based index into the response's receipt_signatures. Copy that signature into the receipt's
+	// empty field 8. 0 if the receipt is already complete.
 	ReceiptSignature uint32 `protobuf:"varint,11,opt,name=receipt_signature,json=receiptSignature,proto3" json:"receipt_signature,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -514,9 +512,9 @@ func (x *Result) GetReceiptSignature() uint32 {
 type SubmitResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	// sequenced or published, whichever was reached.
+	// Commit stage reached: sequenced or published.
 	Height string `protobuf:"bytes,2,opt,name=height,proto3" json:"height,omitempty"`
-	// Signatures of the results' receipts, each once.
+	// Deduplicated receipt signatures.
 	ReceiptSignatures [][]byte `protobuf:"bytes,3,rep,name=receipt_signatures,json=receiptSignatures,proto3" json:"receipt_signatures,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -573,7 +571,7 @@ func (x *SubmitResponse) GetReceiptSignatures() [][]byte {
 	return nil
 }
 
-// EventView is one leaf and what belongs to it.
+// EventView is a leaf with its payload and signature.
 type EventView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -587,16 +585,16 @@ type EventView struct {
 	// Present for batch-signed events: canonical CBOR batch proof.
 	BatchProof []byte `protobuf:"bytes,7,opt,name=batch_proof,json=batchProof,proto3" json:"batch_proof,omitempty"`
 	Detail     []byte `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Addenda the caller may read, opened; see addenda_state.
+	// Decrypted addenda that the caller may read. See addenda_state.
 	Addenda []*Addendum `protobuf:"bytes,9,rep,name=addenda,proto3" json:"addenda,omitempty"`
-	// "", "present", "erased at index N".
+	// Empty, "present" or "erased at index N".
 	AddendaState string `protobuf:"bytes,10,opt,name=addenda_state,json=addendaState,proto3" json:"addenda_state,omitempty"`
-	// sequenced or published.
+	// Commit stage: sequenced or published.
 	Height string `protobuf:"bytes,11,opt,name=height,proto3" json:"height,omitempty"`
-	// TailEvents only; other calls say it once for all leaves.
+	// Set only by TailEvents. Other methods return it once per response.
 	Read *ReadInfo `protobuf:"bytes,12,opt,name=read,proto3" json:"read,omitempty"`
-	// The leaf was signed with a key, or by an identity, that was compromised at
-	// that time, as far as is known now. It stays in the log and counts.
+	// True if the key or identity is now known to have been compromised at signing time. The event
+	// stays in the log and still counts.
 	Suspect       bool `protobuf:"varint,13,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -850,12 +848,12 @@ type EventFilter struct {
 	Agent []byte                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
 	Human []byte                 `protobuf:"bytes,3,opt,name=human,proto3" json:"human,omitempty"`
 	Link  []byte                 `protobuf:"bytes,4,opt,name=link,proto3" json:"link,omitempty"`
-	// Links of whose chains this is the root.
+	// Matches delegation chains that start at this link.
 	Root    []byte `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`
 	Account []byte `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`
 	Outcome string `protobuf:"bytes,7,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	KeyId   []byte `protobuf:"bytes,8,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	// Half-open ranges; zero means open.
+	// Time and index ranges include the start and exclude the end. 0 means unbounded.
 	FromTimeNs    int64  `protobuf:"varint,9,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	ToTimeNs      int64  `protobuf:"varint,10,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
 	FromIndex     uint64 `protobuf:"varint,11,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
@@ -1072,10 +1070,9 @@ func (x *ListEventsRequest) GetConsistency() Consistency {
 
 type ListEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// May be fewer than page_size, or none, with more to come: a page ends
-	// after a bounded search.
+	// Each call scans a bounded range, so a page can be short or empty even if more pages follow.
 	Events []*EventView `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	// Empty: nothing follows.
+	// Empty on the last page.
 	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -29,15 +29,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventService takes signed events and gives them back. Every write of every
-// room is a signed event; there is no other way to change state.
+// EventService submits and reads signed events. Every state change is a signed event.
 type EventServiceClient interface {
-	// Submit commits signed envelopes. The answer comes after a quorum has made
-	// them durable; results are in the order of the envelopes' payloads.
+	// Submit commits signed envelopes and returns once they are durable on a quorum. Results are in
+	// payload order.
 	Submit(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
 	// GetEvent returns one leaf with its payload and signature evidence.
 	GetEvent(ctx context.Context, in *GetEventRequest, opts ...grpc.CallOption) (*GetEventResponse, error)
-	// ListEvents finds leaves by their fields, page by page.
+	// ListEvents returns a page of leaves that match a filter.
 	ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsResponse, error)
 	// TailEvents streams matching leaves as they are sequenced, from an index.
 	TailEvents(ctx context.Context, in *TailEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EventView], error)
@@ -104,15 +103,14 @@ type EventService_TailEventsClient = grpc.ServerStreamingClient[EventView]
 // All implementations must embed UnimplementedEventServiceServer
 // for forward compatibility.
 //
-// EventService takes signed events and gives them back. Every write of every
-// room is a signed event; there is no other way to change state.
+// EventService submits and reads signed events. Every state change is a signed event.
 type EventServiceServer interface {
-	// Submit commits signed envelopes. The answer comes after a quorum has made
-	// them durable; results are in the order of the envelopes' payloads.
+	// Submit commits signed envelopes and returns once they are durable on a quorum. Results are in
+	// payload order.
 	Submit(context.Context, *SubmitRequest) (*SubmitResponse, error)
 	// GetEvent returns one leaf with its payload and signature evidence.
 	GetEvent(context.Context, *GetEventRequest) (*GetEventResponse, error)
-	// ListEvents finds leaves by their fields, page by page.
+	// ListEvents returns a page of leaves that match a filter.
 	ListEvents(context.Context, *ListEventsRequest) (*ListEventsResponse, error)
 	// TailEvents streams matching leaves as they are sequenced, from an index.
 	TailEvents(*TailEventsRequest, grpc.ServerStreamingServer[EventView]) error

@@ -22,27 +22,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Usage is one thing that was used.
+// Usage is one usage record.
 type Usage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller's own name of it: the same name and content again is the same
-	// usage, through whichever node and under whichever token of the same agent;
-	// with other content it is a conflict.
+	// Idempotency key, scoped to the agent across all nodes and tokens. Reusing it with the same
+	// content counts once. Reusing it with different content is a conflict.
 	Id         string      `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Quantities []*Quantity `protobuf:"bytes,2,rep,name=quantities,proto3" json:"quantities,omitempty"`
-	// Provider, model, …: recorded, not interpreted.
+	// Free-form dimensions, such as provider or model.
 	Dims map[string]string `protobuf:"bytes,3,rep,name=dims,proto3" json:"dims,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Charged; may be left out where the token names one.
+	// Account to charge. Optional if the token is bound to an account.
 	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
-	// When, by the caller's clock; 0 is now. It decides nothing but whether this
-	// can be a replay of what was pruned.
+	// Time on the caller's clock. 0 means now. Used only to detect possible replays of pruned events.
 	TimeNs int64 `protobuf:"varint,5,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// SHA-256 of what the caller was sent itself, if it translates for others:
-	// then that is what must be the same again. Empty: this message.
+	// For proxies: SHA-256 of the original request. If set, retries are compared by this digest
+	// instead of by this message.
 	Intent []byte `protobuf:"bytes,6,opt,name=intent,proto3" json:"intent,omitempty"`
-	// Instead of an account: the id by which another system knows who pays. What
-	// an unknown id has used is kept until somebody says whose it is. The token
-	// must allow usage.external, and name no account.
+	// The payer's external ID, used instead of account. Usage for an unknown ID is held until the ID
+	// is mapped. The token must allow usage.external and must not be bound to an account.
 	//
 	// Types that are valid to be assigned to External:
 	//
@@ -281,7 +278,7 @@ func (x *ListTokensRequest) GetCursor() string {
 type ListTokensResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tokens []*Token               `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	// Empty: nothing follows.
+	// Empty on the last page.
 	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -342,20 +339,20 @@ func (x *ListTokensResponse) GetRead() *ReadInfo {
 // Token lets a caller without a key act for one agent or service.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// SHA-256 of its text.
+	// SHA-256 of the token.
 	Id    []byte `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Agent []byte `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
-	// Empty: a service for itself.
+	// Empty for a service that acts without a delegation.
 	LinkId []byte `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// Empty: each event says which it charges.
+	// Account that the token is bound to. If empty, each event specifies its account.
 	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
-	// Kinds of events, as in a delegation link's scope.
+	// Allowed event kinds, as in a delegation link's scope.
 	Actions      []string `protobuf:"bytes,5,rep,name=actions,proto3" json:"actions,omitempty"`
 	UntilNs      int64    `protobuf:"varint,6,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
 	CreatedIndex uint64   `protobuf:"varint,7,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
-	// What has ended it earlier than was meant; 0: nothing.
+	// Log index of the event that ended the token early. 0 if there is none.
 	EndedIndex uint64 `protobuf:"varint,8,opt,name=ended_index,json=endedIndex,proto3" json:"ended_index,omitempty"`
-	// live, expired or revoked, by now.
+	// Current status: live, expired or revoked.
 	Status        string `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

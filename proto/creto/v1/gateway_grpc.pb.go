@@ -27,14 +27,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// GatewayService is for callers who have a token and no key: the node that is
-// asked signs for them.
+// GatewayService serves callers that have a token but no signing key. The node signs for them.
 type GatewayServiceClient interface {
-	// Record commits what the holder of a token has used. The answer comes after a
-	// quorum has made it durable; there is one result for each item, in order.
+	// Record commits usage for the token's holder and returns once it is durable on a quorum. There
+	// is one result per item, in order.
 	Record(ctx context.Context, in *RecordRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
-	// ListTokens says what there is to know of a tenant's tokens, which is not
-	// their secrets.
+	// ListTokens returns metadata about a tenant's tokens. It never returns secrets.
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
 }
 
@@ -70,14 +68,12 @@ func (c *gatewayServiceClient) ListTokens(ctx context.Context, in *ListTokensReq
 // All implementations must embed UnimplementedGatewayServiceServer
 // for forward compatibility.
 //
-// GatewayService is for callers who have a token and no key: the node that is
-// asked signs for them.
+// GatewayService serves callers that have a token but no signing key. The node signs for them.
 type GatewayServiceServer interface {
-	// Record commits what the holder of a token has used. The answer comes after a
-	// quorum has made it durable; there is one result for each item, in order.
+	// Record commits usage for the token's holder and returns once it is durable on a quorum. There
+	// is one result per item, in order.
 	Record(context.Context, *RecordRequest) (*SubmitResponse, error)
-	// ListTokens says what there is to know of a tenant's tokens, which is not
-	// their secrets.
+	// ListTokens returns metadata about a tenant's tokens. It never returns secrets.
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
 	mustEmbedUnimplementedGatewayServiceServer()
 }

@@ -78,12 +78,11 @@ type GetTenantResponse struct {
 	TrustDomain    string                 `protobuf:"bytes,8,opt,name=trust_domain,json=trustDomain,proto3" json:"trust_domain,omitempty"`
 	Test           bool                   `protobuf:"varint,9,opt,name=test,proto3" json:"test,omitempty"`
 	Read           *ReadInfo              `protobuf:"bytes,10,opt,name=read,proto3" json:"read,omitempty"`
-	// What callers of the tenant may ask of the node that answers; -1 is no bound.
+	// The tenant's effective limits on this node. -1 means unlimited.
 	Limits *TenantLimits `protobuf:"bytes,11,opt,name=limits,proto3" json:"limits,omitempty"`
-	// What an admin has set on the log: 0 leaves the field to the configuration of
-	// each node. Absent while nothing is set.
+	// Limits set by an admin, if any. A field that is 0 uses each node's configuration.
 	LimitsSet *TenantLimits `protobuf:"bytes,12,opt,name=limits_set,json=limitsSet,proto3" json:"limits_set,omitempty"`
-	// The act that has set it, in the system log.
+	// System log index of the event that set the limits.
 	LimitsIndex   uint64 `protobuf:"varint,13,opt,name=limits_index,json=limitsIndex,proto3" json:"limits_index,omitempty"`
 	LimitsTimeNs  int64  `protobuf:"varint,14,opt,name=limits_time_ns,json=limitsTimeNs,proto3" json:"limits_time_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -221,10 +220,10 @@ func (x *GetTenantResponse) GetLimitsTimeNs() int64 {
 type TenantLimits struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	EventsPerSecond int64                  `protobuf:"varint,1,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
-	// Events at once after a rest; 0 without a bound of events.
+	// Maximum burst of events. 0 if the event rate is unlimited.
 	Burst          int64 `protobuf:"varint,2,opt,name=burst,proto3" json:"burst,omitempty"`
 	BytesPerSecond int64 `protobuf:"varint,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// Under way at one time, on each node.
+	// Maximum concurrent calls per node.
 	Calls         int64 `protobuf:"varint,4,opt,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -291,18 +290,17 @@ func (x *TenantLimits) GetCalls() int64 {
 type Identity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// human, agent, service, node, authority, admin.
+	// One of human, agent, service, node, authority or admin.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// active, suspended, revoked.
+	// One of active, suspended or revoked.
 	Status             string `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	KeyId              []byte `protobuf:"bytes,4,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Suite              string `protobuf:"bytes,5,opt,name=suite,proto3" json:"suite,omitempty"`
 	SinceIndex         uint64 `protobuf:"varint,6,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	CompromisedSinceNs int64  `protobuf:"varint,7,opt,name=compromised_since_ns,json=compromisedSinceNs,proto3" json:"compromised_since_ns,omitempty"`
-	// What it may ask of the API, by now: the roles that were granted, or those of
-	// its type while nothing was said.
+	// Current roles: those granted, or the defaults for the identity's type.
 	Roles []string `protobuf:"bytes,8,rep,name=roles,proto3" json:"roles,omitempty"`
-	// The leaf that registered it. Its name stands beside that one, if anywhere.
+	// Log index of the registration. That event's addenda contain the name, if any.
 	RegisteredIndex uint64 `protobuf:"varint,9,opt,name=registered_index,json=registeredIndex,proto3" json:"registered_index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -405,7 +403,7 @@ type GetIdentityRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Id     []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// As of this index of the tenant's log; absent: now.
+	// Read as of this log index. Unset means now.
 	AsOfIndex     *uint64     `protobuf:"varint,3,opt,name=as_of_index,json=asOfIndex,proto3,oneof" json:"as_of_index,omitempty"`
 	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -717,7 +715,7 @@ type GetKeyResponse struct {
 	Suite           string                 `protobuf:"bytes,3,opt,name=suite,proto3" json:"suite,omitempty"`
 	PublicKey       []byte                 `protobuf:"bytes,4,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
 	RegisteredIndex uint64                 `protobuf:"varint,5,opt,name=registered_index,json=registeredIndex,proto3" json:"registered_index,omitempty"`
-	// Zero while the key stands.
+	// 0 unless the key is revoked.
 	RevokedIndex  uint64    `protobuf:"varint,6,opt,name=revoked_index,json=revokedIndex,proto3" json:"revoked_index,omitempty"`
 	UntilNs       int64     `protobuf:"varint,7,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,8,opt,name=read,proto3" json:"read,omitempty"`
@@ -820,10 +818,10 @@ type Link struct {
 	Depth       uint32                 `protobuf:"varint,5,opt,name=depth,proto3" json:"depth,omitempty"`
 	NotBeforeMs int64                  `protobuf:"varint,6,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"`
 	ExpiresMs   int64                  `protobuf:"varint,7,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	// Canonical CBOR body, exactly as signed (docs/formats.md 6).
+	// Canonical CBOR body, exactly as signed. See docs/formats.md.
 	Body            []byte `protobuf:"bytes,8,opt,name=body,proto3" json:"body,omitempty"`
 	RegisteredIndex uint64 `protobuf:"varint,9,opt,name=registered_index,json=registeredIndex,proto3" json:"registered_index,omitempty"`
-	// Zero while the link stands.
+	// 0 unless the link is revoked.
 	RevokedIndex  uint64 `protobuf:"varint,10,opt,name=revoked_index,json=revokedIndex,proto3" json:"revoked_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -992,7 +990,7 @@ func (x *GetChainRequest) GetAsOfIndex() uint64 {
 type GetChainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Links []*Link                `protobuf:"bytes,1,rep,name=links,proto3" json:"links,omitempty"`
-	// Whether the whole chain holds now, and if not why.
+	// True if the whole chain is currently valid. Otherwise see reason.
 	Live          bool      `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
 	Reason        string    `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
@@ -1058,7 +1056,7 @@ func (x *GetChainResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// Epochs count the changes of what a tenant's decisions rest on.
+// Epochs are version counters for a tenant's authorization data.
 type Epochs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Policy        uint64                 `protobuf:"varint,1,opt,name=policy,proto3" json:"policy,omitempty"`
@@ -1123,11 +1121,11 @@ type GetAuthorityRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Identity []byte                 `protobuf:"bytes,2,opt,name=identity,proto3" json:"identity,omitempty"`
-	// Empty: it acts for itself.
+	// Empty if the identity acts without a delegation.
 	LinkId []byte `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// Accounts whose ancestors are wanted.
+	// Accounts whose ancestors to return.
 	Accounts [][]byte `protobuf:"bytes,4,rep,name=accounts,proto3" json:"accounts,omitempty"`
-	// What the caller has already.
+	// Epochs of the caller's cached data.
 	Known         *Epochs `protobuf:"bytes,5,opt,name=known,proto3" json:"known,omitempty"`
 	WaitMs        uint32  `protobuf:"varint,6,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1209,9 +1207,9 @@ func (x *GetAuthorityRequest) GetWaitMs() uint32 {
 type AuthorityLink struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	LinkId []byte                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// As it was signed.
+	// The link's body, exactly as signed.
 	Body []byte `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
-	// For each scope, which scope of the link above contains it.
+	// For each scope, the index of the parent link's scope that contains it.
 	Within        []byte `protobuf:"bytes,3,opt,name=within,proto3" json:"within,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1271,7 +1269,7 @@ func (x *AuthorityLink) GetWithin() []byte {
 type AccountPath struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Account []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
-	// Its ancestors, the parent first, the tenant's root last. None: the account does not exist, or is the root.
+	// Ancestors from the parent to the tenant's root. Empty for the root or an unknown account.
 	Above         [][]byte `protobuf:"bytes,2,rep,name=above,proto3" json:"above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1324,17 +1322,17 @@ func (x *AccountPath) GetAbove() [][]byte {
 type GetAuthorityResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Epochs *Epochs                `protobuf:"bytes,1,opt,name=epochs,proto3" json:"epochs,omitempty"`
-	// The epochs are those that the caller knows: only paths and read are set beside them.
+	// True if the epochs equal known. Only epochs, paths and read are then set.
 	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	// agent, human, service.
+	// One of agent, human or service.
 	IdentityType string `protobuf:"bytes,3,opt,name=identity_type,json=identityType,proto3" json:"identity_type,omitempty"`
-	// Whether identity and chain hold, time apart, and if not why.
+	// True if the identity and chain are valid, ignoring time bounds. Otherwise see reason.
 	Live     bool   `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
 	Reason   string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	RootType string `protobuf:"bytes,6,opt,name=root_type,json=rootType,proto3" json:"root_type,omitempty"`
 	// The chain, root first.
 	Links []*AuthorityLink `protobuf:"bytes,7,rep,name=links,proto3" json:"links,omitempty"`
-	// Cedar: the guards of the chain, and the tenant's policy.
+	// The chain's Cedar guards. The hard and soft fields contain the tenant's Cedar policies.
 	Guards        []string       `protobuf:"bytes,8,rep,name=guards,proto3" json:"guards,omitempty"`
 	Hard          string         `protobuf:"bytes,9,opt,name=hard,proto3" json:"hard,omitempty"`
 	Soft          string         `protobuf:"bytes,10,opt,name=soft,proto3" json:"soft,omitempty"`

@@ -31,17 +31,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// IdentityService answers who somebody is and for whom they act, as of any
-// index of the tenant's log.
+// IdentityService reads identities, keys and delegations as of any index in the tenant's log.
 type IdentityServiceClient interface {
+	// GetTenant returns a tenant's settings and limits.
 	GetTenant(ctx context.Context, in *GetTenantRequest, opts ...grpc.CallOption) (*GetTenantResponse, error)
+	// GetIdentity returns an identity with its status and roles.
 	GetIdentity(ctx context.Context, in *GetIdentityRequest, opts ...grpc.CallOption) (*GetIdentityResponse, error)
+	// ListIdentities returns a page of identities.
 	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
+	// GetKey returns a public key with its owner and validity.
 	GetKey(ctx context.Context, in *GetKeyRequest, opts ...grpc.CallOption) (*GetKeyResponse, error)
 	// GetChain returns a delegation link and its ancestors, root first.
 	GetChain(ctx context.Context, in *GetChainRequest, opts ...grpc.CallOption) (*GetChainResponse, error)
-	// GetAuthority returns all that decides what an identity may do under one chain, so that a program can decide for it without
-	// asking each time. With known and wait_ms it answers as soon as that has changed, and otherwise when the time is over.
+	// GetAuthority returns the data needed to authorize an identity locally under one delegation
+	// chain. With known and wait_ms, it waits until the data changes or the timeout expires.
 	GetAuthority(ctx context.Context, in *GetAuthorityRequest, opts ...grpc.CallOption) (*GetAuthorityResponse, error)
 }
 
@@ -117,17 +120,20 @@ func (c *identityServiceClient) GetAuthority(ctx context.Context, in *GetAuthori
 // All implementations must embed UnimplementedIdentityServiceServer
 // for forward compatibility.
 //
-// IdentityService answers who somebody is and for whom they act, as of any
-// index of the tenant's log.
+// IdentityService reads identities, keys and delegations as of any index in the tenant's log.
 type IdentityServiceServer interface {
+	// GetTenant returns a tenant's settings and limits.
 	GetTenant(context.Context, *GetTenantRequest) (*GetTenantResponse, error)
+	// GetIdentity returns an identity with its status and roles.
 	GetIdentity(context.Context, *GetIdentityRequest) (*GetIdentityResponse, error)
+	// ListIdentities returns a page of identities.
 	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
+	// GetKey returns a public key with its owner and validity.
 	GetKey(context.Context, *GetKeyRequest) (*GetKeyResponse, error)
 	// GetChain returns a delegation link and its ancestors, root first.
 	GetChain(context.Context, *GetChainRequest) (*GetChainResponse, error)
-	// GetAuthority returns all that decides what an identity may do under one chain, so that a program can decide for it without
-	// asking each time. With known and wait_ms it answers as soon as that has changed, and otherwise when the time is over.
+	// GetAuthority returns the data needed to authorize an identity locally under one delegation
+	// chain. With known and wait_ms, it waits until the data changes or the timeout expires.
 	GetAuthority(context.Context, *GetAuthorityRequest) (*GetAuthorityResponse, error)
 	mustEmbedUnimplementedIdentityServiceServer()
 }

@@ -24,7 +24,7 @@ const (
 
 type GetHeadsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the spine only.
+	// Empty selects only the spine.
 	Tenant        []byte `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -73,20 +73,19 @@ type GetHeadsResponse struct {
 	PublishedEpoch     uint64                 `protobuf:"varint,2,opt,name=published_epoch,json=publishedEpoch,proto3" json:"published_epoch,omitempty"`
 	SpineSize          uint64                 `protobuf:"varint,3,opt,name=spine_size,json=spineSize,proto3" json:"spine_size,omitempty"`
 	PublishedSpineSize uint64                 `protobuf:"varint,4,opt,name=published_spine_size,json=publishedSpineSize,proto3" json:"published_spine_size,omitempty"`
-	// Leaves of the tenant's log: sequenced, and under a published checkpoint.
+	// Number of leaves in the tenant's log. published_tree_size counts those under a published
+	// checkpoint.
 	TreeSize          uint64 `protobuf:"varint,5,opt,name=tree_size,json=treeSize,proto3" json:"tree_size,omitempty"`
 	PublishedTreeSize uint64 `protobuf:"varint,6,opt,name=published_tree_size,json=publishedTreeSize,proto3" json:"published_tree_size,omitempty"`
-	// C2SP notes.
+	// Checkpoints are C2SP signed notes.
 	SpineCheckpoint  []byte    `protobuf:"bytes,7,opt,name=spine_checkpoint,json=spineCheckpoint,proto3" json:"spine_checkpoint,omitempty"`
 	TenantCheckpoint []byte    `protobuf:"bytes,8,opt,name=tenant_checkpoint,json=tenantCheckpoint,proto3" json:"tenant_checkpoint,omitempty"`
 	StateHash        []byte    `protobuf:"bytes,9,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
 	Read             *ReadInfo `protobuf:"bytes,10,opt,name=read,proto3" json:"read,omitempty"`
-	// Newest size of the spine that the witnesses have cosigned, and its note
-	// with their lines; absent without witnesses.
+	// Latest spine size cosigned by witnesses, as in witnessed_checkpoint. Unset without witnesses.
 	WitnessedSpineSize  uint64 `protobuf:"varint,11,opt,name=witnessed_spine_size,json=witnessedSpineSize,proto3" json:"witnessed_spine_size,omitempty"`
 	WitnessedCheckpoint []byte `protobuf:"bytes,12,opt,name=witnessed_checkpoint,json=witnessedCheckpoint,proto3" json:"witnessed_checkpoint,omitempty"`
-	// This node's audit statement, a file for ledger/verify; absent before the
-	// first.
+	// This node's audit statement, which ledger/verify can check. Empty before the first audit.
 	Audit         []byte `protobuf:"bytes,13,opt,name=audit,proto3" json:"audit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -217,10 +216,9 @@ type GetProofRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Index  uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// Wait until the leaf is published instead of answering unavailable.
+	// Wait until the leaf is published instead of returning UNAVAILABLE.
 	Wait bool `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Under the newest checkpoint that the witnesses have cosigned, which is
-	// older than the published one.
+	// Prove against the latest witnessed checkpoint, which lags the published one.
 	Witnessed     bool `protobuf:"varint,4,opt,name=witnessed,proto3" json:"witnessed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -338,7 +336,7 @@ func (x *GetProofResponse) GetRead() *ReadInfo {
 
 type GetConsistencyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the spine.
+	// Empty selects only the spine.
 	Tenant        []byte `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	FromSize      uint64 `protobuf:"varint,2,opt,name=from_size,json=fromSize,proto3" json:"from_size,omitempty"`
 	ToSize        uint64 `protobuf:"varint,3,opt,name=to_size,json=toSize,proto3" json:"to_size,omitempty"`
@@ -468,8 +466,8 @@ func (x *GetConsistencyResponse) GetRead() *ReadInfo {
 type ExportRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Half-open; zero from means the beginning, zero to means the last
-	// published epoch.
+	// Start of the range, inclusive; 0 means the start of the log. to_time_ns is exclusive; 0 means
+	// the last published epoch.
 	FromTimeNs    int64 `protobuf:"varint,2,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	ToTimeNs      int64 `protobuf:"varint,3,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
 	WithPayloads  bool  `protobuf:"varint,4,opt,name=with_payloads,json=withPayloads,proto3" json:"with_payloads,omitempty"`
@@ -538,10 +536,10 @@ func (x *ExportRequest) GetWithPayloads() bool {
 type ExportChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// Leaves written so far and in all, for progress.
+	// Leaves written so far, out of total.
 	Done  uint64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	// In the first chunk.
+	// Set in the first chunk.
 	Read          *ReadInfo `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -644,9 +642,9 @@ func (*GetTrustRequest) Descriptor() ([]byte, []int) {
 type GetTrustResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Trust string                 `protobuf:"bytes,1,opt,name=trust,proto3" json:"trust,omitempty"`
-	// Twelve words.
+	// Twelve-word fingerprint of the trust file.
 	Fingerprint string `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// About the system log, stale: what this node has applied.
+	// This node's possibly stale view of the system log.
 	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,20 +30,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LedgerService gives proofs. What it says is checked by ledger/verify, never
-// believed.
+// LedgerService serves checkpoints and proofs. Clients should check them with ledger/verify.
 type LedgerServiceClient interface {
-	// GetHeads returns the heights of the ledger and of one tenant's log.
+	// GetHeads returns the sizes and checkpoints of the spine and of one tenant's log.
 	GetHeads(ctx context.Context, in *GetHeadsRequest, opts ...grpc.CallOption) (*GetHeadsResponse, error)
-	// GetProof returns the self-contained proof file of one leaf
-	// (.creto-proof, docs/formats.md 5).
+	// GetProof returns a self-contained .creto-proof file for one leaf. See docs/formats.md.
 	GetProof(ctx context.Context, in *GetProofRequest, opts ...grpc.CallOption) (*GetProofResponse, error)
 	// GetConsistency proves that one size of a log is a prefix of another.
 	GetConsistency(ctx context.Context, in *GetConsistencyRequest, opts ...grpc.CallOption) (*GetConsistencyResponse, error)
 	// Export streams a completeness file for a time range.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportChunk], error)
-	// GetTrust returns the trust file of this ledger, to be compared by its
-	// fingerprint over another channel.
+	// GetTrust returns the ledger's trust file. Verify its fingerprint over a separate channel.
 	GetTrust(ctx context.Context, in *GetTrustRequest, opts ...grpc.CallOption) (*GetTrustResponse, error)
 }
 
@@ -118,20 +115,17 @@ func (c *ledgerServiceClient) GetTrust(ctx context.Context, in *GetTrustRequest,
 // All implementations must embed UnimplementedLedgerServiceServer
 // for forward compatibility.
 //
-// LedgerService gives proofs. What it says is checked by ledger/verify, never
-// believed.
+// LedgerService serves checkpoints and proofs. Clients should check them with ledger/verify.
 type LedgerServiceServer interface {
-	// GetHeads returns the heights of the ledger and of one tenant's log.
+	// GetHeads returns the sizes and checkpoints of the spine and of one tenant's log.
 	GetHeads(context.Context, *GetHeadsRequest) (*GetHeadsResponse, error)
-	// GetProof returns the self-contained proof file of one leaf
-	// (.creto-proof, docs/formats.md 5).
+	// GetProof returns a self-contained .creto-proof file for one leaf. See docs/formats.md.
 	GetProof(context.Context, *GetProofRequest) (*GetProofResponse, error)
 	// GetConsistency proves that one size of a log is a prefix of another.
 	GetConsistency(context.Context, *GetConsistencyRequest) (*GetConsistencyResponse, error)
 	// Export streams a completeness file for a time range.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportChunk]) error
-	// GetTrust returns the trust file of this ledger, to be compared by its
-	// fingerprint over another channel.
+	// GetTrust returns the ledger's trust file. Verify its fingerprint over a separate channel.
 	GetTrust(context.Context, *GetTrustRequest) (*GetTrustResponse, error)
 	mustEmbedUnimplementedLedgerServiceServer()
 }

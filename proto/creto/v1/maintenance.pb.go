@@ -23,8 +23,8 @@ const (
 
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The keyring instead of the state: the wrapped keys of addenda, which the
-	// state's backup leaves out.
+	// Back up the keyring instead of the state. The keyring has the wrapped addenda keys, which state
+	// backups omit.
 	Keyring       bool `protobuf:"varint,1,opt,name=keyring,proto3" json:"keyring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -70,7 +70,7 @@ func (x *BackupRequest) GetKeyring() bool {
 type BackupChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// Bytes written, and about how many there will be.
+	// Bytes written so far. The total is an estimate.
 	Done          uint64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -130,8 +130,7 @@ func (x *BackupChunk) GetTotal() uint64 {
 
 type FinalizeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One admin.finalize event, signed by an admin. Absent: nothing is raised,
-	// the answer says whether it could be.
+	// An admin.finalize event signed by an admin. Omit it for a dry run.
 	Envelope      *Envelope `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,11 +175,11 @@ func (x *FinalizeRequest) GetEnvelope() *Envelope {
 
 type FinalizeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// After the call.
+	// Feature level after the call.
 	ActiveLevel uint32 `protobuf:"varint,1,opt,name=active_level,json=activeLevel,proto3" json:"active_level,omitempty"`
-	// What each voter said.
+	// The level that each voter supports.
 	Voters []*VoterLevel `protobuf:"bytes,2,rep,name=voters,proto3" json:"voters,omitempty"`
-	// Of the event; absent if there was none.
+	// Result of the event. Unset for a dry run.
 	Result        *Result `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -240,10 +239,10 @@ func (x *FinalizeResponse) GetResult() *Result {
 type VoterLevel struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// 0 if it did not answer.
+	// 0 if the voter did not respond.
 	SupportedLevel uint32 `protobuf:"varint,2,opt,name=supported_level,json=supportedLevel,proto3" json:"supported_level,omitempty"`
 	Version        string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// Why it did not answer.
+	// Why the voter did not respond.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

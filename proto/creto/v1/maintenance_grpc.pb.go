@@ -27,15 +27,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MaintenanceService is what operators do to a cluster now and then (the admin
-// listener, or an admin SVID).
+// MaintenanceService finalizes upgrades and takes backups. Call it on the admin socket or with an
+// admin SVID.
 type MaintenanceServiceClient interface {
-	// Finalize raises the active feature level by one, if every voter supports
-	// the new level: the leader asks each of them. From then on no binary that
-	// does not know it can run a node of this cluster. Only the leader answers.
+	// Finalize raises the active feature level by one if every voter supports it. Binaries without
+	// that level can no longer run in the cluster. Only the leader serves this method.
 	Finalize(ctx context.Context, in *FinalizeRequest, opts ...grpc.CallOption) (*FinalizeResponse, error)
-	// Backup streams the state of the node that is asked as one signed file, as
-	// of the command it has applied last. Writes go on.
+	// Backup streams this node's last applied state as one signed file. It does not block writes.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupChunk], error)
 }
 
@@ -80,15 +78,13 @@ type MaintenanceService_BackupClient = grpc.ServerStreamingClient[BackupChunk]
 // All implementations must embed UnimplementedMaintenanceServiceServer
 // for forward compatibility.
 //
-// MaintenanceService is what operators do to a cluster now and then (the admin
-// listener, or an admin SVID).
+// MaintenanceService finalizes upgrades and takes backups. Call it on the admin socket or with an
+// admin SVID.
 type MaintenanceServiceServer interface {
-	// Finalize raises the active feature level by one, if every voter supports
-	// the new level: the leader asks each of them. From then on no binary that
-	// does not know it can run a node of this cluster. Only the leader answers.
+	// Finalize raises the active feature level by one if every voter supports it. Binaries without
+	// that level can no longer run in the cluster. Only the leader serves this method.
 	Finalize(context.Context, *FinalizeRequest) (*FinalizeResponse, error)
-	// Backup streams the state of the node that is asked as one signed file, as
-	// of the command it has applied last. Writes go on.
+	// Backup streams this node's last applied state as one signed file. It does not block writes.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupChunk]) error
 	mustEmbedUnimplementedMaintenanceServiceServer()
 }

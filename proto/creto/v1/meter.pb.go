@@ -26,11 +26,17 @@ type GetQuotaRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Account []byte                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// Empty: all meters.
+	// Filter by meter. Empty means all meters.
 	Meter string `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Also the budgets of this chain.
-	LinkId        []byte      `protobuf:"bytes,4,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	Consistency   Consistency `protobuf:"varint,5,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Also return the budgets of this delegation chain.
+	LinkId      []byte      `protobuf:"bytes,4,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	Consistency Consistency `protobuf:"varint,5,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to link_id: the ID as printed by the CLI.
+	LinkIdText    string `protobuf:"bytes,104,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,56 +106,82 @@ func (x *GetQuotaRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *GetQuotaRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *GetQuotaRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+func (x *GetQuotaRequest) GetLinkIdText() string {
+	if x != nil {
+		return x.LinkIdText
+	}
+	return ""
+}
+
 type Counter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The account, or the budget of a link, whose counter this is.
+	// Account that owns the quota. For a delegation budget, see link_id.
 	Account []byte `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	LinkId  []byte `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Meter   string `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
-	// hour, day, week, month, total; 24h or 7d: the last hours or days.
+	// One of hour, day, week, month or total, or the rolling period 24h or 7d.
 	Period string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
-	// block, overage, notify, observe, throttle.
+	// One of block, overage, notify, observe or throttle.
 	Mode string `protobuf:"bytes,5,opt,name=mode,proto3" json:"mode,omitempty"`
-	// In force: as it was set, with the raises that have not ended.
-	Limit   uint64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Effective limit, including active temporary raises.
+	Limit uint64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Amount charged in this period.
 	Charged uint64 `protobuf:"varint,7,opt,name=charged,proto3" json:"charged,omitempty"`
-	Open    uint64 `protobuf:"varint,8,opt,name=open,proto3" json:"open,omitempty"`
-	// Beyond what Q1 counts, and taking room: spent where the quota does not block, or beyond a grant as far as an ask could
-	// have had it. 2^64-1 says at least that much.
+	// Amount reserved by leases and not yet settled.
+	Open uint64 `protobuf:"varint,8,opt,name=open,proto3" json:"open,omitempty"`
+	// Usage outside charged and open that still reduces remaining: overage on a non-blocking quota,
+	// or usage above a lease that could have been granted. Saturates at 2^64-1.
 	Excess uint64 `protobuf:"varint,9,opt,name=excess,proto3" json:"excess,omitempty"`
 	// limit - charged - open - excess, never below zero.
 	Remaining     uint64 `protobuf:"varint,10,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	PeriodStartNs int64  `protobuf:"varint,11,opt,name=period_start_ns,json=periodStartNs,proto3" json:"period_start_ns,omitempty"`
 	ResetsAtNs    int64  `protobuf:"varint,12,opt,name=resets_at_ns,json=resetsAtNs,proto3" json:"resets_at_ns,omitempty"`
-	// Claimed beyond that, and taking no room. 2^64-1 says at least that much.
+	// Usage claimed beyond excess. It does not reduce remaining. Saturates at 2^64-1.
 	Over uint64 `protobuf:"varint,13,opt,name=over,proto3" json:"over,omitempty"`
-	// As quota.set said it.
+	// Configured limit, without raises.
 	LimitSet uint64   `protobuf:"varint,14,opt,name=limit_set,json=limitSet,proto3" json:"limit_set,omitempty"`
 	Raises   []*Raise `protobuf:"bytes,15,rep,name=raises,proto3" json:"raises,omitempty"`
-	// Left over from the period before: adds to the limit of this one.
+	// Unused amount carried over from the previous period and added to this period's limit.
 	Carried uint64 `protobuf:"varint,16,opt,name=carried,proto3" json:"carried,omitempty"`
-	// Of a rolling period: what the hours or days before this one hold.
+	// For a rolling period, usage in the hours or days before the current one.
 	Earlier uint64 `protobuf:"varint,17,opt,name=earlier,proto3" json:"earlier,omitempty"`
-	// Units on top of the limit, in the order in which they are used.
+	// Credits on top of the limit, in the order they are used.
 	Credits []*Credit `protobuf:"bytes,18,rep,name=credits,proto3" json:"credits,omitempty"`
-	// Of a throttle: at most this much at a time; 0 = the limit.
+	// Maximum burst in throttle mode. 0 means the limit.
 	Burst uint64 `protobuf:"varint,19,opt,name=burst,proto3" json:"burst,omitempty"`
-	// What each account right below gets that has no quota of its own; absent = they share this one.
+	// Default limit for each child account without its own quota. If unset, children share this
+	// quota.
 	Each *uint64 `protobuf:"varint,20,opt,name=each,proto3,oneof" json:"each,omitempty"`
-	// What each holder of a lease may spend beyond it while the ledger cannot be reached.
+	// Amount that each lease holder may spend beyond its lease while the ledger is unreachable.
 	Beyond uint64 `protobuf:"varint,21,opt,name=beyond,proto3" json:"beyond,omitempty"`
-	// Percent of the limit that make a notice.
+	// Percentages of the limit that trigger a notification.
 	Thresholds []uint32 `protobuf:"varint,22,rep,packed,name=thresholds,proto3" json:"thresholds,omitempty"`
 	// First day of a monthly period.
 	Anchor uint32 `protobuf:"varint,23,opt,name=anchor,proto3" json:"anchor,omitempty"`
-	// Of what is left at the end of a period, at most and at least this much goes over into the next; 0 and 0 = nothing.
+	// Maximum amount carried into the next period; carry_least is the minimum. If both are 0, nothing
+	// carries over.
 	Carry      uint64 `protobuf:"varint,24,opt,name=carry,proto3" json:"carry,omitempty"`
 	CarryLeast uint64 `protobuf:"varint,25,opt,name=carry_least,json=carryLeast,proto3" json:"carry_least,omitempty"`
-	// Of an observing quota: from then on it blocks. 0 = never.
+	// When a quota in observe mode starts to block. 0 means never.
 	UntilNs int64 `protobuf:"varint,26,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
-	// The account has no such quota of its own: this is what the account above says each below it has.
+	// True if the quota is inherited from the parent's default for child accounts.
 	FromAbove bool `protobuf:"varint,27,opt,name=from_above,json=fromAbove,proto3" json:"from_above,omitempty"`
-	// Parts of the limit that are kept for accounts right below. What is left of those of others is not in remaining.
+	// Parts of the limit reserved for child accounts. remaining excludes other accounts' unused
+	// shares.
 	Shares        []*Share `protobuf:"bytes,28,rep,name=shares,proto3" json:"shares,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,12 +413,12 @@ func (x *Counter) GetShares() []*Share {
 	return nil
 }
 
-// Share is a part of a limit that is kept for one account.
+// Share is a part of a limit reserved for one account.
 type Share struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Account []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	Amount  uint64                 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Of the counter, what came through the account.
+	// Amount used through this account.
 	Used          uint64 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -443,16 +475,16 @@ func (x *Share) GetUsed() uint64 {
 	return 0
 }
 
-// Credit is units on top of a limit that outlive its periods.
+// Credit is an allowance on top of a limit that does not reset with the period.
 type Credit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its leaf.
+	// Log index of the credit.
 	Index  uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Amount uint64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	Left   uint64 `protobuf:"varint,3,opt,name=left,proto3" json:"left,omitempty"`
-	// 0 = never.
+	// 0 means never.
 	ExpiresNs int64 `protobuf:"varint,4,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
-	// The lowest is used first.
+	// Credits with lower values are used first.
 	Priority      uint32 `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Who           []byte `protobuf:"bytes,6,opt,name=who,proto3" json:"who,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -531,17 +563,17 @@ func (x *Credit) GetWho() []byte {
 	return nil
 }
 
-// Raise adds to a limit for a time.
+// Raise is a temporary limit increase.
 type Raise struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	By      uint64                 `protobuf:"varint,1,opt,name=by,proto3" json:"by,omitempty"`
 	UntilNs int64                  `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
-	// Who signed it, or asked for the approval that it came from.
+	// Identity that signed the raise or requested its approval.
 	Who    []byte `protobuf:"bytes,3,opt,name=who,proto3" json:"who,omitempty"`
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Its leaf.
+	// Log index of the raise.
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
-	// The approved request that it came from, if any.
+	// The approval request that granted the raise, if any.
 	ApprovalRequestId uint64 `protobuf:"varint,6,opt,name=approval_request_id,json=approvalRequestId,proto3" json:"approval_request_id,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -674,18 +706,26 @@ func (x *GetQuotaResponse) GetRead() *ReadInfo {
 type QueryUsageRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Zero id: the whole tenant. Descendants are included.
+	// Filter by account and its descendants. An empty or all-zero ID means the whole tenant.
 	Account    []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	Meter      string `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
 	Agent      []byte `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`
 	LinkId     []byte `protobuf:"bytes,5,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	FromTimeNs int64  `protobuf:"varint,6,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	ToTimeNs   int64  `protobuf:"varint,7,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// hour, day or empty for one row.
+	// Either hour or day. Empty means a single window.
 	Window string `protobuf:"bytes,8,opt,name=window,proto3" json:"window,omitempty"`
 	// Any of account, agent, meter, link.
-	GroupBy       []string    `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	Consistency   Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	GroupBy     []string    `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
+	Consistency Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to agent: the ID as printed by the CLI.
+	AgentText string `protobuf:"bytes,104,opt,name=agent_text,json=agentText,proto3" json:"agent_text,omitempty"`
+	// Alternative to link_id: the ID as printed by the CLI.
+	LinkIdText    string `protobuf:"bytes,105,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -790,6 +830,34 @@ func (x *QueryUsageRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *QueryUsageRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *QueryUsageRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+func (x *QueryUsageRequest) GetAgentText() string {
+	if x != nil {
+		return x.AgentText
+	}
+	return ""
+}
+
+func (x *QueryUsageRequest) GetLinkIdText() string {
+	if x != nil {
+		return x.LinkIdText
+	}
+	return ""
+}
+
 type UsageRow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	FromTimeNs int64                  `protobuf:"varint,1,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
@@ -798,7 +866,7 @@ type UsageRow struct {
 	Agent      []byte                 `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`
 	LinkId     []byte                 `protobuf:"bytes,5,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Meter      string                 `protobuf:"bytes,6,opt,name=meter,proto3" json:"meter,omitempty"`
-	// 2^64-1 says at least that much.
+	// Saturates at 2^64-1.
 	Sum           uint64 `protobuf:"varint,7,opt,name=sum,proto3" json:"sum,omitempty"`
 	Count         uint64 `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -894,10 +962,10 @@ func (x *UsageRow) GetCount() uint64 {
 type QueryUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*UsageRow            `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// True: sums are exact as of read.tree_size, for the very window that was asked for.
+	// True if the sums are exact for the requested range as of read.tree_size.
 	Exact bool      `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
 	Read  *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
-	// Of StreamUsage only.
+	// Set only by StreamUsage.
 	Progress      *Progress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -962,10 +1030,12 @@ func (x *QueryUsageResponse) GetProgress() *Progress {
 }
 
 type ListAccountsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	PageSize uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor   string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1021,6 +1091,13 @@ func (x *ListAccountsRequest) GetCursor() string {
 	return ""
 }
 
+func (x *ListAccountsRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
 type Account struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Id           []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1028,7 +1105,7 @@ type Account struct {
 	Type         string                 `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
 	Depth        uint32                 `protobuf:"varint,4,opt,name=depth,proto3" json:"depth,omitempty"`
 	CreatedIndex uint64                 `protobuf:"varint,5,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
-	// The leaf that closed it; 0 = open.
+	// Log index at which the account was closed. 0 if it is open.
 	ClosedIndex   uint64 `protobuf:"varint,6,opt,name=closed_index,json=closedIndex,proto3" json:"closed_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1167,9 +1244,11 @@ func (x *ListAccountsResponse) GetRead() *ReadInfo {
 }
 
 type GetLeaseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	LeaseId       uint64                 `protobuf:"varint,2,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Tenant  []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	LeaseId uint64                 `protobuf:"varint,2,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1218,6 +1297,13 @@ func (x *GetLeaseRequest) GetLeaseId() uint64 {
 	return 0
 }
 
+func (x *GetLeaseRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
 type GetLeaseResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId   uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -1228,7 +1314,7 @@ type GetLeaseResponse struct {
 	Settled   uint64                 `protobuf:"varint,6,opt,name=settled,proto3" json:"settled,omitempty"`
 	OverClaim uint64                 `protobuf:"varint,7,opt,name=over_claim,json=overClaim,proto3" json:"over_claim,omitempty"`
 	ExpiresNs int64                  `protobuf:"varint,8,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
-	// open, expired, closed, written_off.
+	// One of open, expired, closed or written_off.
 	State         string    `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,10,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1338,14 +1424,20 @@ func (x *GetLeaseResponse) GetRead() *ReadInfo {
 type QueryDelegationRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: the whole tenant. Descendants are included.
+	// Filter by account and its descendants. Empty means the whole tenant.
 	Account []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	Meter   string `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Only what was used under this link.
-	LinkId        []byte      `protobuf:"bytes,4,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	FromTimeNs    int64       `protobuf:"varint,5,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	ToTimeNs      int64       `protobuf:"varint,6,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	Consistency   Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Filter by delegation link.
+	LinkId      []byte      `protobuf:"bytes,4,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	FromTimeNs  int64       `protobuf:"varint,5,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
+	ToTimeNs    int64       `protobuf:"varint,6,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	Consistency Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
+	// Alternative to link_id: the ID as printed by the CLI.
+	LinkIdText    string `protobuf:"bytes,104,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1429,21 +1521,42 @@ func (x *QueryDelegationRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// DelegatedUsage is what was used of a meter under one link.
+func (x *QueryDelegationRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *QueryDelegationRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+func (x *QueryDelegationRequest) GetLinkIdText() string {
+	if x != nil {
+		return x.LinkIdText
+	}
+	return ""
+}
+
+// DelegatedUsage is the usage of one meter under one delegation link. Sums saturate at 2^64-1.
 type DelegatedUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: by identities that acted for themselves.
+	// Empty for usage without a delegation.
 	LinkId []byte `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Parent []byte `protobuf:"bytes,2,opt,name=parent,proto3" json:"parent,omitempty"`
-	// Who delegated to whom.
+	// The identity that delegated to the subject.
 	Issuer  []byte `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	Subject []byte `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
 	Depth   uint32 `protobuf:"varint,5,opt,name=depth,proto3" json:"depth,omitempty"`
 	Meter   string `protobuf:"bytes,6,opt,name=meter,proto3" json:"meter,omitempty"`
-	// By the subject itself. 2^64-1 says at least that much, here and below.
+	// Usage by the subject itself.
 	Direct      uint64 `protobuf:"varint,7,opt,name=direct,proto3" json:"direct,omitempty"`
 	DirectCount uint64 `protobuf:"varint,8,opt,name=direct_count,json=directCount,proto3" json:"direct_count,omitempty"`
-	// With all to whom it has delegated.
+	// Usage including sub-delegations.
 	Total         uint64 `protobuf:"varint,9,opt,name=total,proto3" json:"total,omitempty"`
 	TotalCount    uint64 `protobuf:"varint,10,opt,name=total_count,json=totalCount,proto3" json:"total_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1552,11 +1665,11 @@ func (x *DelegatedUsage) GetTotalCount() uint64 {
 
 type QueryDelegationResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Each link behind the one above it.
+	// Parents come before their children.
 	Rows  []*DelegatedUsage `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	Exact bool              `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
 	Read  *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
-	// Of StreamDelegation only.
+	// Set only by StreamDelegation.
 	Progress      *Progress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1624,13 +1737,18 @@ var File_creto_v1_meter_proto protoreflect.FileDescriptor
 
 const file_creto_v1_meter_proto_rawDesc = "" +
 	"\n" +
-	"\x14creto/v1/meter.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xd9\x01\n" +
+	"\x14creto/v1/meter.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xda\x02\n" +
 	"\x0fGetQuotaRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\aaccount\x12\x1d\n" +
 	"\x05meter\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12 \n" +
 	"\alink_id\x18\x04 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12A\n" +
-	"\vconsistency\x18\x05 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\x9e\x06\n" +
+	"\vconsistency\x18\x05 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
+	"\flink_id_text\x18h \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
+	"linkIdText\"\x9e\x06\n" +
 	"\aCounter\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\fR\x06linkId\x12\x14\n" +
@@ -1688,7 +1806,7 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x13approval_request_id\x18\x06 \x01(\x04R\x11approvalRequestId\"i\n" +
 	"\x10GetQuotaResponse\x12-\n" +
 	"\bcounters\x18\x01 \x03(\v2\x11.creto.v1.CounterR\bcounters\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x80\x03\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa9\x04\n" +
 	"\x11QueryUsageRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12\x1d\n" +
@@ -1702,7 +1820,14 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x06window\x18\b \x01(\tB\a\xbaH\x04r\x02\x18\bR\x06window\x12#\n" +
 	"\bgroup_by\x18\t \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\x04R\agroupBy\x12A\n" +
 	"\vconsistency\x18\n" +
-	" \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xd1\x01\n" +
+	" \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12&\n" +
+	"\n" +
+	"agent_text\x18h \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\tagentText\x12)\n" +
+	"\flink_id_text\x18i \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
+	"linkIdText\"\xd1\x01\n" +
 	"\bUsageRow\x12 \n" +
 	"\ffrom_time_ns\x18\x01 \x01(\x03R\n" +
 	"fromTimeNs\x12\x1c\n" +
@@ -1718,11 +1843,13 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x03(\v2\x12.creto.v1.UsageRowR\x04rows\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
-	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress\"\x7f\n" +
+	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress\"\xa9\x01\n" +
 	"\x13ListAccountsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
-	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\"\xa3\x01\n" +
+	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\xa3\x01\n" +
 	"\aAccount\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\fR\x06parent\x12\x12\n" +
@@ -1734,10 +1861,12 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\baccounts\x18\x01 \x03(\v2\x11.creto.v1.AccountR\baccounts\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"M\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"w\n" +
 	"\x0fGetLeaseRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x19\n" +
-	"\blease_id\x18\x02 \x01(\x04R\aleaseId\"\xa5\x02\n" +
+	"\blease_id\x18\x02 \x01(\x04R\aleaseId\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\xa5\x02\n" +
 	"\x10GetLeaseResponse\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x14\n" +
@@ -1751,7 +1880,7 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"expires_ns\x18\b \x01(\x03R\texpiresNs\x12\x14\n" +
 	"\x05state\x18\t \x01(\tR\x05state\x12&\n" +
 	"\x04read\x18\n" +
-	" \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa0\x02\n" +
+	" \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa1\x03\n" +
 	"\x16QueryDelegationRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12\x1d\n" +
@@ -1761,7 +1890,12 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"fromTimeNs\x12\x1c\n" +
 	"\n" +
 	"to_time_ns\x18\x06 \x01(\x03R\btoTimeNs\x12A\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\x91\x02\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
+	"\flink_id_text\x18h \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
+	"linkIdText\"\x91\x02\n" +
 	"\x0eDelegatedUsage\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\fR\x06linkId\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\fR\x06parent\x12\x16\n" +

@@ -337,6 +337,8 @@ func local_request_MeterService_ListAccounts_0(ctx context.Context, marshaler ru
 	return msg, metadata, err
 }
 
+var filter_MeterService_GetLease_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "lease_id": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
+
 func request_MeterService_GetLease_0(ctx context.Context, marshaler runtime.Marshaler, client MeterServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq GetLeaseRequest
@@ -358,6 +360,12 @@ func request_MeterService_GetLease_0(ctx context.Context, marshaler runtime.Mars
 	protoReq.LeaseId, err = runtime.Uint64(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "lease_id", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_MeterService_GetLease_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	if req.Body != nil {
 		_, _ = io.Copy(io.Discard, req.Body)
@@ -387,6 +395,12 @@ func local_request_MeterService_GetLease_0(ctx context.Context, marshaler runtim
 	protoReq.LeaseId, err = runtime.Uint64(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "lease_id", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_MeterService_GetLease_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	msg, err := server.GetLease(ctx, &protoReq)
 	return msg, metadata, err

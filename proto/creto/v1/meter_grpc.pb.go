@@ -32,19 +32,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MeterService answers what was used and what is left.
+// MeterService reads quotas, usage, accounts and leases.
 type MeterServiceClient interface {
-	// GetQuota returns every counter that a spend at this account would touch.
+	// GetQuota returns every quota counter that applies to spending from an account.
 	GetQuota(ctx context.Context, in *GetQuotaRequest, opts ...grpc.CallOption) (*GetQuotaResponse, error)
-	// QueryUsage returns exact sums and counts for a window of consensus time.
+	// QueryUsage returns exact sums and counts for a range of consensus time.
 	QueryUsage(ctx context.Context, in *QueryUsageRequest, opts ...grpc.CallOption) (*QueryUsageResponse, error)
-	// StreamUsage is QueryUsage for a window of any size: messages of progress, then the answer.
+	// StreamUsage is QueryUsage for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamUsage(ctx context.Context, in *QueryUsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryUsageResponse], error)
-	// QueryDelegation returns usage by delegation chain, each link with what was used under it directly and altogether.
+	// QueryDelegation returns direct and total usage for each delegation link.
 	QueryDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (*QueryDelegationResponse, error)
-	// StreamDelegation is QueryDelegation for a window of any size: messages of progress, then the answer.
+	// StreamDelegation is QueryDelegation for a time range of any size. It sends progress messages,
+	// then the result.
 	StreamDelegation(ctx context.Context, in *QueryDelegationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueryDelegationResponse], error)
+	// ListAccounts returns a page of accounts.
 	ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error)
+	// GetLease returns a quota lease.
 	GetLease(ctx context.Context, in *GetLeaseRequest, opts ...grpc.CallOption) (*GetLeaseResponse, error)
 }
 
@@ -148,19 +152,23 @@ func (c *meterServiceClient) GetLease(ctx context.Context, in *GetLeaseRequest, 
 // All implementations must embed UnimplementedMeterServiceServer
 // for forward compatibility.
 //
-// MeterService answers what was used and what is left.
+// MeterService reads quotas, usage, accounts and leases.
 type MeterServiceServer interface {
-	// GetQuota returns every counter that a spend at this account would touch.
+	// GetQuota returns every quota counter that applies to spending from an account.
 	GetQuota(context.Context, *GetQuotaRequest) (*GetQuotaResponse, error)
-	// QueryUsage returns exact sums and counts for a window of consensus time.
+	// QueryUsage returns exact sums and counts for a range of consensus time.
 	QueryUsage(context.Context, *QueryUsageRequest) (*QueryUsageResponse, error)
-	// StreamUsage is QueryUsage for a window of any size: messages of progress, then the answer.
+	// StreamUsage is QueryUsage for a time range of any size. It sends progress messages, then the
+	// result.
 	StreamUsage(*QueryUsageRequest, grpc.ServerStreamingServer[QueryUsageResponse]) error
-	// QueryDelegation returns usage by delegation chain, each link with what was used under it directly and altogether.
+	// QueryDelegation returns direct and total usage for each delegation link.
 	QueryDelegation(context.Context, *QueryDelegationRequest) (*QueryDelegationResponse, error)
-	// StreamDelegation is QueryDelegation for a window of any size: messages of progress, then the answer.
+	// StreamDelegation is QueryDelegation for a time range of any size. It sends progress messages,
+	// then the result.
 	StreamDelegation(*QueryDelegationRequest, grpc.ServerStreamingServer[QueryDelegationResponse]) error
+	// ListAccounts returns a page of accounts.
 	ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error)
+	// GetLease returns a quota lease.
 	GetLease(context.Context, *GetLeaseRequest) (*GetLeaseResponse, error)
 	mustEmbedUnimplementedMeterServiceServer()
 }

@@ -7,16 +7,18 @@ openapiOptions:
           title: Creto
           version: v1
           description: >-
-            Ids in paths and queries are written as everywhere else (26 letters and digits, or 64 hexadecimal digits); in bodies, where they are bytes,
-            in base64. A tenant "-" is the one that the caller's token names. Integers of 64 bits are strings. Bodies have at most 4 MiB.
+            In paths and query strings, write IDs as the CLI prints them (26 letters and digits, or
+            64 hexadecimal digits). In bodies, bytes fields are base64. The tenant "-" means the
+            tenant of the caller's agent or service token. 64-bit integers are strings. Request
+            bodies are limited to 4 MiB.
         produces:
           - application/json
           - application/problem+json
         responses:
           default:
             description: >-
-              A refusal, as application/problem+json: title, status, detail; kind, which is one word for programs; hint, if the caller can do something; and
-              retry_after_ms.
+              An error, as application/problem+json with title, status, detail, a machine-readable
+              kind, and an optional hint and retry_after_ms.
         securityDefinitions:
           security:
             token:

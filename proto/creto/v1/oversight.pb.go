@@ -289,11 +289,11 @@ func (x *Step) GetTimeoutNs() int64 {
 type Vote struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Approver []byte                 `protobuf:"bytes,1,opt,name=approver,proto3" json:"approver,omitempty"`
-	// approve, deny, abstain.
+	// One of approve, deny or abstain.
 	Decision string `protobuf:"bytes,2,opt,name=decision,proto3" json:"decision,omitempty"`
 	Index    uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	TimeNs   int64  `protobuf:"varint,4,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// Whether it counted; late votes are kept as evidence.
+	// True if the vote counted. Late votes are kept as evidence.
 	Counted       bool `protobuf:"varint,5,opt,name=counted,proto3" json:"counted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -364,7 +364,7 @@ func (x *Vote) GetCounted() bool {
 	return false
 }
 
-// Reservation is an amount that the claim reserves, at an account.
+// Reservation is an amount reserved on an account when the approval is claimed.
 type Reservation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Meter         string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
@@ -425,14 +425,14 @@ func (x *Reservation) GetAccount() []byte {
 	return nil
 }
 
-// ChainStatus is a chain as it was frozen when the request was opened, with the
-// humans who may in fact vote, and where it stands.
+// ChainStatus is the progress of an approval chain. The chain and its eligible voters are fixed
+// when the request is opened.
 type ChainStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Chain *Chain                 `protobuf:"bytes,1,opt,name=chain,proto3" json:"chain,omitempty"`
-	// That is asked now, from 0.
+	// Current step, starting at 0.
 	Step uint32 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
-	// Of that step.
+	// Deadline of the current step.
 	DeadlineNs    int64 `protobuf:"varint,3,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -495,8 +495,7 @@ type Approval struct {
 	ShortCode string                 `protobuf:"bytes,2,opt,name=short_code,json=shortCode,proto3" json:"short_code,omitempty"`
 	Agent     []byte                 `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
 	LinkId    []byte                 `protobuf:"bytes,4,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// pending, approved, denied, expired, cancelled, claimed, executed, failed,
-	// lapsed.
+	// One of pending, approved, denied, expired, cancelled, claimed, executed, failed or lapsed.
 	State     string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Operation string `protobuf:"bytes,6,opt,name=operation,proto3" json:"operation,omitempty"`
 	Resource  string `protobuf:"bytes,7,opt,name=resource,proto3" json:"resource,omitempty"`
@@ -518,9 +517,8 @@ type Approval struct {
 	Account       []byte         `protobuf:"bytes,22,opt,name=account,proto3" json:"account,omitempty"`
 	Reserve       []*Reservation `protobuf:"bytes,23,rep,name=reserve,proto3" json:"reserve,omitempty"`
 	Step          uint32         `protobuf:"varint,24,opt,name=step,proto3" json:"step,omitempty"`
-	// What the request digest covers beside what stands above, so that a voter can
-	// compute it: digests of the signed payload, of the policy bundle and of what
-	// approvers are shown, and the chains.
+	// Digest of the signed payload. To recompute request_digest, a voter also needs policy_digest
+	// (the policy bundle), rendered_digest (the text shown to approvers) and chain_status.
 	PayloadDigest  []byte         `protobuf:"bytes,25,opt,name=payload_digest,json=payloadDigest,proto3" json:"payload_digest,omitempty"`
 	PolicyDigest   []byte         `protobuf:"bytes,26,opt,name=policy_digest,json=policyDigest,proto3" json:"policy_digest,omitempty"`
 	RenderedDigest []byte         `protobuf:"bytes,27,opt,name=rendered_digest,json=renderedDigest,proto3" json:"rendered_digest,omitempty"`
@@ -870,9 +868,9 @@ func (x *GetApprovalResponse) GetRead() *ReadInfo {
 type ListApprovalsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: all.
+	// Filter by state. Empty means all states.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// Only requests this human may decide.
+	// Return only requests that this human can vote on.
 	Eligible      []byte `protobuf:"bytes,3,opt,name=eligible,proto3" json:"eligible,omitempty"`
 	PageSize      uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor        string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`

@@ -29,14 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// OversightService shows policies and approval requests. Requests, votes,
-// claims and reports are signed events.
+// OversightService reads policies and approval requests. Submit requests, votes, claims and reports
+// as signed events.
 type OversightServiceClient interface {
+	// GetPolicy returns the tenant's policies and approval chains.
 	GetPolicy(ctx context.Context, in *GetPolicyRequest, opts ...grpc.CallOption) (*GetPolicyResponse, error)
+	// GetApproval returns an approval request with its votes.
 	GetApproval(ctx context.Context, in *GetApprovalRequest, opts ...grpc.CallOption) (*GetApprovalResponse, error)
+	// ListApprovals returns a page of approval requests.
 	ListApprovals(ctx context.Context, in *ListApprovalsRequest, opts ...grpc.CallOption) (*ListApprovalsResponse, error)
-	// AwaitApproval holds the call (at most 55 s) until the request is no longer
-	// in the given state, and may be repeated on any node.
+	// AwaitApproval waits up to 55 seconds for a request to leave the given state. It can be retried
+	// on any node.
 	AwaitApproval(ctx context.Context, in *AwaitApprovalRequest, opts ...grpc.CallOption) (*GetApprovalResponse, error)
 }
 
@@ -92,14 +95,17 @@ func (c *oversightServiceClient) AwaitApproval(ctx context.Context, in *AwaitApp
 // All implementations must embed UnimplementedOversightServiceServer
 // for forward compatibility.
 //
-// OversightService shows policies and approval requests. Requests, votes,
-// claims and reports are signed events.
+// OversightService reads policies and approval requests. Submit requests, votes, claims and reports
+// as signed events.
 type OversightServiceServer interface {
+	// GetPolicy returns the tenant's policies and approval chains.
 	GetPolicy(context.Context, *GetPolicyRequest) (*GetPolicyResponse, error)
+	// GetApproval returns an approval request with its votes.
 	GetApproval(context.Context, *GetApprovalRequest) (*GetApprovalResponse, error)
+	// ListApprovals returns a page of approval requests.
 	ListApprovals(context.Context, *ListApprovalsRequest) (*ListApprovalsResponse, error)
-	// AwaitApproval holds the call (at most 55 s) until the request is no longer
-	// in the given state, and may be repeated on any node.
+	// AwaitApproval waits up to 55 seconds for a request to leave the given state. It can be retried
+	// on any node.
 	AwaitApproval(context.Context, *AwaitApprovalRequest) (*GetApprovalResponse, error)
 	mustEmbedUnimplementedOversightServiceServer()
 }

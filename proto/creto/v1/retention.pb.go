@@ -78,13 +78,13 @@ type GetRetentionResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Classes []*RetentionClass      `protobuf:"bytes,1,rep,name=classes,proto3" json:"classes,omitempty"`
 	Holds   []*LegalHold           `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
-	// From this index on every leaf is there; 0: nothing was pruned.
+	// No leaf at or after this index was pruned. 0 if nothing was pruned.
 	WholeFromIndex uint64 `protobuf:"varint,3,opt,name=whole_from_index,json=wholeFromIndex,proto3" json:"whole_from_index,omitempty"`
-	// The leaf of the last pruning, if whole_from_index is not 0.
+	// Log index of the last pruning, if whole_from_index is not 0.
 	PrunedByIndex uint64 `protobuf:"varint,4,opt,name=pruned_by_index,json=prunedByIndex,proto3" json:"pruned_by_index,omitempty"`
-	// The tenant was erased: its log takes no event any more.
+	// True if the tenant was erased and accepts no more events.
 	Closed bool `protobuf:"varint,5,opt,name=closed,proto3" json:"closed,omitempty"`
-	// After so many days nothing that was erased is in a Raft log, or a backup.
+	// Days until erased data is gone from Raft logs. backup_days is the same for backups.
 	LogDays       uint64    `protobuf:"varint,6,opt,name=log_days,json=logDays,proto3" json:"log_days,omitempty"`
 	BackupDays    uint64    `protobuf:"varint,7,opt,name=backup_days,json=backupDays,proto3" json:"backup_days,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,8,opt,name=read,proto3" json:"read,omitempty"`
@@ -178,21 +178,20 @@ func (x *GetRetentionResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// RetentionClass is a class of leaves that are kept equally long.
+// RetentionClass is a group of leaves with the same retention period.
 type RetentionClass struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "usage", "approvals" or "activity". Everything else is kept for ever.
+	// One of usage, approvals or activity. Other leaves are kept forever.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0: for ever.
+	// Retention period. 0 means forever.
 	Days      uint64 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"`
 	FloorDays uint64 `protobuf:"varint,3,opt,name=floor_days,json=floorDays,proto3" json:"floor_days,omitempty"`
 	Pruned    uint64 `protobuf:"varint,4,opt,name=pruned,proto3" json:"pruned,omitempty"`
-	// Below it every leaf of the class is gone, but for open ones.
+	// All leaves of the class before this index are pruned, except open ones.
 	PointIndex uint64 `protobuf:"varint,5,opt,name=point_index,json=pointIndex,proto3" json:"point_index,omitempty"`
-	// No pruned leaf was as young.
+	// All pruned leaves are older than this time.
 	BeforeNs int64 `protobuf:"varint,6,opt,name=before_ns,json=beforeNs,proto3" json:"before_ns,omitempty"`
-	// Leaves below the point that wait for a lease, request or claim to be
-	// closed; counted up to 256.
+	// Leaves before point_index that are kept for an open lease, request or claim. Capped at 256.
 	Open          uint32 `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -283,7 +282,7 @@ type LegalHold struct {
 	Index  uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	TimeNs int64                  `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	Reason string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Placed by an admin, in the system log.
+	// True if an admin placed the hold in the system log.
 	System        bool `protobuf:"varint,5,opt,name=system,proto3" json:"system,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -357,7 +356,7 @@ func (x *LegalHold) GetSystem() bool {
 type GetErasureRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The leaf of the erasure, or a leaf whose addenda were erased.
+	// Log index of the erasure, or of a leaf whose addenda were erased.
 	Index         uint64      `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Consistency   Consistency `protobuf:"varint,3,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -469,24 +468,24 @@ func (x *GetErasureResponse) GetRead() *ReadInfo {
 
 type Erasure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The leaf of the act.
+	// Log index of the erasure event.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// "leaf", "subject" or "tenant".
+	// One of leaf, subject or tenant.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Of kind subject.
+	// Set if kind is subject.
 	Subject []byte `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
 	TimeNs  int64  `protobuf:"varint,4,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// When no retained Raft log and no backup holds what was erased.
+	// Time by which the data is gone from all retained Raft logs and backups.
 	CompleteByNs int64 `protobuf:"varint,5,opt,name=complete_by_ns,json=completeByNs,proto3" json:"complete_by_ns,omitempty"`
 	// Leaves whose addenda were erased so far.
 	Leaves uint64 `protobuf:"varint,6,opt,name=leaves,proto3" json:"leaves,omitempty"`
-	// It has gone through the log: the state holds nothing of it.
+	// True if the whole log was processed and the data is gone from the state.
 	Done bool `protobuf:"varint,7,opt,name=done,proto3" json:"done,omitempty"`
-	// The files of this node's state store hold nothing of it.
+	// True if the data is gone from this node's state store files.
 	Purged bool `protobuf:"varint,8,opt,name=purged,proto3" json:"purged,omitempty"`
-	// This node's Raft log begins after it.
+	// True if this node's Raft log starts after the erasure.
 	LogClear bool `protobuf:"varint,9,opt,name=log_clear,json=logClear,proto3" json:"log_clear,omitempty"`
-	// It is not done, and a legal hold keeps it from going on; complete_by_ns does not move.
+	// True if a legal hold has paused the erasure. complete_by_ns does not change.
 	Held          bool `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -596,7 +595,7 @@ type ListErasuresRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	PageSize uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// The first act to list: one after the last of the page before.
+	// First log index to list. Use next_index from the previous page.
 	FromIndex     uint64      `protobuf:"varint,3,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
 	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -664,7 +663,7 @@ func (x *ListErasuresRequest) GetConsistency() Consistency {
 type ListErasuresResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Erasures []*Erasure             `protobuf:"bytes,1,rep,name=erasures,proto3" json:"erasures,omitempty"`
-	// Where the next page begins; 0: this is the last one.
+	// Start of the next page. 0 on the last page.
 	NextIndex     uint64    `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -760,10 +759,10 @@ func (*GetKeyEncryptionRequest) Descriptor() ([]byte, []int) {
 
 type GetKeyEncryptionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ids of the keys that this node holds; the one that wraps now.
+	// IDs of this node's keys. The current field identifies the one that wraps new record keys.
 	Held    []string `protobuf:"bytes,1,rep,name=held,proto3" json:"held,omitempty"`
 	Current string   `protobuf:"bytes,2,opt,name=current,proto3" json:"current,omitempty"`
-	// Of the last rotation; no act: there was none.
+	// Log index of the last rotation, if any.
 	ActIndex  uint64 `protobuf:"varint,3,opt,name=act_index,json=actIndex,proto3" json:"act_index,omitempty"`
 	Rotated   bool   `protobuf:"varint,4,opt,name=rotated,proto3" json:"rotated,omitempty"`
 	TimeNs    int64  `protobuf:"varint,5,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
@@ -771,7 +770,7 @@ type GetKeyEncryptionResponse struct {
 	Failed    uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	Slot      uint32 `protobuf:"varint,8,opt,name=slot,proto3" json:"slot,omitempty"`
 	Slots     uint32 `protobuf:"varint,9,opt,name=slots,proto3" json:"slots,omitempty"`
-	// Every record key is wrapped under it: others can be retired.
+	// True if the current key wraps every record key, so other keys can be retired.
 	Done          bool      `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`
 	NodeId        string    `protobuf:"bytes,11,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,12,opt,name=read,proto3" json:"read,omitempty"`

@@ -29,19 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RetentionService tells what a tenant keeps and what was erased. What changes
-// it are events: admin.retention.*, admin.hold.*, admin.erase.*,
-// identity.erase, admin.kek.rotate.
+// RetentionService reads retention settings and erasure status. To change them, submit
+// `admin.retention.*`, `admin.hold.*`, `admin.erase.*`, `identity.erase` or `admin.kek.rotate`
+// events.
 type RetentionServiceClient interface {
-	// GetRetention returns how long a tenant's leaves are kept, how far it is
-	// pruned, and its legal holds.
+	// GetRetention returns a tenant's retention periods, pruning progress and legal holds.
 	GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*GetRetentionResponse, error)
-	// GetErasure returns how far one erasure is, on the node that answers.
+	// GetErasure returns the progress of an erasure on this node.
 	GetErasure(ctx context.Context, in *GetErasureRequest, opts ...grpc.CallOption) (*GetErasureResponse, error)
 	// ListErasures returns the erasures of subjects and of the tenant itself.
 	ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error)
-	// GetKeyEncryption returns which key-encryption keys the node that answers
-	// holds, which one the ledger has rotated to, and how far that is.
+	// GetKeyEncryption returns this node's key-encryption key IDs and the progress of key rotation.
 	GetKeyEncryption(ctx context.Context, in *GetKeyEncryptionRequest, opts ...grpc.CallOption) (*GetKeyEncryptionResponse, error)
 }
 
@@ -97,19 +95,17 @@ func (c *retentionServiceClient) GetKeyEncryption(ctx context.Context, in *GetKe
 // All implementations must embed UnimplementedRetentionServiceServer
 // for forward compatibility.
 //
-// RetentionService tells what a tenant keeps and what was erased. What changes
-// it are events: admin.retention.*, admin.hold.*, admin.erase.*,
-// identity.erase, admin.kek.rotate.
+// RetentionService reads retention settings and erasure status. To change them, submit
+// `admin.retention.*`, `admin.hold.*`, `admin.erase.*`, `identity.erase` or `admin.kek.rotate`
+// events.
 type RetentionServiceServer interface {
-	// GetRetention returns how long a tenant's leaves are kept, how far it is
-	// pruned, and its legal holds.
+	// GetRetention returns a tenant's retention periods, pruning progress and legal holds.
 	GetRetention(context.Context, *GetRetentionRequest) (*GetRetentionResponse, error)
-	// GetErasure returns how far one erasure is, on the node that answers.
+	// GetErasure returns the progress of an erasure on this node.
 	GetErasure(context.Context, *GetErasureRequest) (*GetErasureResponse, error)
 	// ListErasures returns the erasures of subjects and of the tenant itself.
 	ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error)
-	// GetKeyEncryption returns which key-encryption keys the node that answers
-	// holds, which one the ledger has rotated to, and how far that is.
+	// GetKeyEncryption returns this node's key-encryption key IDs and the progress of key rotation.
 	GetKeyEncryption(context.Context, *GetKeyEncryptionRequest) (*GetKeyEncryptionResponse, error)
 	mustEmbedUnimplementedRetentionServiceServer()
 }

@@ -109,7 +109,7 @@ type NodeHello struct {
 	NodeId []byte                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Tenant whose claims this node serves.
 	Tenant []byte `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// process, container, userspace-kernel, vm.
+	// Isolation classes: process, container, userspace-kernel or vm.
 	Classes   []string `protobuf:"bytes,3,rep,name=classes,proto3" json:"classes,omitempty"`
 	Templates []string `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"`
 	// Reports up to this sequence are known to be committed.
@@ -341,9 +341,8 @@ type Allocation struct {
 	DeadlineNs  int64    `protobuf:"varint,10,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`
 	MemoryBytes uint64   `protobuf:"varint,11,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	WallNs      int64    `protobuf:"varint,12,opt,name=wall_ns,json=wallNs,proto3" json:"wall_ns,omitempty"`
-	// SHA-256 of the sorted manifest of the template's root file system, as the
-	// node had registered it when the claim was allocated. A node whose template
-	// is another one by now does not run the claim.
+	// SHA-256 of the sorted manifest of the template's root file system, as registered at allocation
+	// time. The node does not run the claim if its template has since changed.
 	RootfsDigest  []byte `protobuf:"bytes,13,opt,name=rootfs_digest,json=rootfsDigest,proto3" json:"rootfs_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -522,8 +521,8 @@ func (x *ReportAck) GetError() string {
 	return ""
 }
 
-// A claim and what came of it. Command, statement and reason are empty for
-// callers who may not read what the tenant's events say.
+// Sandbox is a claim and its result. The command, statement and reason are empty unless the caller
+// may read event payloads.
 type Sandbox struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Claim   uint64                 `protobuf:"varint,1,opt,name=claim,proto3" json:"claim,omitempty"`
@@ -531,7 +530,7 @@ type Sandbox struct {
 	LinkId  []byte                 `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Account []byte                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
 	Node    []byte                 `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// claimed, running, finished, killed, failed, expired.
+	// One of claimed, running, finished, killed, failed or expired.
 	State        string   `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	Template     string   `protobuf:"bytes,7,opt,name=template,proto3" json:"template,omitempty"`
 	Command      []string `protobuf:"bytes,8,rep,name=command,proto3" json:"command,omitempty"`
@@ -544,10 +543,9 @@ type Sandbox struct {
 	Usage        []*Quantity `protobuf:"bytes,14,rep,name=usage,proto3" json:"usage,omitempty"`
 	ReportIndex  uint64      `protobuf:"varint,15,opt,name=report_index,json=reportIndex,proto3" json:"report_index,omitempty"`
 	MeasuredFrom string      `protobuf:"bytes,16,opt,name=measured_from,json=measuredFrom,proto3" json:"measured_from,omitempty"`
-	// Leases that hold room for what the run may use, in quotas and budgets,
-	// until its usage is counted or it is clear that there will be none.
+	// Leases that reserve quota and budget until the run's usage is recorded or ruled out.
 	Leases []uint64 `protobuf:"varint,17,rep,packed,name=leases,proto3" json:"leases,omitempty"`
-	// Why it did not finish, as its node reports it; the statement says it too.
+	// Why the run did not finish, as reported by its node. Also included in the statement.
 	Reason        string `protobuf:"bytes,18,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,18 +29,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SandboxService connects sandbox nodes to the ledger and shows sandboxes.
-// Claims and reports are signed events.
+// SandboxService connects sandbox nodes to the ledger and reads sandbox runs. Claims and reports
+// are signed events.
 type SandboxServiceClient interface {
-	// Connect is a sandbox node's stream: it says hello with its SVID, is given
-	// the claims allocated to it, and hands in its reports; the server
-	// acknowledges each report by its sequence number once it is committed, so a
-	// lost stream loses none.
+	// Connect is a sandbox node's stream. The node authenticates with its SVID, sends a hello,
+	// receives allocated claims and sends reports. The server acknowledges each report by sequence
+	// number after committing it, so a broken stream loses no reports.
 	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[NodeMessage, ServerMessage], error)
+	// GetSandbox returns a sandbox claim and its result.
 	GetSandbox(ctx context.Context, in *GetSandboxRequest, opts ...grpc.CallOption) (*GetSandboxResponse, error)
 	// ListSandboxes returns claims, newest first.
 	ListSandboxes(ctx context.Context, in *ListSandboxesRequest, opts ...grpc.CallOption) (*ListSandboxesResponse, error)
-	// AwaitSandbox holds the call (at most 55 s) until the sandbox has reported.
+	// AwaitSandbox waits up to 55 seconds for a sandbox's report.
 	AwaitSandbox(ctx context.Context, in *GetSandboxRequest, opts ...grpc.CallOption) (*GetSandboxResponse, error)
 }
 
@@ -99,18 +99,18 @@ func (c *sandboxServiceClient) AwaitSandbox(ctx context.Context, in *GetSandboxR
 // All implementations must embed UnimplementedSandboxServiceServer
 // for forward compatibility.
 //
-// SandboxService connects sandbox nodes to the ledger and shows sandboxes.
-// Claims and reports are signed events.
+// SandboxService connects sandbox nodes to the ledger and reads sandbox runs. Claims and reports
+// are signed events.
 type SandboxServiceServer interface {
-	// Connect is a sandbox node's stream: it says hello with its SVID, is given
-	// the claims allocated to it, and hands in its reports; the server
-	// acknowledges each report by its sequence number once it is committed, so a
-	// lost stream loses none.
+	// Connect is a sandbox node's stream. The node authenticates with its SVID, sends a hello,
+	// receives allocated claims and sends reports. The server acknowledges each report by sequence
+	// number after committing it, so a broken stream loses no reports.
 	Connect(grpc.BidiStreamingServer[NodeMessage, ServerMessage]) error
+	// GetSandbox returns a sandbox claim and its result.
 	GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error)
 	// ListSandboxes returns claims, newest first.
 	ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error)
-	// AwaitSandbox holds the call (at most 55 s) until the sandbox has reported.
+	// AwaitSandbox waits up to 55 seconds for a sandbox's report.
 	AwaitSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error)
 	mustEmbedUnimplementedSandboxServiceServer()
 }

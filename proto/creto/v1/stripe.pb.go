@@ -68,13 +68,13 @@ func (x *GetStripeRequest) GetTenant() []byte {
 
 type GetStripeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Leaf that says what is handed over; 0: the tenant is not connected.
+	// Log index of the export settings. 0 if the tenant is not connected.
 	SinceIndex uint64           `protobuf:"varint,1,opt,name=since_index,json=sinceIndex,proto3" json:"since_index,omitempty"`
 	Meters     []*StripeMeter   `protobuf:"bytes,2,rep,name=meters,proto3" json:"meters,omitempty"`
 	Features   []*StripeFeature `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`
-	// Usage below this leaf was sent, or is in the batch that is being sent.
+	// Usage before this log index was sent or is in the current batch.
 	NextIndex uint64 `protobuf:"varint,4,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
-	// Leaf of that batch; 0: none is.
+	// Log index of the batch being sent. 0 if there is none.
 	BatchIndex    uint64    `protobuf:"varint,5,opt,name=batch_index,json=batchIndex,proto3" json:"batch_index,omitempty"`
 	BatchTimeNs   int64     `protobuf:"varint,6,opt,name=batch_time_ns,json=batchTimeNs,proto3" json:"batch_time_ns,omitempty"`
 	Problems      uint64    `protobuf:"varint,7,opt,name=problems,proto3" json:"problems,omitempty"`
@@ -172,7 +172,7 @@ func (x *GetStripeResponse) GetRead() *ReadInfo {
 type StripeMeter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Meter string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Of the meter at Stripe.
+	// Event name of the Stripe meter.
 	EventName     string `protobuf:"bytes,2,opt,name=event_name,json=eventName,proto3" json:"event_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -414,11 +414,11 @@ type StripeCustomer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Customer []byte                 `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
 	StripeId string                 `protobuf:"bytes,2,opt,name=stripe_id,json=stripeId,proto3" json:"stripe_id,omitempty"`
-	// Lookup keys of the features that it is entitled to, of those that are worth something here.
+	// Lookup keys of the customer's entitlements that are mapped to quotas.
 	Features []string `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`
-	// Stripe has not been asked since something changed.
+	// True if a refresh from Stripe is pending.
 	Waiting bool `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Why Stripe does not say; the limits are as they were.
+	// Why the refresh failed. The previous limits still apply.
 	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -611,21 +611,23 @@ func (x *ListStripeProblemsResponse) GetRead() *ReadInfo {
 
 type StripeProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Leaf that told of it, and its place there.
+	// Log index of the event that reported the problem. The place field is its position in that
+	// event.
 	Index  uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Place  uint32 `protobuf:"varint,2,opt,name=place,proto3" json:"place,omitempty"`
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Of the meter event at Stripe, or of an example.
+	// Identifier of the Stripe meter event, or of a sample event.
 	Identifier string `protobuf:"bytes,4,opt,name=identifier,proto3" json:"identifier,omitempty"`
-	// How many events Stripe told of; 0: it is the one below.
+	// Number of events that Stripe reported. 0 for the single event described by the following
+	// fields.
 	Events uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
-	// The rest is empty where Stripe told of it later.
+	// This and the following fields are empty if Stripe reported the problem asynchronously.
 	Customer  []byte `protobuf:"bytes,6,opt,name=customer,proto3" json:"customer,omitempty"`
 	StripeId  string `protobuf:"bytes,7,opt,name=stripe_id,json=stripeId,proto3" json:"stripe_id,omitempty"`
 	EventName string `protobuf:"bytes,8,opt,name=event_name,json=eventName,proto3" json:"event_name,omitempty"`
 	Value     int64  `protobuf:"varint,9,opt,name=value,proto3" json:"value,omitempty"`
 	TimeNs    int64  `protobuf:"varint,10,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// Identifier of an event that Stripe was to cancel.
+	// Identifier of the event that Stripe was asked to cancel.
 	Cancels       string `protobuf:"bytes,11,opt,name=cancels,proto3" json:"cancels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

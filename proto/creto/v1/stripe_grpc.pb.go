@@ -28,12 +28,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StripeService answers what is between a tenant and its account at Stripe. What was sent stands in events of kind stripe.batch.
+// StripeService reads the state of a tenant's Stripe integration. Exported usage is recorded in
+// stripe.batch events.
 type StripeServiceClient interface {
-	// GetStripe returns what is handed over, and how far that has come.
+	// GetStripe returns the export settings and progress.
 	GetStripe(ctx context.Context, in *GetStripeRequest, opts ...grpc.CallOption) (*GetStripeResponse, error)
+	// ListStripeCustomers returns a page of customers linked to Stripe.
 	ListStripeCustomers(ctx context.Context, in *ListStripeCustomersRequest, opts ...grpc.CallOption) (*ListStripeCustomersResponse, error)
-	// ListStripeProblems returns what Stripe has not counted, or may not have, until a person has resolved it.
+	// ListStripeProblems returns unresolved cases of usage that Stripe did not count or may not have
+	// counted.
 	ListStripeProblems(ctx context.Context, in *ListStripeProblemsRequest, opts ...grpc.CallOption) (*ListStripeProblemsResponse, error)
 }
 
@@ -79,12 +82,15 @@ func (c *stripeServiceClient) ListStripeProblems(ctx context.Context, in *ListSt
 // All implementations must embed UnimplementedStripeServiceServer
 // for forward compatibility.
 //
-// StripeService answers what is between a tenant and its account at Stripe. What was sent stands in events of kind stripe.batch.
+// StripeService reads the state of a tenant's Stripe integration. Exported usage is recorded in
+// stripe.batch events.
 type StripeServiceServer interface {
-	// GetStripe returns what is handed over, and how far that has come.
+	// GetStripe returns the export settings and progress.
 	GetStripe(context.Context, *GetStripeRequest) (*GetStripeResponse, error)
+	// ListStripeCustomers returns a page of customers linked to Stripe.
 	ListStripeCustomers(context.Context, *ListStripeCustomersRequest) (*ListStripeCustomersResponse, error)
-	// ListStripeProblems returns what Stripe has not counted, or may not have, until a person has resolved it.
+	// ListStripeProblems returns unresolved cases of usage that Stripe did not count or may not have
+	// counted.
 	ListStripeProblems(context.Context, *ListStripeProblemsRequest) (*ListStripeProblemsResponse, error)
 	mustEmbedUnimplementedStripeServiceServer()
 }

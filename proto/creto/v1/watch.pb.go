@@ -25,15 +25,19 @@ const (
 type WatchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty: the whole tenant. Descendants are included.
+	// Filter by account and its descendants. Empty means the whole tenant.
 	Account []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// Names; empty: all.
+	// Filter by meter names. Empty means all meters.
 	Meters []string `protobuf:"bytes,3,rep,name=meters,proto3" json:"meters,omitempty"`
-	// usage, quotas or empty for both.
+	// Either usage or quotas. Empty means both.
 	About string `protobuf:"bytes,4,opt,name=about,proto3" json:"about,omitempty"`
-	// The first leaf to tell about: the one behind the index of the last message. Absent: what comes next, after a message that says where
-	// that begins and how the account's quotas stand.
-	FromIndex     *uint64 `protobuf:"varint,5,opt,name=from_index,json=fromIndex,proto3,oneof" json:"from_index,omitempty"`
+	// First log index to report. To resume, use the last message's index plus one. If unset, the
+	// stream starts with the current position and quotas, then reports new changes.
+	FromIndex *uint64 `protobuf:"varint,5,opt,name=from_index,json=fromIndex,proto3,oneof" json:"from_index,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText   string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,25 +107,40 @@ func (x *WatchRequest) GetFromIndex() uint64 {
 	return 0
 }
 
-// WatchResponse is what one leaf has changed.
+func (x *WatchRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+func (x *WatchRequest) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
+// WatchResponse describes the changes made by one leaf.
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the leaf: all that was asked for has been told up to here.
+	// Log index. All matching changes up to this index have been sent.
 	Index  uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	TimeNs int64  `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	// Of the leaf. Empty: it is about nothing at the account or below, and the message says how far the log has come, or what is left.
+	// Event kind. Empty if the message reports only the log position or remaining quota.
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Where it was charged.
+	// Account that was charged.
 	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
 	Agent   []byte `protobuf:"bytes,5,opt,name=agent,proto3" json:"agent,omitempty"`
 	LinkId  []byte `protobuf:"bytes,6,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// What was used, by the meters asked for.
+	// Usage of the requested meters.
 	Used []*Quantity `protobuf:"bytes,7,rep,name=used,proto3" json:"used,omitempty"`
-	// That much was not used after all: this leaf had said so.
+	// If set, this message reverses usage recorded at that log index.
 	ReversesIndex *uint64         `protobuf:"varint,8,opt,name=reverses_index,json=reversesIndex,proto3,oneof" json:"reverses_index,omitempty"`
 	Refused       *QuotaRefusal   `protobuf:"bytes,9,opt,name=refused,proto3" json:"refused,omitempty"`
 	Threshold     *QuotaThreshold `protobuf:"bytes,10,opt,name=threshold,proto3" json:"threshold,omitempty"`
-	// Quotas of accounts that stand otherwise than this stream has said before, as they stand now: at every level that a spend here touches.
+	// Current values of the applicable account quotas that changed since the stream last reported
+	// them.
 	Counters      []*Counter `protobuf:"bytes,11,rep,name=counters,proto3" json:"counters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -234,10 +253,10 @@ func (x *WatchResponse) GetCounters() []*Counter {
 	return nil
 }
 
-// QuotaRefusal is why something could not be spent.
+// QuotaRefusal explains why a quota refused a request.
 type QuotaRefusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The level that refused: an account, or the budget of a link.
+	// Account whose quota refused the request. For a delegation budget, see link_id.
 	Account   []byte `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	LinkId    []byte `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	Meter     string `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
@@ -245,7 +264,7 @@ type QuotaRefusal struct {
 	Want      uint64 `protobuf:"varint,5,opt,name=want,proto3" json:"want,omitempty"`
 	Remaining uint64 `protobuf:"varint,6,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	Limit     uint64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// 0 = never.
+	// 0 means never.
 	ResetsAtNs    int64 `protobuf:"varint,8,opt,name=resets_at_ns,json=resetsAtNs,proto3" json:"resets_at_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,7 +356,7 @@ func (x *QuotaRefusal) GetResetsAtNs() int64 {
 	return 0
 }
 
-// QuotaThreshold is a part of a limit that was reached, told once for each period.
+// QuotaThreshold reports that usage reached a percentage of a limit. It is sent once per period.
 type QuotaThreshold struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Account       []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
@@ -434,9 +453,10 @@ type WatchRecallsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Holder []byte                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
-	// The key that the holder signs with: its end recalls all leases. Empty: keys are not looked at.
+	// The holder's signing key. All leases are recalled when it becomes invalid. Empty skips this
+	// check.
 	KeyId []byte `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	// The oldest lease that the holder spends from. All later ones are covered, also those still to be granted.
+	// The holder's oldest active lease. All later leases are covered, including future ones.
 	FromLeaseId   uint64 `protobuf:"varint,4,opt,name=from_lease_id,json=fromLeaseId,proto3" json:"from_lease_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -552,11 +572,12 @@ func (x *WatchRecallsResponse) GetRead() *ReadInfo {
 	return nil
 }
 
-// Recall asks for a lease back. Its units return with the holder's quota.close, not before.
+// Recall asks a holder to return a lease. Its units are released when the holder submits
+// quota.close.
 type Recall struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	// limit, shortage, closed, expired or revoked. Obey others alike.
+	// One of limit, shortage, closed, expired or revoked. Honor recalls with unknown reasons too.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -610,7 +631,7 @@ var File_creto_v1_watch_proto protoreflect.FileDescriptor
 
 const file_creto_v1_watch_proto_rawDesc = "" +
 	"\n" +
-	"\x14creto/v1/watch.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/meter.proto\"\xce\x01\n" +
+	"\x14creto/v1/watch.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/meter.proto\"\xa4\x02\n" +
 	"\fWatchRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12(\n" +
@@ -618,7 +639,10 @@ const file_creto_v1_watch_proto_rawDesc = "" +
 	"\x10 \"\x06r\x04\x10\x01\x18@R\x06meters\x12\x1d\n" +
 	"\x05about\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\bR\x05about\x12\"\n" +
 	"\n" +
-	"from_index\x18\x05 \x01(\x04H\x00R\tfromIndex\x88\x01\x01B\r\n" +
+	"from_index\x18\x05 \x01(\x04H\x00R\tfromIndex\x88\x01\x01\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountTextB\r\n" +
 	"\v_from_index\"\x9b\x03\n" +
 	"\rWatchResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +

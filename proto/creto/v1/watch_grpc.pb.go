@@ -27,13 +27,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WatchService tells what changes while it changes.
+// WatchService streams changes as they happen.
 type WatchServiceClient interface {
-	// Watch follows usage and quotas along the tenant's log, from any index on: a stream that ended goes on behind its last message, through
-	// any node, without a gap and without repetition.
+	// Watch streams usage and quota changes from any log index. A client can resume after its last
+	// message on any node, without gaps or duplicates.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
-	// WatchRecalls tells a holder which of its leases to stop spending from and to close, those recalled before the call included. A message
-	// comes at once and then at least every five seconds, also without recalls.
+	// WatchRecalls streams the leases that a holder must stop using and close, including earlier
+	// recalls. It sends a message immediately and then at least every five seconds.
 	WatchRecalls(ctx context.Context, in *WatchRecallsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchRecallsResponse], error)
 }
 
@@ -87,13 +87,13 @@ type WatchService_WatchRecallsClient = grpc.ServerStreamingClient[WatchRecallsRe
 // All implementations must embed UnimplementedWatchServiceServer
 // for forward compatibility.
 //
-// WatchService tells what changes while it changes.
+// WatchService streams changes as they happen.
 type WatchServiceServer interface {
-	// Watch follows usage and quotas along the tenant's log, from any index on: a stream that ended goes on behind its last message, through
-	// any node, without a gap and without repetition.
+	// Watch streams usage and quota changes from any log index. A client can resume after its last
+	// message on any node, without gaps or duplicates.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
-	// WatchRecalls tells a holder which of its leases to stop spending from and to close, those recalled before the call included. A message
-	// comes at once and then at least every five seconds, also without recalls.
+	// WatchRecalls streams the leases that a holder must stop using and close, including earlier
+	// recalls. It sends a message immediately and then at least every five seconds.
 	WatchRecalls(*WatchRecallsRequest, grpc.ServerStreamingServer[WatchRecallsResponse]) error
 	mustEmbedUnimplementedWatchServiceServer()
 }
