@@ -41,128 +41,152 @@ const (
 // maxConfigSize bounds a configuration file, in bytes.
 const maxConfigSize = 1 << 20
 
-// Config is everything a node is told. The comments are its manual; the YAML names are those of node.yaml, and
-// configuration that comes from elsewhere (environment, flags) overrides single fields of it. A path that is not absolute
-// lies under DataDir.
+// Config is a node's configuration, as in node.yaml. Flags and environment variables override
+// single fields. Relative paths are resolved against DataDir. The field comments in this file
+// generate docs/reference/node-config.md.
 type Config struct {
-	// DataDir is the node's directory (layout: DESIGN.md). One node, one directory. Default: that of the configuration file.
+	// The node's data directory. Nodes cannot share one. Default: the directory of node.yaml.
 	DataDir string `yaml:"data_dir,omitempty"`
-	// Listen says where the node listens.
+	// Listen addresses, as host:port. Port 0 picks a free port. An optional listener without an
+	// address or default is disabled.
 	Listen ListenConfig `yaml:"listen"`
-	// Advertise says how others reach the node. Default: the addresses listened on.
+	// Addresses at which others reach this node. Default: the listen addresses.
 	Advertise AdvertiseConfig `yaml:"advertise,omitempty"`
-	// Peers are the other nodes' addresses as this node knows them from outside the log. The log names the members and
-	// their Raft addresses; an entry here overrides the Raft address and tells the gRPC address. What nodes tell one another
-	// about their gRPC addresses is remembered beside it (docs/ports.md).
+	// Addresses of other nodes. Membership and Raft addresses come from the log, and nodes also
+	// learn gRPC addresses from each other.
 	Peers []PeerConfig `yaml:"peers,omitempty"`
-	// CADir is the directory of the cluster's certificate authority, on the node that has it: that one can admit nodes and
-	// renews its own certificate. Default: "ca" where that exists, otherwise none.
+	// Directory of the cluster's certificate authority. A node that has it can admit nodes and
+	// renew its own certificate. Default: `ca`, if it exists.
 	CADir string `yaml:"ca_dir,omitempty"`
-	// SPIFFE gets SVID and trust bundle from a SPIFFE Workload API instead of files and the cluster's own CA.
+	// Get the node's SVID and trust bundle from a SPIFFE Workload API instead of the cluster's CA.
+	// Cannot be combined with `ca_dir`.
 	SPIFFE SPIFFEConfig `yaml:"spiffe,omitempty"`
-	// PlainRead serves the read listener over plain HTTP. Only on a loopback address.
+	// Serve `listen.read` without TLS. Requires a loopback address.
 	PlainRead bool `yaml:"plain_read,omitempty"`
-	// PlainAPI serves the api listener over plain HTTP. Only on a loopback address.
+	// Serve `listen.api` without TLS. Requires a loopback address.
 	PlainAPI bool `yaml:"plain_api,omitempty"`
-	// PlainMetrics serves the metrics listener over plain HTTP. Only on a loopback address. Default: mutual TLS.
+	// Serve `listen.metrics` without mutual TLS. Requires a loopback address.
 	PlainMetrics bool `yaml:"plain_metrics,omitempty"`
-	// Log says what is logged and how.
+	// Logging settings.
 	Log LogConfig `yaml:"log,omitempty"`
-	// Raft are the timers of consensus.
+	// Raft timeouts. On a slow network, increase all three by the same factor.
 	Raft RaftConfig `yaml:"raft,omitempty"`
-	// Limits bound what clients may hold.
+	// Connection and rate limits for clients.
 	Limits LimitsConfig `yaml:"limits,omitempty"`
-	// Time says what is known of the machine's clock.
+	// Clock settings. A clock that may be off by more than 125 ms does not count toward consensus
+	// time.
 	Time TimeConfig `yaml:"time,omitempty"`
-	// Witness says who outside the cluster cosigns the spine.
+	// External witnesses that cosign spine checkpoints. Use the same settings on every node.
 	Witness WitnessConfig `yaml:"witness,omitempty"`
-	// RaftLog says how much of the Raft log is kept.
+	// Retention of Raft entries that are already durable in the state store. A node that needs
+	// deleted entries catches up by state transfer.
 	RaftLog RaftLogConfig `yaml:"raft_log,omitempty"`
-	// Transfer bounds what this node gives to nodes that are too far behind for the Raft log.
+	// Limits on state transfers to nodes that are too far behind for the Raft log.
 	Transfer TransferConfig `yaml:"transfer,omitempty"`
-	// Membership says when the cluster's membership may change.
+	// Safety checks for membership changes.
 	Membership MembershipConfig `yaml:"membership,omitempty"`
-	// KEKs are the key-encryption keys that this node holds, at most 16: the one that the ledger has rotated to wraps the record keys of
-	// addenda, before any rotation the first one; the others open what they have wrapped. The same on every voter, whatever the
-	// order after the first. Default: the file keys/kek alone.
+	// Key-encryption keys, at most 16. Each entry has exactly one of `file`, `vault` or `pkcs11`.
+	// The active key wraps the record keys of new addenda; the others only unwrap. The first key is
+	// active until the ledger rotates to another. Every voter needs the same keys and the same
+	// first entry. Default: the file `keys/kek`.
 	KEKs []KEKConfig `yaml:"keks,omitempty"`
-	// Stripe are tenants' accounts at Stripe, at most one each. The same on every voter: the leader sends usage, and any node may take in what
-	// Stripe sends (docs/stripe.md). Default: none.
+	// Stripe accounts, at most one per tenant. Use the same list on every voter: the leader sends
+	// usage, and any node can receive webhooks. Secret files are read on each use, so you can
+	// rotate them without a restart.
 	Stripe []StripeConfig `yaml:"stripe,omitempty"`
-	// Disk says how much room is kept on the data directory's file system.
+	// Free space and integrity checks for the data directory.
 	Disk DiskConfig `yaml:"disk,omitempty"`
 }
 
-// ListenConfig names the listeners' addresses, host:port each; port 0 takes a free one. An empty address switches the
-// listener off, where that is possible.
+// ListenConfig holds the listen addresses.
 type ListenConfig struct {
-	Peer    string `yaml:"peer"`              // Raft between nodes; required
-	GRPC    string `yaml:"grpc"`              // the API; required
-	Read    string `yaml:"read,omitempty"`    // tiles and checkpoints over HTTP
-	API     string `yaml:"api,omitempty"`     // the API over HTTP with JSON, for callers with tokens
-	Admin   string `yaml:"admin,omitempty"`   // "unix:PATH". Default: unix:admin.sock; "off" switches it off
-	Metrics string `yaml:"metrics,omitempty"` // /metrics, /livez, /readyz
+	// Raft traffic between nodes. Required.
+	Peer string `yaml:"peer"`
+	// The gRPC API. Required.
+	GRPC string `yaml:"grpc"`
+	// Log tiles and checkpoints over HTTP.
+	Read string `yaml:"read,omitempty"`
+	// The HTTP/JSON API, for callers with tokens.
+	API string `yaml:"api,omitempty"`
+	// The admin socket, as `unix:PATH` or `off`. Default: `unix:admin.sock`.
+	Admin string `yaml:"admin,omitempty"`
+	// The `/metrics`, `/livez` and `/readyz` endpoints.
+	Metrics string `yaml:"metrics,omitempty"`
 }
 
-// AdvertiseConfig names the addresses that others dial.
+// AdvertiseConfig holds the addresses that others dial.
 type AdvertiseConfig struct {
+	// Raft address, as host:port.
 	Peer string `yaml:"peer,omitempty"`
+	// Address of the gRPC API, as host:port.
 	GRPC string `yaml:"grpc,omitempty"`
-	Read string `yaml:"read,omitempty"` // URL prefix of the read listener, such as https://logs.example.org
+	// URL prefix of the read listener, such as `https://logs.example.org`.
+	Read string `yaml:"read,omitempty"`
 }
 
-// SPIFFEConfig names a SPIFFE Workload API. It must give an SVID with this node's SPIFFE ID,
-// spiffe://<trust domain of the genesis>/system/node/<node id>.
+// SPIFFEConfig configures a SPIFFE Workload API.
 type SPIFFEConfig struct {
-	// EndpointSocket is its address, unix:///path or tcp://ip:port. Empty: the node's own files.
+	// Workload API address, as `unix:///path` or `tcp://ip:port`. It must issue the SPIFFE ID
+	// `spiffe://TRUST_DOMAIN/system/node/NODE_ID` in the ledger's trust domain. If empty, the node
+	// uses its certificate files.
 	EndpointSocket string `yaml:"endpoint_socket,omitempty"`
 }
 
-// PeerConfig is one other node.
+// PeerConfig holds another node's addresses.
 type PeerConfig struct {
-	ID   nhi.ID `yaml:"id"`
+	// The node's ID. Required.
+	ID nhi.ID `yaml:"id"`
+	// Raft address. Overrides the address in the log.
 	Peer string `yaml:"peer,omitempty"`
+	// Address of the node's gRPC API.
 	GRPC string `yaml:"grpc,omitempty"`
 }
 
-// LogConfig says what is logged and how.
+// LogConfig configures logging.
 type LogConfig struct {
-	Level  string `yaml:"level,omitempty"`  // debug, info, warn or error. Default: info
-	Format string `yaml:"format,omitempty"` // text or json. Default: text
+	// One of `debug`, `info`, `warn` or `error`. Default: `info`.
+	Level string `yaml:"level,omitempty"`
+	// Either `text` or `json`. Default: `text`.
+	Format string `yaml:"format,omitempty"`
 }
 
-// RaftConfig are the timers of consensus. Multiply all three for slow networks.
+// RaftConfig holds the Raft timeouts.
 type RaftConfig struct {
-	Heartbeat   time.Duration `yaml:"heartbeat,omitempty"`    // default 1s
-	Election    time.Duration `yaml:"election,omitempty"`     // default 1s
-	LeaderLease time.Duration `yaml:"leader_lease,omitempty"` // default 1s; at most Heartbeat
+	// Time without leader contact before a follower starts an election. At least 5ms. Default:
+	// `1s`.
+	Heartbeat time.Duration `yaml:"heartbeat,omitempty"`
+	// Time before a candidate retries an election. At least `heartbeat`. Default: same as
+	// `heartbeat`.
+	Election time.Duration `yaml:"election,omitempty"`
+	// Time without quorum contact before a leader steps down. At most `heartbeat`. Default: half of
+	// `heartbeat`.
+	LeaderLease time.Duration `yaml:"leader_lease,omitempty"`
 }
 
-// TimeConfig says what is known of the machine's clock. Clocks that are off by more than 125 ms, or may be, count as absent when
-// consensus time is certified.
+// TimeConfig describes the machine's clock.
 type TimeConfig struct {
-	// MaxError is the most that the operator vouches for: the clock is never off by more. Needed where the kernel does not know
-	// that the clock is disciplined (timedatectl and adjtimex call it unsynchronised). Default: for a clock that the kernel calls
-	// synchronised its own bound, at most 100ms; otherwise none, and the clock does not count.
+	// Maximum clock error that you guarantee. If the kernel reports the clock as unsynchronized
+	// (see `timedatectl`), the clock counts only when this is set. Default: the kernel's error
+	// bound, capped at 100ms.
 	MaxError time.Duration `yaml:"max_error,omitempty"`
-	// Leap is what the machine's time sources do with a leap second: "smear" it over hours, or "step". The same on every voter: a node
-	// that is told otherwise than the others is not ready. Default: smear.
+	// How the time source handles leap seconds: `smear` or `step`. A voter whose setting differs
+	// from the others is not ready. Default: `smear`.
 	Leap string `yaml:"leap,omitempty"`
-	// Anchors are RFC 3161 time-stamp authorities that the leader has heads of the log stamped by; at most 8, the same on every
-	// voter. Their tokens stand in the system log, and one that contradicts what was stamped makes every time TAINTED until two
-	// admins have cleared it (creto cluster untaint). Default: none.
+	// RFC 3161 timestamp authorities, at most 8 and the same on every voter. The leader has them
+	// timestamp checkpoints and stores their tokens in the system log. If one contradicts consensus
+	// time, time quality is TAINTED until two admins run `creto cluster untaint`.
 	Anchors []AnchorConfig `yaml:"anchors,omitempty"`
-	// AnchorEvery is how often each is asked. Default: 1m; at least 1s.
+	// Interval between requests to each authority. At least 1s. Default: `1m`.
 	AnchorEvery time.Duration `yaml:"anchor_every,omitempty"`
 }
 
 // AnchorConfig is one RFC 3161 authority.
 type AnchorConfig struct {
-	// Name stands in the leaves of its tokens: 1 to 64 characters of ASCII without spaces.
+	// Name recorded in the log: 1 to 64 ASCII characters without spaces. Required.
 	Name string `yaml:"name"`
-	// URL is where it takes queries, http or https.
+	// The authority's HTTP or HTTPS endpoint. Required.
 	URL string `yaml:"url"`
-	// Roots is a file of PEM certificates that its tokens' signers must chain to.
+	// PEM file with the root certificates that its tokens must chain to. Required.
 	Roots string `yaml:"roots"`
 }
 
@@ -191,43 +215,62 @@ const (
 	LeapStep  = "step"
 )
 
-// KEKConfig is one key-encryption key: exactly one of its fields.
+// KEKConfig is one key-encryption key. Exactly one field must be set.
 type KEKConfig struct {
-	File   string           `yaml:"file,omitempty"` // 32 bytes, mode 0600
-	Vault  *VaultKEKConfig  `yaml:"vault,omitempty"`
+	// File with a 32-byte key, mode 0600.
+	File string `yaml:"file,omitempty"`
+	// One version of a HashiCorp Vault or OpenBao transit key.
+	Vault *VaultKEKConfig `yaml:"vault,omitempty"`
+	// An AES key on a PKCS#11 token. Requires a binary built with cgo and `-tags pkcs11`.
 	PKCS11 *PKCS11KEKConfig `yaml:"pkcs11,omitempty"`
 }
 
-// VaultKEKConfig is one version of a key of a transit engine (HashiCorp Vault, OpenBao).
+// VaultKEKConfig is one version of a HashiCorp Vault or OpenBao transit key.
 type VaultKEKConfig struct {
-	Address   string        `yaml:"address"`             // https://host:port
-	Mount     string        `yaml:"mount,omitempty"`     // default: transit
-	Key       string        `yaml:"key"`                 // of type aes256-gcm96 or chacha20-poly1305
-	Version   int           `yaml:"version"`             // from 1; another version is another key to the ledger
-	Namespace string        `yaml:"namespace,omitempty"` // default: none
-	TokenFile string        `yaml:"token_file"`          // mode 0600; read at every call
-	CAFile    string        `yaml:"ca_file,omitempty"`   // PEM. Default: the system's authorities
-	Timeout   time.Duration `yaml:"timeout,omitempty"`   // of one call. Default: 5s
+	// Server URL, as `https://host:port`.
+	Address string `yaml:"address"`
+	// Mount path of the transit engine. Default: `transit`.
+	Mount string `yaml:"mount,omitempty"`
+	// Name of a key of type `aes256-gcm96` or `chacha20-poly1305`.
+	Key string `yaml:"key"`
+	// Key version, starting at 1. Creto treats each version as a separate key.
+	Version int `yaml:"version"`
+	// Vault namespace, if any.
+	Namespace string `yaml:"namespace,omitempty"`
+	// File with the Vault token, mode 0600. It is read on every call.
+	TokenFile string `yaml:"token_file"`
+	// PEM file with CA certificates. Default: the system's CAs.
+	CAFile string `yaml:"ca_file,omitempty"`
+	// Timeout per call. Default: `5s`.
+	Timeout time.Duration `yaml:"timeout,omitempty"`
 }
 
-// PKCS11KEKConfig is an AES key of a PKCS#11 token. Only in binaries that are built with cgo and -tags pkcs11.
+// PKCS11KEKConfig is an AES key on a PKCS#11 token.
 type PKCS11KEKConfig struct {
-	Module  string `yaml:"module"`   // path of the module
-	Token   string `yaml:"token"`    // label of the token
-	Key     string `yaml:"key"`      // label of the key, which must not be extractable
-	PINFile string `yaml:"pin_file"` // mode 0600
+	// Path of the PKCS#11 module.
+	Module string `yaml:"module"`
+	// Label of the token.
+	Token string `yaml:"token"`
+	// Label of the key, which must not be extractable.
+	Key string `yaml:"key"`
+	// File with the PIN, mode 0600.
+	PINFile string `yaml:"pin_file"`
 }
 
-// StripeConfig is a tenant's account at Stripe. Files are read at every use, so that what they hold can be changed.
+// StripeConfig is a tenant's Stripe account.
 type StripeConfig struct {
+	// The tenant's ID. Required.
 	Tenant nhi.ID `yaml:"tenant"`
-	// KeyFile has a secret key that may write meter events and read entitlements, WebhookSecretFile the secrets of the endpoints for
-	// events, one a line; both of mode 0600. Without the second one, no events are taken in.
-	KeyFile           string `yaml:"key_file"`
+	// File with a secret key that can write meter events and read entitlements, mode 0600.
+	// Required.
+	KeyFile string `yaml:"key_file"`
+	// File with webhook signing secrets, one per line, mode 0600. Without it, webhooks are
+	// disabled.
 	WebhookSecretFile string `yaml:"webhook_secret_file,omitempty"`
-	// Every is how long usage is added up before it is sent. Default: 1m
+	// Interval over which usage is summed before it is sent. At most 1h. Default: `1m`.
 	Every time.Duration `yaml:"every,omitempty"`
-	// URL is where the API is. Default: https://api.stripe.com
+	// Base URL of the Stripe API. Must be HTTPS except on loopback. Default:
+	// `https://api.stripe.com`.
 	URL string `yaml:"url,omitempty"`
 }
 
@@ -245,71 +288,92 @@ func (s *StripeConfig) check() error {
 	return nil
 }
 
-// DiskConfig says how much room is kept on the data directory's file system.
+// DiskConfig configures free space and integrity checks.
 type DiskConfig struct {
-	// MinFreePercent is the part below which a leader takes no more events, at least 96 MiB and at most 8 GiB; −1: no such bound.
-	// Default: 10
+	// Percentage of free space below which a leader rejects events, at most 90. The threshold is
+	// clamped between 96 MiB and 8 GiB. -1 disables the check. Default: `10`.
 	MinFreePercent int `yaml:"min_free_percent,omitempty"`
-	// BallastBytes are held in a file that is given up when the disk has no room left; −1: none. Default: 64 MiB
+	// Size of a reserve file that is released when the disk is full. -1 disables it. Default: 64
+	// MiB.
 	BallastBytes int64 `yaml:"ballast_bytes,omitempty"`
-	// ScrubInterval is how long after one reading of the whole state the next one begins, ScrubBytes how many bytes of it are read per
-	// second. Defaults: 24h, 16 MiB
+	// Pause between scrubs, which read the whole state to detect corruption. Default: `24h`.
 	ScrubInterval time.Duration `yaml:"scrub_interval,omitempty"`
-	ScrubBytes    int64         `yaml:"scrub_bytes,omitempty"`
+	// Bytes per second that a scrub reads. Default: 16 MiB.
+	ScrubBytes int64 `yaml:"scrub_bytes,omitempty"`
 }
 
-// WitnessConfig says who outside the cluster cosigns the spine, and how often. It should be the same on all nodes.
+// WitnessConfig configures external witnesses.
 type WitnessConfig struct {
-	// Policy is a file of the lines witness, group and quorum of c2sp.org/tlog-policy, every witness with its URL. Default: none,
-	// and the spine is not witnessed.
-	Policy   string        `yaml:"policy,omitempty"`
-	Interval time.Duration `yaml:"interval,omitempty"` // between two heads that are submitted, at least 100ms. Default: 10s
-	Refresh  time.Duration `yaml:"refresh,omitempty"`  // an idle head gets fresh cosignatures. Default: 10m
+	// Policy file with `witness`, `group` and `quorum` lines in c2sp.org/tlog-policy format. Every
+	// witness needs a URL. Without it, witnessing is disabled.
+	Policy string `yaml:"policy,omitempty"`
+	// Interval between checkpoint submissions. At least 100ms. Default: `10s`.
+	Interval time.Duration `yaml:"interval,omitempty"`
+	// Interval at which an unchanged checkpoint gets new cosignatures. Default: `10m`.
+	Refresh time.Duration `yaml:"refresh,omitempty"`
 }
 
-// RaftLogConfig says how much of the Raft log is kept behind what the state store has made durable. A node that lacks what was
-// dropped takes over the state of another.
+// RaftLogConfig configures Raft log retention.
 type RaftLogConfig struct {
-	KeepBytes int64         `yaml:"keep_bytes,omitempty"` // kept, unless older than the terms' --log-days. Default: 256 MiB
-	KeepFor   time.Duration `yaml:"keep_for,omitempty"`   // kept as long as the log is not longer than MaxBytes. Default: 30m
-	MaxBytes  int64         `yaml:"max_bytes,omitempty"`  // default: 4 GiB
-	FileBytes int           `yaml:"file_bytes,omitempty"` // size of one file; the log is dropped by whole files, never the last. Default: 80 MiB
-	Interval  time.Duration `yaml:"interval,omitempty"`   // how often the node looks. Default: 1m
+	// Bytes to keep, unless the entries are older than the `--log-days` retention setting. Default:
+	// 256 MiB.
+	KeepBytes int64 `yaml:"keep_bytes,omitempty"`
+	// Time to keep entries while the log is within `max_bytes`. Default: `30m`.
+	KeepFor time.Duration `yaml:"keep_for,omitempty"`
+	// Log size above which `keep_for` no longer applies. Default: the larger of 4 GiB and
+	// `keep_bytes`.
+	MaxBytes int64 `yaml:"max_bytes,omitempty"`
+	// Size of a segment file. Compaction deletes whole segments and never the last one. Default: 80
+	// MiB.
+	FileBytes int `yaml:"file_bytes,omitempty"`
+	// Interval between compaction checks. Default: `1m`.
+	Interval time.Duration `yaml:"interval,omitempty"`
 }
 
-// TransferConfig bounds what this node gives to nodes that are too far behind for the Raft log.
+// TransferConfig limits outgoing state transfers.
 type TransferConfig struct {
-	RateBytes int64         `yaml:"rate_bytes,omitempty"` // per second, all together. Default: 64 MiB
-	Copies    int           `yaml:"copies,omitempty"`     // of the state that are held at one time. Default: 2
-	KeepFor   time.Duration `yaml:"keep_for,omitempty"`   // a copy that nobody reads from. Default: 10m
+	// Bytes per second across all transfers. Default: 64 MiB.
+	RateBytes int64 `yaml:"rate_bytes,omitempty"`
+	// Maximum number of snapshots pinned at once. Default: `2`.
+	Copies int `yaml:"copies,omitempty"`
+	// Time to keep an idle snapshot. Default: `10m`.
+	KeepFor time.Duration `yaml:"keep_for,omitempty"`
 }
 
-// MembershipConfig says when the cluster's membership may change.
+// MembershipConfig configures safety checks for membership changes.
 type MembershipConfig struct {
-	// MinQuorum is how many voters must remain when one is removed, and answer, unless the operator forces it. Default: 3
+	// Number of reachable voters that must remain after a removal, unless it is forced. Default:
+	// `3`.
 	MinQuorum int `yaml:"min_quorum,omitempty"`
-	// Stabilization is how long a node must have been healthy before it gets a vote. Default: 10s
+	// Time that a node must be healthy before it can become a voter. Default: `10s`.
 	Stabilization time.Duration `yaml:"stabilization,omitempty"`
 }
 
-// LimitsConfig bound what clients may hold.
+// LimitsConfig holds the limits for clients.
 type LimitsConfig struct {
-	Connections int `yaml:"connections,omitempty"` // of the gRPC listener, and of the read listener. Default: 4096
-	Streams     int `yaml:"streams,omitempty"`     // concurrent calls of one connection. Default: 256
-	// RequestBytes bounds the clients' requests that are read or served at one time, all together. Default: 256 MiB
+	// Maximum connections per client listener. Default: `4096`.
+	Connections int `yaml:"connections,omitempty"`
+	// Maximum concurrent calls per connection. Default: `256`.
+	Streams int `yaml:"streams,omitempty"`
+	// Maximum total size of in-flight client requests. Default: 256 MiB.
 	RequestBytes int `yaml:"request_bytes,omitempty"`
-	// Tenant bounds every tenant that has no entry in Tenants, by its id, of its own.
-	Tenant  TenantLimits            `yaml:"tenant,omitempty"`
+	// Limits for each tenant without an entry in `tenants`. 0 selects the default and -1 means
+	// unlimited. Values set with `creto tenant limits set` take precedence, field by field.
+	Tenant TenantLimits `yaml:"tenant,omitempty"`
+	// Limits for individual tenants, keyed by tenant ID.
 	Tenants map[nhi.ID]TenantLimits `yaml:"tenants,omitempty"`
 }
 
-// TenantLimits bound what the callers of one tenant may ask of this node. A field that is zero takes the default, −1 is no bound.
-// What an admin has set on the log (admin.tenant.limits) comes before the configuration, field by field.
+// TenantLimits limits one tenant's callers on this node. 0 selects the default and -1 means
+// unlimited. Limits in the log (admin.tenant.limits) take precedence, field by field.
 type TenantLimits struct {
-	EventsPerSecond int `yaml:"events_per_second,omitempty"` // taken by a leader, over time. Default: 100000
-	Burst           int `yaml:"burst,omitempty"`             // events at once after a rest. Default: those of two seconds
-	BytesPerSecond  int `yaml:"bytes_per_second,omitempty"`  // of their envelopes; two seconds' worth at once. Default: 256 MiB
-	// Calls under way at one time, streams and waiting ones included. Default: 1024
+	// Sustained event rate, enforced by the leader. Default: `100000`.
+	EventsPerSecond int `yaml:"events_per_second,omitempty"`
+	// Maximum burst of events. Default: twice `events_per_second`.
+	Burst int `yaml:"burst,omitempty"`
+	// Sustained rate of envelope bytes. Bursts can be twice this size. Default: 256 MiB.
+	BytesPerSecond int `yaml:"bytes_per_second,omitempty"`
+	// Maximum concurrent calls, including streams and waiting calls. Default: `1024`.
 	Calls int `yaml:"calls,omitempty"`
 }
 
