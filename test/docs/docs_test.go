@@ -141,7 +141,7 @@ func TestFences(t *testing.T) {
 			switch {
 			case language != "":
 				language = ""
-			case info == "sh", info == "text", info == "mermaid":
+			case info == "sh", info == "sh quickstart", info == "text", info == "mermaid":
 				language = info
 				seen++
 			default:

@@ -131,7 +131,7 @@ func masked(answer string) string {
 }
 
 // example is a command and its answer, as they stand in a page.
-var example = regexp.MustCompile("(?s)```sh\n(.+?)```\n\n```json\n(.*?)```")
+var example = regexp.MustCompile("(?s)```sh\n([^`]+)```\n\n```json\n(.*?)```")
 
 // shown is what a page has where answers differ from run to run.
 var shown = []struct {
@@ -144,7 +144,7 @@ var shown = []struct {
 	{regexp.MustCompile(`"(leaf_hash|detail)":"[A-Za-z0-9+/=]+"`), `"$1":"base64"`},
 }
 
-// runExamples runs the commands of docs/http.md as they stand there, and holds the answers against those that it shows.
+// runExamples runs the commands of docs/guides/usage.md as they stand there, and holds the answers against those that it shows.
 func (s *shop) runExamples(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		if os.Getenv("CI") == "true" {
@@ -152,7 +152,7 @@ func (s *shop) runExamples(t *testing.T) {
 		}
 		t.Skip(err)
 	}
-	const page = "../../../docs/http.md"
+	const page = "../../../docs/guides/usage.md"
 	raw, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
