@@ -1,6 +1,7 @@
-# Alerts on Creto. They expect the labels that prometheus.yaml beside this file sets: job="creto", and cluster, the name of
-# the cluster a node belongs to. "critical": events are not recorded, or something is lost if nobody acts; "warning": the next
-# fault could be one too many. Every alert has a page that says what it means and what to do: docs/runbooks.
+# Creto alerts. They need the labels job="creto" and cluster, as set in prometheus.yaml.
+# critical: writes are failing, or data will be lost without action.
+# warning: another fault could cause an outage.
+# Each alert has a runbook in docs/runbooks.
 groups:
   - name: creto
     rules:
@@ -10,7 +11,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: no node leads, nothing is recorded"
+          summary: "{{ $labels.cluster }}: no leader; writes are unavailable"
           runbook_url: docs/runbooks/no-leader.md
 
       - alert: CretoNodeDown
@@ -19,7 +20,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} does not answer"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is unreachable"
           runbook_url: docs/runbooks/node-down.md
 
       - alert: CretoNodeNotReady
@@ -28,7 +29,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} runs, and knows no leader that takes writes"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is running but not ready"
           runbook_url: docs/runbooks/node-not-ready.md
 
       - alert: CretoNoNodeToSpare
@@ -40,7 +41,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: if one more node fails, nothing is recorded"
+          summary: "{{ $labels.cluster }}: one more node failure will stop writes"
           runbook_url: docs/runbooks/no-node-to-spare.md
 
       - alert: CretoLeaderChanges
@@ -48,7 +49,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value | humanize }} changes of the leader in 15 minutes"
+          summary: "{{ $labels.cluster }}: {{ $value | humanize }} leader changes in 15 minutes"
           runbook_url: docs/runbooks/leader-changes.md
 
       - alert: CretoNodeBehind
@@ -66,7 +67,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has taken over state that no quorum has confirmed"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has transferred state that no quorum has confirmed"
           runbook_url: docs/runbooks/state-unproven.md
 
       - alert: CretoPublishingStalled
@@ -83,7 +84,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: a witness has cosigned more than {{ $labels.instance }} holds; it neither seals nor signs"
+          summary: "{{ $labels.cluster }}: a witness is ahead of {{ $labels.instance }}; sealing and signing are paused"
           runbook_url: docs/runbooks/publishing-held.md
 
       - alert: CretoWitnessFails
@@ -92,7 +93,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: a witness has refused or not answered {{ $value }} times in a row"
+          summary: "{{ $labels.cluster }}: a witness has failed {{ $value }} times in a row"
           runbook_url: docs/runbooks/witness-fails.md
 
       - alert: CretoEquivocation
@@ -100,7 +101,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} holds evidence that {{ $value }} voters have signed another head"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has evidence that {{ $value }} voters signed a conflicting head"
           runbook_url: docs/runbooks/equivocation.md
 
       - alert: CretoTimeNotCertified
@@ -112,7 +113,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: no majority of the voters' clocks certifies the time; votes and claims are refused"
+          summary: "{{ $labels.cluster }}: time is not certified by a majority of clocks; votes and claims are rejected"
           runbook_url: docs/runbooks/time-not-certified.md
 
       - alert: CretoClockDisagrees
@@ -121,7 +122,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: the clock of {{ $labels.instance }} does not count, or disagrees with the majority"
+          summary: "{{ $labels.cluster }}: the clock of {{ $labels.instance }} is unreliable or disagrees with the majority"
           runbook_url: docs/runbooks/clock-disagrees.md
 
       - alert: CretoTimeTainted
@@ -129,7 +130,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: an outside authority contradicts the ledger's time; votes and claims are refused"
+          summary: "{{ $labels.cluster }}: a timestamp authority contradicts the ledger's time; votes and claims are rejected"
           runbook_url: docs/runbooks/time-tainted.md
 
       - alert: CretoAnchorsFail
@@ -137,7 +138,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: time-stamp authorities do not answer, or their tokens do not hold"
+          summary: "{{ $labels.cluster }}: timestamp authorities are unreachable or return invalid tokens"
           runbook_url: docs/runbooks/time-tainted.md
 
       - alert: CretoDiskFull
@@ -145,7 +146,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} is nearly full; as a leader it takes no events"
+          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} is nearly full; it rejects events while it is leader"
           runbook_url: docs/runbooks/disk-full.md
 
       - alert: CretoDiskFilling
@@ -158,7 +159,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} will be full within a day, or has little more than its reserve"
+          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} will be full within a day or is close to its reserve"
           runbook_url: docs/runbooks/disk-filling.md
 
       - alert: CretoDiskSlow
@@ -174,7 +175,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} does not give what it was asked for"
+          summary: "{{ $labels.cluster }}: the disk of {{ $labels.instance }} has read errors"
           runbook_url: docs/runbooks/disk-slow.md
 
       - alert: CretoLogDamaged
@@ -208,7 +209,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} turns {{ $value | humanize }} calls away each second"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is throttling {{ $value | humanize }} calls per second"
           runbook_url: docs/runbooks/pushback.md
 
       - alert: CretoSubmitSlow
@@ -217,7 +218,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: one submission in a hundred takes longer than {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.cluster }}: p99 submission latency is {{ $value | humanizeDuration }}"
           runbook_url: docs/runbooks/submit-slow.md
 
       - alert: CretoInternalErrors
@@ -225,7 +226,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has answered {{ $labels.method }} with an internal error"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} failed {{ $labels.method }} with an internal error"
           runbook_url: docs/runbooks/internal-errors.md
 
       - alert: CretoPeersRefused
@@ -233,7 +234,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has refused or cut {{ $value | humanize }} connections of peers in 15 minutes"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} rejected or closed {{ $value | humanize }} peer connections in 15 minutes"
           runbook_url: docs/runbooks/peers-refused.md
 
       - alert: CretoLogRecordsDropped
@@ -241,7 +242,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} cannot write its own log as fast as it should"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is dropping log messages"
           runbook_url: docs/runbooks/log-records-dropped.md
 
       - alert: CretoFilesRunOut
@@ -250,7 +251,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has opened {{ $value | humanizePercentage }} of the files it may"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors"
           runbook_url: docs/runbooks/files-run-out.md
 
       - alert: CretoBadSignature
@@ -261,7 +262,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has found {{ $value }} leaves whose signatures do not hold"
+          summary: "{{ $labels.cluster }}: {{ $labels.instance }} has found {{ $value }} leaves with invalid signatures"
           runbook_url: docs/runbooks/bad-signature.md
 
       - alert: CretoErasureOverdue
@@ -270,7 +271,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value }} erasures are not complete on some node by the day that was promised"
+          summary: "{{ $labels.cluster }}: {{ $value }} erasures are overdue on at least one node"
           runbook_url: docs/runbooks/erasure-overdue.md
 
       - alert: CretoPruningStuck
@@ -282,7 +283,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: leaves of class {{ $labels.class }} are past their time in {{ $value }} tenants, and nothing goes"
+          summary: "{{ $labels.cluster }}: leaves of class {{ $labels.class }} are past retention in {{ $value }} tenants and pruning is stalled"
           runbook_url: docs/runbooks/pruning-stuck.md
 
       # A hold is somebody's decision: after a year somebody should look whether it still is.
@@ -291,7 +292,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: a legal hold has stood for {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.cluster }}: a legal hold has been active for {{ $value | humanizeDuration }}"
           runbook_url: docs/runbooks/hold-old.md
 
       # Usage is added up for an hour at most before it is sent. What Stripe has not answered after 23 hours a person has to look at: two hours leave
@@ -307,7 +308,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: a tenant's usage does not get to Stripe, or will not when another node leads"
+          summary: "{{ $labels.cluster }}: a tenant's usage is not reaching Stripe, or a node lacks its Stripe key"
           runbook_url: docs/runbooks/stripe.md
 
       - alert: CretoStripeProblems
@@ -315,5 +316,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }}: Stripe has not counted usage of a tenant, or may not have: {{ $value }} problems wait for a person"
+          summary: "{{ $labels.cluster }}: Stripe rejected or did not confirm usage: {{ $value }} problems need manual resolution"
           runbook_url: docs/runbooks/stripe.md

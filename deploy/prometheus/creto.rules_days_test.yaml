@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 has found 2 leaves whose signatures do not hold"
+              summary: "c: n1 has found 2 leaves with invalid signatures"
               runbook_url: docs/runbooks/bad-signature.md
       - {alertname: CretoBadSignature, eval_time: 25h}
   - name: a leaf whose signature does not hold is not void after two days
@@ -32,7 +32,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 has found 1 leaves whose signatures do not hold"
+              summary: "c: n1 has found 1 leaves with invalid signatures"
               runbook_url: docs/runbooks/bad-signature.md
   - name: leaves are past their time and nothing is pruned
     interval: 5m
@@ -52,7 +52,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, class: usage}
             exp_annotations:
-              summary: "c: leaves of class usage are past their time in 3 tenants, and nothing goes"
+              summary: "c: leaves of class usage are past retention in 3 tenants and pruning is stalled"
               runbook_url: docs/runbooks/pruning-stuck.md
   - name: usage for Stripe is added up for an hour; then, in clusters of their own, it has no answer, the key is refused, a follower has none, and usage is refused
     interval: 5m
@@ -76,20 +76,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: late}
             exp_annotations:
-              summary: "late: a tenant's usage does not get to Stripe, or will not when another node leads"
+              summary: "late: a tenant's usage is not reaching Stripe, or a node lacks its Stripe key"
               runbook_url: docs/runbooks/stripe.md
           - exp_labels: {severity: warning, cluster: refused}
             exp_annotations:
-              summary: "refused: a tenant's usage does not get to Stripe, or will not when another node leads"
+              summary: "refused: a tenant's usage is not reaching Stripe, or a node lacks its Stripe key"
               runbook_url: docs/runbooks/stripe.md
           - exp_labels: {severity: warning, cluster: half}
             exp_annotations:
-              summary: "half: a tenant's usage does not get to Stripe, or will not when another node leads"
+              summary: "half: a tenant's usage is not reaching Stripe, or a node lacks its Stripe key"
               runbook_url: docs/runbooks/stripe.md
       - alertname: CretoStripeProblems
         eval_time: 3h25m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: Stripe has not counted usage of a tenant, or may not have: 3 problems wait for a person"
+              summary: "c: Stripe rejected or did not confirm usage: 3 problems need manual resolution"
               runbook_url: docs/runbooks/stripe.md

@@ -17,7 +17,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: "c: no node leads, nothing is recorded"
+              summary: "c: no leader; writes are unavailable"
               runbook_url: docs/runbooks/no-leader.md
   - name: no node answers
     interval: 15s
@@ -33,7 +33,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: "c: no node leads, nothing is recorded"
+              summary: "c: no leader; writes are unavailable"
               runbook_url: docs/runbooks/no-leader.md
   - name: one node is gone
     interval: 15s
@@ -49,7 +49,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 does not answer"
+              summary: "c: n1 is unreachable"
               runbook_url: docs/runbooks/node-down.md
   - name: a node knows no leader
     interval: 15s
@@ -63,7 +63,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 runs, and knows no leader that takes writes"
+              summary: "c: n1 is running but not ready"
               runbook_url: docs/runbooks/node-not-ready.md
   - name: two of three are ready
     interval: 15s
@@ -87,7 +87,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: if one more node fails, nothing is recorded"
+              summary: "c: one more node failure will stop writes"
               runbook_url: docs/runbooks/no-node-to-spare.md
   - name: a cluster of one node
     interval: 15s
@@ -133,7 +133,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: 13.75 changes of the leader in 15 minutes"
+              summary: "c: 13.75 leader changes in 15 minutes"
               runbook_url: docs/runbooks/leader-changes.md
   - name: a follower falls behind
     interval: 15s
@@ -194,7 +194,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: "c: no majority of the voters' clocks certifies the time; votes and claims are refused"
+              summary: "c: time is not certified by a majority of clocks; votes and claims are rejected"
               runbook_url: docs/runbooks/time-not-certified.md
   - name: an authority contradicts
     interval: 15s
@@ -211,14 +211,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: "c: an outside authority contradicts the ledger's time; votes and claims are refused"
+              summary: "c: a timestamp authority contradicts the ledger's time; votes and claims are rejected"
               runbook_url: docs/runbooks/time-tainted.md
       - alertname: CretoAnchorsFail
         eval_time: 14m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: time-stamp authorities do not answer, or their tokens do not hold"
+              summary: "c: timestamp authorities are unreachable or return invalid tokens"
               runbook_url: docs/runbooks/time-tainted.md
   - name: one clock disagrees
     interval: 15s
@@ -239,7 +239,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: the clock of n1 does not count, or disagrees with the majority"
+              summary: "c: the clock of n1 is unreliable or disagrees with the majority"
               runbook_url: docs/runbooks/clock-disagrees.md
   - name: the reserve is reached
     interval: 15s
@@ -253,7 +253,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: the disk of n1 is nearly full; as a leader it takes no events"
+              summary: "c: the disk of n1 is nearly full; it rejects events while it is leader"
               runbook_url: docs/runbooks/disk-full.md
   - name: a day of room
     interval: 15s
@@ -269,7 +269,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: the disk of n1 will be full within a day, or has little more than its reserve"
+              summary: "c: the disk of n1 will be full within a day or is close to its reserve"
               runbook_url: docs/runbooks/disk-filling.md
   - name: little more than the reserve
     interval: 15s
@@ -285,7 +285,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: the disk of n1 will be full within a day, or has little more than its reserve"
+              summary: "c: the disk of n1 will be full within a day or is close to its reserve"
               runbook_url: docs/runbooks/disk-filling.md
   - name: a disk with room
     interval: 15s
@@ -322,7 +322,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: the disk of n1 does not give what it was asked for"
+              summary: "c: the disk of n1 has read errors"
               runbook_url: docs/runbooks/disk-slow.md
   - name: a range arrived damaged
     interval: 15s
@@ -385,7 +385,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1}
             exp_annotations:
-              summary: "c: n1 turns 2 calls away each second"
+              summary: "c: n1 is throttling 2 calls per second"
               runbook_url: docs/runbooks/pushback.md
   - name: submissions take half a second and more
     interval: 15s
@@ -403,7 +403,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: one submission in a hundred takes longer than 1.014s"
+              summary: "c: p99 submission latency is 1.014s"
               runbook_url: docs/runbooks/submit-slow.md
   - name: submissions are answered at once
     interval: 15s
@@ -426,7 +426,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, method: /creto.v1.EventService/GetEvent}
             exp_annotations:
-              summary: "c: n1 has answered /creto.v1.EventService/GetEvent with an internal error"
+              summary: "c: n1 failed /creto.v1.EventService/GetEvent with an internal error"
               runbook_url: docs/runbooks/internal-errors.md
   - name: a stranger knocks
     interval: 15s
@@ -440,7 +440,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 has refused or cut 59 connections of peers in 15 minutes"
+              summary: "c: n1 rejected or closed 59 peer connections in 15 minutes"
               runbook_url: docs/runbooks/peers-refused.md
   - name: nobody reads the log
     interval: 15s
@@ -454,7 +454,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 cannot write its own log as fast as it should"
+              summary: "c: n1 is dropping log messages"
               runbook_url: docs/runbooks/log-records-dropped.md
   - name: connections pile up
     interval: 15s
@@ -470,7 +470,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 has opened 90% of the files it may"
+              summary: "c: n1 is using 90% of its file descriptors"
               runbook_url: docs/runbooks/files-run-out.md
   - name: a witness knows more than the ledger
     interval: 15s
@@ -484,7 +484,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: a witness has cosigned more than n1 holds; it neither seals nor signs"
+              summary: "c: a witness is ahead of n1; sealing and signing are paused"
               runbook_url: docs/runbooks/publishing-held.md
   - name: a witness does not answer
     interval: 15s
@@ -498,7 +498,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: a witness has refused or not answered 8 times in a row"
+              summary: "c: a witness has failed 8 times in a row"
               runbook_url: docs/runbooks/witness-fails.md
   - name: a voter has signed two heads
     interval: 15s
@@ -512,7 +512,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 holds evidence that 1 voters have signed another head"
+              summary: "c: n1 has evidence that 1 voters signed a conflicting head"
               runbook_url: docs/runbooks/equivocation.md
   - name: state that was taken over is not confirmed
     interval: 15s
@@ -526,7 +526,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, instance: n1, job: creto}
             exp_annotations:
-              summary: "c: n1 has taken over state that no quorum has confirmed"
+              summary: "c: n1 has transferred state that no quorum has confirmed"
               runbook_url: docs/runbooks/state-unproven.md
   - name: an erasure is not complete by the day that was promised
     interval: 1m
@@ -542,7 +542,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: "c: 2 erasures are not complete on some node by the day that was promised"
+              summary: "c: 2 erasures are overdue on at least one node"
               runbook_url: docs/runbooks/erasure-overdue.md
   - name: a hold stands for more than a year
     interval: 1m
@@ -557,5 +557,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: "c: a legal hold has stood for 365d 0h 4m 0s"
+              summary: "c: a legal hold has been active for 365d 0h 4m 0s"
               runbook_url: docs/runbooks/hold-old.md
