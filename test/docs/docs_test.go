@@ -17,37 +17,40 @@ import (
 const root = "../.."
 
 var (
-	promiseRow = regexp.MustCompile(`(?m)^\| (P[0-9]+) \| (.+) \|$`)
-	claimRow   = regexp.MustCompile(`(?m)^\| (P[0-9]+) \| (.+) \| ([^|]+) \|$`)
+	guarantee  = regexp.MustCompile(`(?m)^- \*\*([^*]+)\.\*\* `)
 	codeSpan   = regexp.MustCompile("`([^`]+)`")
 	goName     = regexp.MustCompile(`^((?:Test|Fuzz|Benchmark)[A-Za-z0-9_]*)(\*?)$`)
 	mdLink     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	makeTarget = regexp.MustCompile(`(?m)^([a-z-]+):`)
 )
 
+// TestClaims checks that every documented guarantee has evidence and that the evidence exists.
 func TestClaims(t *testing.T) {
-	promises := promiseRow.FindAllStringSubmatch(read(t, "README.md"), -1)
-	claims := claimRow.FindAllStringSubmatch(read(t, "docs/claims.md"), -1)
-	if len(promises) == 0 {
-		t.Fatal("README.md makes no promises in rows of the form | P1 | … |")
+	const page = "docs/reference/guarantees.md"
+	text := read(t, page)
+	claims, _, _ := strings.Cut(text, "\n## Limits\n")
+	_, table, _ := strings.Cut(text, "\n|---|---|\n")
+	evidence := make(map[string]string)
+	for line := range strings.Lines(table) {
+		if cells := strings.Split(line, "|"); len(cells) == 4 {
+			evidence[strings.TrimSpace(cells[1])] = cells[2]
+		}
 	}
-	if len(promises) != len(claims) {
-		t.Errorf("got %d rows in docs/claims.md, want %d, one for each promise of README.md", len(claims), len(promises))
+	guarantees := guarantee.FindAllStringSubmatch(claims, -1)
+	if len(guarantees) == 0 || len(guarantees) != len(evidence) {
+		t.Errorf("%s: got %d guarantees and %d evidence rows, want equal nonzero counts",
+			page, len(guarantees), len(evidence))
 	}
 	names := make(map[string]map[string]bool)
 	targets := makefile(t)
-	for i := range min(len(promises), len(claims)) {
-		promise, claim := promises[i], claims[i]
-		if promise[1] != claim[1] || promise[2] != claim[2] {
-			t.Errorf("row %d: got claim %s %q, want the README's %s %q", i+1, claim[1], claim[2], promise[1], promise[2])
-		}
-		spans := codeSpan.FindAllStringSubmatch(claim[3], -1)
+	for _, g := range guarantees {
+		spans := codeSpan.FindAllStringSubmatch(evidence[g[1]], -1)
 		if len(spans) == 0 {
-			t.Errorf("%s: nothing shows it", claim[1])
+			t.Errorf("%s: %s has no evidence", page, g[1])
 		}
 		for _, span := range spans {
 			if problem := missing(t, span[1], names, targets); problem != "" {
-				t.Errorf("%s: `%s`: %s", claim[1], span[1], problem)
+				t.Errorf("%s: %s: `%s`: %s", page, g[1], span[1], problem)
 			}
 		}
 	}
