@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -112,11 +113,11 @@ func (l *Log) adminKinds() []Kind {
 		return Kind{Name: name, Class: Ask, Handler: h, InApply: true, System: system, Check: check}
 	}
 	everywhere := kind(KindRoleSet, false, bodyCheck[RoleSetBody])
-	everywhere.Everywhere, everywhere.Since = true, 2
+	everywhere.Everywhere, everywhere.Since = true, level.Roles
 	act := kind(KindAct, true, bodyCheck[ActBody])
-	act.Since = 2
+	act.Since = level.AdminActs
 	limits := kind(KindTenantLimits, true, bodyCheck[TenantLimitsBody])
-	limits.Since = 2
+	limits.Since = level.TenantLimits
 	order := kind(KindFinalize, true, bodyCheck[FinalizeBody])
 	order.command = CommandActivate
 	return []Kind{
@@ -129,7 +130,7 @@ func (l *Log) adminKinds() []Kind {
 		kind(KindJoinTokenRedeem, true, bodyCheck[JoinRedeemBody]),
 		kind(KindReadTokenAdd, false, bodyCheck[ReadTokenBody]),
 		kind(KindReadTokenRemove, false, bodyCheck[ReadTokenBody]),
-		{Name: KindDiverged, Since: 2, Class: Fact, Handler: h, System: true, Check: bodyCheck[DivergedBody]},
+		{Name: KindDiverged, Since: level.Divergence, Class: Fact, Handler: h, System: true, Check: bodyCheck[DivergedBody]},
 	}
 }
 
@@ -369,7 +370,7 @@ func (h *adminHandler) redeem(v View, ev *Event, b *JoinRedeemBody, at Stamp) De
 }
 
 func (h *adminHandler) addReadToken(v View, b *ReadTokenBody, at Stamp) Decision {
-	if len(b.Roles) > 0 && v.Active() < 2 {
+	if len(b.Roles) > 0 && v.Active() < level.Roles {
 		return refusal(verify.OutcomeInvalid)
 	}
 	if b.Expires != 0 && b.Expires <= at.Time {

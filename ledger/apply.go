@@ -9,14 +9,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/transparency-dev/merkle/compact"
 )
 
-// SupportedLevel is the highest feature level this binary knows. What each level changes stands in DESIGN.md.
-const SupportedLevel = 2
+// SupportedLevel is the highest feature level this binary knows. Package level lists the features.
+const SupportedLevel = level.Supported
 
 // Bounds of a Decision. A handler that exceeds one stops the node: the event is decided alike everywhere, and what cannot be
 // stored cannot be half stored.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -79,7 +80,7 @@ func (a *apply) begin(c *Command) (GenesisResult, error) {
 // other number than the next is without effect, and so, from level 2 on, is a command without an order.
 func (a *apply) activate(c *Command) (ActivateResult, error) {
 	r := ActivateResult{Active: a.meta.Active}
-	if c.Active != a.meta.Active+1 || len(c.Order) == 0 && a.meta.Active >= 2 {
+	if c.Active != a.meta.Active+1 || len(c.Order) == 0 && a.meta.Active >= level.SignedFinalize {
 		return r, nil
 	}
 	if c.Active > a.cfg.Level {

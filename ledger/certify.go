@@ -10,15 +10,13 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// levelTime is the feature level from which time is certified.
-const levelTime = 2
 
 // timeState is what the ledger knows of the time.
 type timeState struct {
@@ -111,7 +109,7 @@ type CertifyResult struct {
 // in force, and be newer than the last one of that node.
 func (a *apply) certify(c *Command) (CertifyResult, error) {
 	res := CertifyResult{Certificate: a.time.cert, Tainted: a.time.tainted}
-	if a.meta.Active < levelTime {
+	if a.meta.Active < level.CertifiedTime {
 		return res, nil
 	}
 	sys, err := a.tenant(SystemSlot)
@@ -334,7 +332,7 @@ func (a *apply) cite(leaf *verify.Leaf) {
 // leaves it out.
 func (a *apply) keepQuality() {
 	q := verify.Quality{Code: a.quality.Code, Flags: a.quality.Flags}
-	if a.meta.Active < levelTime || q.Code == a.time.quality.Code && q.Flags == a.time.quality.Flags {
+	if a.meta.Active < level.CertifiedTime || q.Code == a.time.quality.Code && q.Flags == a.time.quality.Flags {
 		return
 	}
 	a.time.quality = q

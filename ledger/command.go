@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -124,7 +125,7 @@ func (c *Command) Encode() ([]byte, error) {
 		pairs += 2
 	case CommandSeal, CommandGenesis, CommandActivate, CommandCertify, CommandContinue, CommandSkip:
 		pairs++
-		if c.Type == CommandGenesis && c.Active > 1 || c.Type == CommandActivate && len(c.Order) > 0 {
+		if c.Type == CommandGenesis && c.Active > level.V1 || c.Type == CommandActivate && len(c.Order) > 0 {
 			pairs++
 		}
 	}
@@ -147,7 +148,7 @@ func (c *Command) Encode() ([]byte, error) {
 	case CommandGenesis:
 		b = append(b, 4)
 		b = canon.AppendBytes(b, c.Genesis)
-		if c.Active > 1 {
+		if c.Active > level.V1 {
 			b = append(b, 5)
 			b = canon.AppendUint(b, uint64(c.Active))
 		}
@@ -478,7 +479,7 @@ func DecodeCommand(b []byte) (*Command, error) {
 		left--
 		if r.err == nil && left > 0 {
 			r.key(5)
-			if c.Active = uint32(r.uint(math.MaxUint32)); r.err == nil && c.Active < 2 {
+			if c.Active = uint32(r.uint(math.MaxUint32)); r.err == nil && c.Active < level.V2 {
 				r.fail(fmt.Errorf("level %d is not written", c.Active))
 			}
 			left--

@@ -7,14 +7,12 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// levelDispute is the feature level from which leaves can be disputed.
-const levelDispute = 2
 
 // KindVoid is the kind of the leaf that voids another one, whose signature does not hold.
 const KindVoid = "system.void"
@@ -88,7 +86,7 @@ func (c *Command) decodeDispute(r *commandReader, left int) int {
 // quantities back, and whoever's key it is, is suspended, until the tenant's authority has looked into it. Counters that the event
 // has moved stay as they are: what to make of them is a decision, for which there are corrections.
 func (a *apply) dispute(c *Command) (DisputeResult, error) {
-	if a.meta.Active < levelDispute {
+	if a.meta.Active < level.Disputes {
 		return DisputeResult{}, fmt.Errorf("dispute at level %d", a.meta.Active)
 	}
 	slot, known, err := a.slotOf(c.Tenant)

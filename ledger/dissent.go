@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -79,7 +80,7 @@ func (timeHandler) dissent(ev *Event, at Stamp) Decision {
 
 func timeKinds() []Kind {
 	kind := func(name string, check func(*nhi.Event) error) Kind {
-		return Kind{Name: name, Since: levelTime, Class: Ask, Handler: timeHandler{}, InApply: true, System: true, Check: check}
+		return Kind{Name: name, Since: level.CertifiedTime, Class: Ask, Handler: timeHandler{}, InApply: true, System: true, Check: check}
 	}
 	return []Kind{
 		kind(KindDissent, bodyCheck[DissentBody]), kind(KindAnchor, bodyCheck[AnchorBody]), kind(KindTimeClear, bodyCheck[TimeClearBody]),
@@ -130,5 +131,5 @@ func Withdraws(kind string) bool {
 // authority contradicts, a strict tenant asks for nothing, but to take authority away. What else a quality forbids, its domain says.
 func (a *apply) badTime(ts *tenantState, k *Kind) bool {
 	bad := a.quality.Code == verify.QualityStale || a.quality.Code == verify.QualityTainted
-	return bad && a.meta.Active >= levelTime && ts.Strict && k.Class == Ask && !Withdraws(k.Name)
+	return bad && a.meta.Active >= level.CertifiedTime && ts.Strict && k.Class == Ask && !Withdraws(k.Name)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -104,7 +105,7 @@ var ErrTenantClosed = errors.New("the tenant was erased and is closed")
 // closed says whether the view's tenant was erased. Checks at the edge ask it for every event, and looking for a row that is not there is
 // the dearest of their reads, so the view of a snapshot remembers the answer.
 func closed(v View) bool {
-	if v.Active() < levelRetention {
+	if v.Active() < level.Retention {
 		return false
 	}
 	s, ok := v.(*view)
@@ -189,7 +190,7 @@ type EraseResult struct {
 // back that other commands only write.
 func (a *apply) eraseStep(c *Command) (EraseResult, error) {
 	slot, known, err := a.slotOf(c.Tenant)
-	if err != nil || !known || a.meta.Active < levelRetention {
+	if err != nil || !known || a.meta.Active < level.Retention {
 		return EraseResult{Done: true}, err
 	}
 	ts, err := a.tenant(slot)
@@ -403,7 +404,7 @@ func RestoredRetention(key, value []byte) ([]byte, error) {
 // EraseDue returns the erasures of a tenant that wait for a step, for the leader to propose; none under a legal hold.
 func (s *Snapshot) EraseDue(t Tenant) (out []uint64, err error) {
 	defer store.Recover(&err)
-	if s.meta.Active < levelRetention {
+	if s.meta.Active < level.Retention {
 		return nil, nil
 	}
 	prefix := store.RowKey(nil, store.TableRetention, t.Slot, []byte{retainActive})

@@ -3,6 +3,7 @@ package ledger
 import (
 	"fmt"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -19,7 +20,7 @@ type FinalizeBody struct {
 func (b *FinalizeBody) Encode() ([]byte, error) { return encodeBody(b) }
 
 func (b *FinalizeBody) check() error {
-	if b.Level < 2 {
+	if b.Level < level.V2 {
 		return fmt.Errorf("%s: %w", KindFinalize, errBody)
 	}
 	return nil

@@ -4,12 +4,10 @@ import (
 	"errors"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// levelTokens is the feature level from which nodes sign for callers with tokens.
-const levelTokens = 2
 
 // ErrUnknownToken says that a node signed under a token that the tenant does not have.
 var ErrUnknownToken = errors.New("token is not one of the tenant")
@@ -17,7 +15,7 @@ var ErrUnknownToken = errors.New("token is not one of the tenant")
 // throughGateway holds what a node has signed for a caller without a key against the state: the node votes, or is about to, and the
 // token exists. From there on the event is that of whom the token speaks for, in everything but the key.
 func (a *Authority) throughGateway(v View, ev *nhi.Event, at int64) error {
-	if !a.System || v.Active() < levelTokens {
+	if !a.System || v.Active() < level.Tokens {
 		return ErrWrongSigner
 	}
 	node, ok := getRow[memberRow](v.System(), store.TableMembers, a.Signer.Identity.ID[:])

@@ -8,8 +8,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// Table is the first byte of every key in the store. 0x01–0x1f belong to the ledger, 0x20–0x2f to the identity registry,
-// 0x30–0x3f to the meter, 0x40–0x4f to oversight, 0x50–0x5f to the sandbox.
+// Table is the first byte of every key in the store. Package level assigns the ranges.
 type Table byte
 
 // Logs that belong to no tenant.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -35,7 +36,7 @@ func (*identityHandler) Tables() []Table {
 
 // Decide runs the registry's decider of the event's kind.
 func (h *identityHandler) Decide(v View, ev *Event, at Stamp) Decision {
-	if ev.Kind == registry.KindErase && v.Active() >= levelRetention {
+	if ev.Kind == registry.KindErase && v.Active() >= level.Retention {
 		return h.erase(v, ev, at)
 	}
 	env := h.log.env(v, at.Time)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -104,7 +105,7 @@ func (a *apply) rewrap(c *Command) (RewrapResult, error) {
 		return RewrapResult{}, err
 	}
 	row, ok := getRow[kekRow](sys.view, store.TableRetention, []byte{retainKEK})
-	if !ok || a.meta.Active < levelRetention || row.Act != c.Job || row.Done {
+	if !ok || a.meta.Active < level.Retention || row.Act != c.Job || row.Done {
 		return RewrapResult{Done: ok && row.Done}, nil
 	}
 	var res RewrapResult
@@ -141,7 +142,7 @@ func (a *apply) rewrap(c *Command) (RewrapResult, error) {
 // oldKEK notes that a record key came in under another KEK than the current one: it was sealed before its sealer knew of the
 // rotation. If the rotation has passed it by, it goes back to it.
 func (a *apply) oldKEK(at RewrapPosition, wrapped []byte) {
-	if a.meta.Active < levelRetention {
+	if a.meta.Active < level.Retention {
 		return
 	}
 	key := store.RowKey(nil, store.TableRetention, SystemSlot, []byte{retainKEK})
@@ -237,7 +238,7 @@ func (l *Log) loadKEK() error {
 func (s *Snapshot) RewrapStep(keys *keyring.Ring) (c *Command, err error) {
 	defer store.Recover(&err)
 	row, err := s.kekRow()
-	if err != nil || row == nil || row.Done || s.meta.Active < levelRetention {
+	if err != nil || row == nil || row.Done || s.meta.Active < level.Retention {
 		return nil, err
 	}
 	if keys.KEK(row.KEK) == nil {

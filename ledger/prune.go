@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -32,7 +33,7 @@ type PruneResult struct {
 // prune applies a command of pruning. It is without effect before its level and where there is nothing to do.
 func (a *apply) prune(c *Command) (PruneResult, error) {
 	slot, known, err := a.slotOf(c.Tenant)
-	if err != nil || !known || a.meta.Active < levelRetention {
+	if err != nil || !known || a.meta.Active < level.Retention {
 		return PruneResult{}, err
 	}
 	ts, err := a.tenant(slot)
@@ -332,7 +333,7 @@ func citesOf(st store.State, key []byte) (uint32, bool) {
 // countCites counts the leaves that a command has made under the signatures of batches, so that pruning knows when the last
 // one goes.
 func (a *apply) countCites(slot uint32, envelopes []envelope) {
-	if a.meta.Active < levelRetention || slot == SystemSlot {
+	if a.meta.Active < level.Retention || slot == SystemSlot {
 		return
 	}
 	for i := range envelopes {
@@ -628,7 +629,7 @@ const pruneLag = int64(60 * 60 * 1e9)
 // vouches for the time. What became due less than an hour before waits for more.
 func (s *Snapshot) PruneDue(t Tenant, at int64) (out []RetentionClass, err error) {
 	defer store.Recover(&err)
-	if s.meta.Active < levelRetention || t.Slot == SystemSlot {
+	if s.meta.Active < level.Retention || t.Slot == SystemSlot {
 		return nil, nil
 	}
 	v, err := s.View(t)

@@ -8,14 +8,12 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// levelRetention is the feature level from which leaves are pruned and erasures know their end.
-const levelRetention = 2
 
 // RetentionClass groups the kinds of leaves that are kept equally long.
 type RetentionClass uint8
@@ -278,7 +276,7 @@ func (*retentionHandler) Expire(View, Timer, Stamp) Decision { return Decision{}
 func (l *Log) retentionKinds() []Kind {
 	h := &retentionHandler{log: l}
 	kind := func(name string, check func(*nhi.Event) error) Kind {
-		return Kind{Name: name, Class: Ask, Handler: h, InApply: true, Check: check, Since: levelRetention}
+		return Kind{Name: name, Class: Ask, Handler: h, InApply: true, Check: check, Since: level.Retention}
 	}
 	hold, release := kind(KindHoldSet, bodyCheck[HoldBody]), kind(KindHoldRelease, bodyCheck[HoldBody])
 	hold.Everywhere, release.Everywhere = true, true
@@ -476,12 +474,12 @@ var ErrAhead = errors.New("the client's time is more than a day ahead of the led
 
 // tooFarAhead says whether a new event of a class that can be pruned would still look new after it was.
 func tooFarAhead(v View, ev *nhi.Event, at int64) bool {
-	return v.Active() >= levelRetention && ClassOf(ev.Kind) != Permanent && ev.ClientTime > at+replayMargin
+	return v.Active() >= level.Retention && ClassOf(ev.Kind) != Permanent && ev.ClientTime > at+replayMargin
 }
 
 // tooOld says whether a new event of a class could be one whose request row went with its leaf.
 func tooOld(v View, ev *nhi.Event) bool {
-	if v.Active() < levelRetention {
+	if v.Active() < level.Retention {
 		return false
 	}
 	c := ClassOf(ev.Kind)

@@ -6,11 +6,9 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 )
-
-// levelReversal is the feature level from which the ledger remembers which leaves events have reversed.
-const levelReversal = 2
 
 // Recorded is an earlier leaf as a handler sees it.
 type Recorded struct {
@@ -49,7 +47,7 @@ func takenBackBy(st store.State, slot uint32, index uint64) uint64 {
 
 // noteReversal remembers that the leaf of an event reverses another one.
 func (a *apply) noteReversal(leaf *verify.Leaf) {
-	if leaf.Reverses != nil && a.meta.Active >= levelReversal {
+	if leaf.Reverses != nil && a.meta.Active >= level.Reversals {
 		a.x.Set(store.IndexKey(nil, store.TableDisputes, leaf.Slot, asReversed|*leaf.Reverses), binary.BigEndian.AppendUint64([]byte{rowVersion}, leaf.Index))
 	}
 }

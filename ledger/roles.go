@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -50,7 +51,7 @@ var ofSecurity = [...]string{"identity.", "delegation.", "admin.role.", "admin.m
 // adminMay says whether an admin's roles cover an act that its key has signed in the system log. A new key for itself is
 // everybody's own affair.
 func adminMay(v View, signer *registry.Identity, kind string) bool {
-	if v.Tenant().Slot != SystemSlot || signer.Type != registry.Admin || v.Active() < 2 || kind == registry.KindRotate {
+	if v.Tenant().Slot != SystemSlot || signer.Type != registry.Admin || v.Active() < level.Roles || kind == registry.KindRotate {
 		return true
 	}
 	need := roles.Operator

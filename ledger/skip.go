@@ -8,13 +8,11 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
-
-// levelSkip is the feature level from which a command can be stepped over.
-const levelSkip = 2
 
 // Kinds of the leaves about a command that was stepped over: that it was, in its place, and by whose word, as soon as the log went on.
 const (
@@ -179,8 +177,8 @@ func (s *Skip) at(id nhi.Digest, m *store.Meta, next uint64) error {
 		return badSkip("it is of ledger %x", s.LedgerID[:8])
 	case m.Applied == 0:
 		return badSkip("this epoch of the ledger has not begun: nothing stands in the place of the command that says what it goes on from")
-	case m.Active < levelSkip:
-		return badSkip("the active level is %d, commands are stepped over from %d on", m.Active, levelSkip)
+	case m.Active < level.SkipCommands:
+		return badSkip("the active level is %d, commands are stepped over from %d on", m.Active, level.SkipCommands)
 	case s.Index != next || s.Prior != m.State:
 		return badSkip("it is about entry %d behind state %x, the state is %x and entry %d is next", s.Index, s.Prior[:8], m.State[:8], next)
 	}
@@ -221,7 +219,7 @@ func decodeSkipRow(b []byte) (skipped, signed uint64, err error) {
 // saySkipped is the skip command: it puts the signatures by which a command was stepped over into the log. The files that nodes were
 // given may have different ones, so they cannot stand in the first leaf; each is enough.
 func (a *apply) saySkipped(raw []byte) (SkipResult, error) {
-	if a.meta.Active < levelSkip {
+	if a.meta.Active < level.SkipCommands {
 		return SkipResult{}, fmt.Errorf("order to skip at level %d", a.meta.Active)
 	}
 	signed, s, err := DecodeSignedSkip(raw)
@@ -315,8 +313,8 @@ func (s *Snapshot) CheckSkip(raw []byte) (*Skip, error) {
 		return nil, badSkip("entry %d is behind this node, which has applied %d", c.Index, s.Index())
 	case s.Index() == 0:
 		return nil, badSkip("this epoch of the ledger has not begun")
-	case s.meta.Active < levelSkip:
-		return nil, badSkip("the active level is %d, commands are stepped over from %d on", s.meta.Active, levelSkip)
+	case s.meta.Active < level.SkipCommands:
+		return nil, badSkip("the active level is %d, commands are stepped over from %d on", s.meta.Active, level.SkipCommands)
 	}
 	return c, Guard(func() error { return signed.agreed(v, s.Genesis(), &s.log.auth) })
 }

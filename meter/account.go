@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -68,7 +69,7 @@ func readAccount(v ledger.View, id nhi.ID, value []byte) Account {
 	}
 	a.Created, a.Type = r.uint(), string(r.str())
 	r.end(TableAccount, id[:])
-	if v.Active() >= 2 {
+	if v.Active() >= level.AccountMoves {
 		path, ok := Path(v, a.Parent, nil)
 		if !ok {
 			panic(&CorruptRowError{Table: TableAccount, Key: id[:]})
@@ -164,14 +165,14 @@ func CreateAccount(v ledger.View, b *kind.AccountBody) ([]ledger.Write, *Refusal
 		return nil, refusal(verify.OutcomeLimit, "the account tree is as deep as it may be")
 	}
 	a := Account{ID: b.ID, Parent: b.Parent, Type: b.Type, Depth: len(path), Created: v.NextIndex()}
-	if v.Active() < 2 {
+	if v.Active() < level.AccountMoves {
 		a.below = unknownBelow(a.Depth)
 	}
 	writes := []ledger.Write{
 		{Table: TableAccount, Key: b.ID[:], Value: a.row()},
 		{Table: TableChild, Key: childKey(b.Parent, b.ID), Value: []byte{rowVersion}},
 	}
-	if v.Active() >= 2 {
+	if v.Active() >= level.AccountMoves {
 		writes = deepen(v, writes, path, 0)
 	}
 	return writes, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -152,7 +153,7 @@ func (c *charges) list(meter string, dst []int) ([]int, *Refusal) {
 			}, nil))
 		}
 	}
-	if len(dst) > MaxCounters && !(c.fact && c.v.Active() >= 2) {
+	if len(dst) > MaxCounters && !(c.fact && c.v.Active() >= level.UncappedFacts) {
 		return nil, refusal(verify.OutcomeLimit, "more quotas stand above this account than one spend may touch")
 	}
 	return dst, nil

@@ -2,6 +2,7 @@ package meter
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -14,7 +15,7 @@ import (
 // sums are those of the leaves.
 func (m *Meter) decideCorrect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decode := kind.DecodeCorrectBody
-	if v.Active() < 2 {
+	if v.Active() < level.Reversals {
 		decode = kind.DecodeFirstCorrectBody
 	}
 	b, err := decode(ev.Body)

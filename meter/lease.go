@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -308,7 +309,7 @@ func (l *Lease) timer(cancel bool) ledger.Timer {
 
 func (m *Meter) decideReserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decode := kind.DecodeReserveBody
-	if v.Active() < 2 {
+	if v.Active() < level.LeaseSlices {
 		decode = kind.DecodeFirstReserveBody
 	}
 	b, err := decode(ev.Body)

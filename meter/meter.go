@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -39,15 +40,15 @@ func (m *Meter) Kinds() []ledger.Kind {
 		{Name: kind.Settle, Class: ledger.Fact, Handler: m, Cites: citesLease, Open: openLease, Check: check(checkBody(kind.DecodeSettleBody))},
 		{Name: kind.Close, Class: ledger.Fact, Handler: m, InApply: true, Cites: citesLease, Check: check(checkBody(kind.DecodeCloseBody))},
 		{Name: kind.WriteOff, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseBody))},
-		{Name: kind.Reverse, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeReverseBody))},
+		{Name: kind.Reverse, Since: level.Reversals, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeReverseBody))},
 		{Name: kind.Correct, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCorrectBody))},
 		{Name: kind.Account, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeAccountBody))},
 		{Name: kind.Set, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeQuotaBody))},
-		{Name: kind.MoveAccount, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeMoveAccountBody))},
-		{Name: kind.CloseAccount, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseAccountBody))},
-		{Name: kind.Credit, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCreditBody))},
-		{Name: kind.Share, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeShareBody))},
-		{Name: kind.Raise, Since: 2, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeRaiseBody))},
+		{Name: kind.MoveAccount, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeMoveAccountBody))},
+		{Name: kind.CloseAccount, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseAccountBody))},
+		{Name: kind.Credit, Since: level.ExtendedQuotas, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCreditBody))},
+		{Name: kind.Share, Since: level.ExtendedQuotas, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeShareBody))},
+		{Name: kind.Raise, Since: level.QuotaRaises, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeRaiseBody))},
 		{Name: kind.Zone, Class: ledger.Ask, Handler: m, InApply: true, System: true, Check: check(checkBody(kind.DecodeZoneBody))},
 	}
 }

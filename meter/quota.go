@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -153,7 +154,7 @@ func readQuotas(dst []Quota, key, value []byte) []Quota {
 
 func (m *Meter) decideQuota(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decode := kind.DecodeQuotaBody
-	if v.Active() < 2 {
+	if v.Active() < level.ExtendedQuotas {
 		decode = kind.DecodeFirstQuotaBody
 	}
 	b, err := decode(ev.Body)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -23,7 +24,7 @@ func (m *Meter) decideUsage(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	if err != nil {
 		return refuseBody(err)
 	}
-	if err := b.First(); err != nil && v.Active() < 2 {
+	if err := b.First(); err != nil && v.Active() < level.ReportedUsage {
 		return refuseBody(err)
 	}
 	if b.Lease != 0 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -36,7 +37,7 @@ type Performer interface {
 
 // performs says whether an operation is for the ledger to do.
 func (o *Oversight) performs(v ledger.View, operation string) bool {
-	return o.cfg.Performer != nil && v.Active() >= 2 && o.cfg.Performer.Performs(operation)
+	return o.cfg.Performer != nil && v.Active() >= level.QuotaRaises && o.cfg.Performer.Performs(operation)
 }
 
 func nobodyDecides(operation string) string {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -75,7 +76,7 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 	// That no policy holds an action back does not say that the chain lets this agent do it.
 	allowed := ev.Verdict.Outcome == ledger.VerdictAllow
-	if !allowed || v.Active() >= 2 {
+	if !allowed || v.Active() >= level.ApprovalChainCheck {
 		if err := o.covered(v, ev, r, at.Time); err != nil {
 			return refuse(ledger.OutcomeOf(registry.CodeOf(err)), kind.Refusal{
 				Reason: kind.ReasonScope, Hint: "the delegation chain does not cover the action or what it reserves: " + err.Error(),

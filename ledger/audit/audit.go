@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -22,9 +23,9 @@ import (
 // Bounds and defaults.
 const (
 	DefaultInterval = time.Second
-	Level           = 2    // feature level from which leaves can be disputed
-	maxEpochs       = 1024 // epochs of one step
-	chunk           = 64   // leaves that are read from one snapshot
+	Level           = level.Disputes // feature level from which leaves can be disputed
+	maxEpochs       = 1024           // epochs of one step
+	chunk           = 64             // leaves that are read from one snapshot
 )
 
 // Config configures an Auditor. The zero value of an optional field means its default.

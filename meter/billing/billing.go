@@ -2,6 +2,7 @@ package billing
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -9,9 +10,6 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// level is the feature level that brings price books and invoices.
-const level = 2
 
 // Billing decides about price books, invoices and funds. It holds nothing of its own.
 type Billing struct{ meter *meter.Meter }
@@ -24,7 +22,7 @@ func New(m *meter.Meter) Billing { return Billing{m} }
 // Kinds returns the kinds it decides, for the ledger's table.
 func (h Billing) Kinds() []ledger.Kind {
 	ask := func(name string, check func(*nhi.Event) error) ledger.Kind {
-		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: check}
+		return ledger.Kind{Name: name, Since: level.Billing, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: check}
 	}
 	book := checkBody(kind.DecodeBookBody)
 	move := checkBody(kind.DecodeMoveBody)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -27,7 +28,7 @@ func newWorld(t testing.TB) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: level, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New(m).Kinds()),
+		Level: level.Billing, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New(m).Kinds()),
 		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
 	})}
 	w.ada, w.ben = w.person("ada", roles.Billing), w.person("ben", roles.Billing)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -12,7 +13,7 @@ import (
 
 // BenchmarkMeasure says what one event costs that a question reads.
 func BenchmarkMeasure(b *testing.B) {
-	f := ledgertest.NewWith(b, ledgertest.Options{Level: level, Kinds: append(meter.New().Kinds(), New().Kinds()...)})
+	f := ledgertest.NewWith(b, ledgertest.Options{Level: level.MeterCatalog, Kinds: append(meter.New().Kinds(), New().Kinds()...)})
 	const batches, size = 10, 500
 	for range batches {
 		events := make([]ledgertest.Signed, size)

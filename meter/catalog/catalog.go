@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -13,9 +14,6 @@ import (
 
 // TableMeter holds the meters that tenants have defined: name ‖ 0 ‖ index → definition.
 const TableMeter ledger.Table = 0x38
-
-// level is the feature level that brings the catalogue.
-const level = 2
 
 var meters = versions.Table[row](TableMeter)
 
@@ -36,11 +34,11 @@ func New() Catalog { return Catalog{} }
 // Kinds returns the kinds it decides, for the ledger's table.
 func (c Catalog) Kinds() []ledger.Kind {
 	return []ledger.Kind{
-		{Name: kind.MeterDefine, Since: level, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Check: func(ev *nhi.Event) error {
+		{Name: kind.MeterDefine, Since: level.MeterCatalog, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Check: func(ev *nhi.Event) error {
 			_, err := kind.DecodeMeterBody(ev.Body)
 			return err
 		}},
-		{Name: kind.MeterRetire, Since: level, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Check: func(ev *nhi.Event) error {
+		{Name: kind.MeterRetire, Since: level.MeterCatalog, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Check: func(ev *nhi.Event) error {
 			_, err := kind.DecodeRetireBody(ev.Body)
 			return err
 		}},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -15,7 +16,7 @@ import (
 
 func newFixture(t *testing.T) *ledgertest.Fixture {
 	t.Helper()
-	return ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: slices.Concat(New().Kinds(), meter.New().Kinds()), Config: func(c *ledger.Config) {
+	return ledgertest.NewWith(t, ledgertest.Options{Level: level.MeterCatalog, Kinds: slices.Concat(New().Kinds(), meter.New().Kinds()), Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})
 }

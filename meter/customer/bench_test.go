@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -16,7 +17,7 @@ import (
 func BenchmarkDecide(b *testing.B) {
 	m := meter.New()
 	c := New(m)
-	f := ledgertest.NewWith(b, ledgertest.Options{Level: level, Kinds: append(m.Kinds(), c.Kinds()...)})
+	f := ledgertest.NewWith(b, ledgertest.Options{Level: level.Customers, Kinds: append(m.Kinds(), c.Kinds()...)})
 	org, sub := ledgertest.ID("org"), ledgertest.ID("sub")
 	id := kind.External(f.Tenant, kind.ExternalSubscription, "s")
 	for _, e := range []struct {

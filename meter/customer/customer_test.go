@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -29,7 +30,7 @@ func newWorld(t *testing.T) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{m: m, acme: ledgertest.ID("acme"), org: ledgertest.ID("org")}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: slices.Concat(m.Kinds(), New(m).Kinds()), Config: func(c *ledger.Config) {
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level.Customers, Kinds: slices.Concat(m.Kinds(), New(m).Kinds()), Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})
 	w.ok(kind.Account, kind.AccountBody{ID: w.org, Type: "org"})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -30,7 +31,7 @@ func newWorld(t *testing.T) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{acme: ledgertest.ID("acme")}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New(m).Kinds())})
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level.Stripe, Kinds: slices.Concat(m.Kinds(), customer.New(m).Kinds(), New(m).Kinds())})
 	for _, id := range []nhi.ID{w.acme, ledgertest.ID("other")} {
 		w.ok(w.Authority, kind.Account, kind.AccountBody{ID: id, Type: "org"})
 		w.ok(w.Authority, kind.CustomerSet, kind.CustomerBody{ID: id, Account: id, Currency: "EUR"})

@@ -2,15 +2,13 @@ package stripe
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// level is the feature level that brings the connection to Stripe.
-const level = 2
 
 // Stripe decides about what is between a tenant and Stripe. It holds nothing of its own.
 type Stripe struct{ meter *meter.Meter }
@@ -23,10 +21,10 @@ func New(m *meter.Meter) *Stripe { return &Stripe{meter: m} }
 // Kinds returns the kinds it decides, for the ledger's table.
 func (s *Stripe) Kinds() []ledger.Kind {
 	admin := func(name string, check func(*nhi.Event) error) ledger.Kind {
-		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: s, Cedar: true, InApply: true, Check: check}
+		return ledger.Kind{Name: name, Since: level.Stripe, Class: ledger.Ask, Handler: s, Cedar: true, InApply: true, Check: check}
 	}
 	node := func(name string, check func(*nhi.Event) error) ledger.Kind {
-		return ledger.Kind{Name: name, Since: level, Class: ledger.Ask, Handler: s, Nodes: true, InApply: true, Check: check}
+		return ledger.Kind{Name: name, Since: level.Stripe, Class: ledger.Ask, Handler: s, Nodes: true, InApply: true, Check: check}
 	}
 	batch := node(kind.StripeBatch, checkBody(kind.DecodeStripeBatchBody))
 	batch.Open = needed

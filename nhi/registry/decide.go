@@ -3,6 +3,7 @@ package registry
 import (
 	"slices"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -34,8 +35,8 @@ func Deciders() []Decider {
 		{Kind: KindRevoke, Check: checks[StatusBody], Decide: decideRevoke},
 		{Kind: KindRotate, Check: checks[RotateBody], Decide: decideRotate},
 		{Kind: KindSuspend, Check: checks[StatusBody], Decide: decideSuspend},
-		{Kind: KindTokenCreate, Tenant: true, Since: 2, Check: checks[TokenCreateBody], Decide: decideTokenCreate},
-		{Kind: KindTokenRevoke, Tenant: true, Since: 2, Check: checks[TokenRevokeBody], Decide: decideTokenRevoke},
+		{Kind: KindTokenCreate, Tenant: true, Since: level.Tokens, Check: checks[TokenCreateBody], Decide: decideTokenCreate},
+		{Kind: KindTokenRevoke, Tenant: true, Since: level.Tokens, Check: checks[TokenRevokeBody], Decide: decideTokenRevoke},
 	}
 }
 

@@ -37,9 +37,10 @@ var identity = []string{
 // joined in cmd/creto or through leaves.
 var Rooms = []Room{
 	{Path: "proto", Own: []string{}},
+	{Path: "ledger/level", Own: []string{}, External: []string{}},
 
 	{Path: "nhi", Own: []string{}, External: identity},
-	{Path: "nhi/registry", Own: []string{"nhi"}, External: identity},
+	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
 	{Path: "nhi/authz", Own: []string{"nhi"}, External: with(identity, "github.com/cedar-policy/cedar-go")},
 	{Path: "nhi/spiffe", Own: []string{"nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
 	{Path: "nhi/keyfile", Own: []string{"nhi"}, External: with(identity, "filippo.io/age")},
@@ -50,7 +51,7 @@ var Rooms = []Room{
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
 	{Path: "ledger/keyring", Own: []string{"nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
@@ -58,7 +59,7 @@ var Rooms = []Room{
 
 	{Path: "consensus", Own: []string{}},
 
-	{Path: "meter", Own: []string{"nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "proto"}},
+	{Path: "meter", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.
@@ -84,8 +85,8 @@ var Rooms = []Room{
 	},
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},
-	{Path: "oversight", Own: []string{"nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
-	{Path: "sandbox", Own: []string{"nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
+	{Path: "oversight", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
+	{Path: "sandbox", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 
 	{Path: "sdk", Own: []string{"nhi/...", "ledger/verify", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},

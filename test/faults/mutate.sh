@@ -96,7 +96,7 @@ mutation stamps-repeat ./ledger TestStampsRiseWhateverIsProposed ledger/apply.go
 mutation level-rises-unasked ./test/cluster TestRaft18 cmd/creto/node/rpc_maintenance.go \
 	'case v.GetSupportedLevel() < level:' 'case false:'
 mutation level-rises-without-an-order ./ledger TestFinalize ledger/begin.go \
-	' || len(c.Order) == 0 && a.meta.Active >= 2 {' ' {'
+	' || len(c.Order) == 0 && a.meta.Active >= level.SignedFinalize {' ' {'
 mutation unknown-level-is-passed-over ./ledger 'TestRaft19|TestActivate' ledger/begin.go \
 	$'		return r, fmt.Errorf("active level rises to %d, this binary knows %d", c.Active, a.cfg.Level)\n' $'		return r, nil\n'
 

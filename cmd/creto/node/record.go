@@ -11,11 +11,9 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
-
-// actLevel is the feature level from which on calls that administer are recorded.
-const actLevel = 2
 
 // recordAct commits the leaf that says who asked this node for an administrative act. It returns when the leaf is in the log:
 // what cannot be recorded is not done.
@@ -40,7 +38,7 @@ func (s *Server) recordAct(ctx context.Context, c caller, method string, req any
 	if err := snap.Close(); err != nil {
 		return err
 	}
-	if active < actLevel {
+	if active < level.AdminActs {
 		return nil
 	}
 	return s.act(ctx, ledger.KindAct, &ledger.ActBody{Method: method, By: c.principal.ID, Request: sha256.Sum256(raw)})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -32,7 +33,7 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 	if err != nil {
 		return nil, err
 	}
-	level, err := g.level()
+	active, err := g.level()
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 	var places []int             // of payloads in the request
 	out := make([]*cretov1.Result, len(req.GetUsage()))
 	for i, u := range req.GetUsage() {
-		p, a, err := g.event(token, level, tenant, u)
+		p, a, err := g.event(token, active, tenant, u)
 		if err != nil {
 			out[i] = &cretov1.Result{
 				State: cretov1.Result_STATE_INVALID, Outcome: verify.OutcomeInvalid.String(), OutcomeCode: uint32(verify.OutcomeInvalid), Reason: err.Error(),
@@ -84,20 +85,20 @@ func (g *gatewayService) level() (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	level := snap.Active()
-	return level, snap.Close()
+	active := snap.Active()
+	return active, snap.Close()
 }
 
 // event is what a token's agent would sign, had it a key at hand. Its id and intent depend on what the caller sent and on nothing
 // that is this node's, so the same through another node is the same event.
-func (g *gatewayService) event(t *registry.Token, level uint32, tenant nhi.ID, u *cretov1.Usage) ([]byte, []nhi.Addendum, error) {
+func (g *gatewayService) event(t *registry.Token, active uint32, tenant nhi.ID, u *cretov1.Usage) ([]byte, []nhi.Addendum, error) {
 	e := &nhi.Event{V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Agent: t.Agent, Link: t.Link, ClientTime: u.GetTimeNs(), Gateway: &nhi.Gateway{Token: t.ID}}
 	if e.ClientTime == 0 {
 		e.ClientTime = g.s.now()
 	}
 	// An event in somebody else's form says what has happened: to refuse it for a quota would lose it and prevent nothing. In the API's own form
 	// usage is asked for.
-	happened := level >= 2 && len(u.GetIntent()) > 0
+	happened := active >= level.ReportedUsage && len(u.GetIntent()) > 0
 	var kept []nhi.Addendum
 	var err error
 	if u.GetExternal() == nil {

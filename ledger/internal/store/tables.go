@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -42,7 +43,7 @@ const (
 	TableSkips    = 0x1a // slot 0: Raft index of a command that was stepped over → the leaves that say so
 	TableLimits   = 0x1f // slot 0: tenant id, index of the act → limits of its callers
 
-	FirstForeignTable = 0x20
+	FirstForeignTable = level.RegistryTables
 )
 
 // Slots that belong to no tenant.

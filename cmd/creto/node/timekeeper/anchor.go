@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/rfc3161"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -141,7 +142,7 @@ func (a *Anchors) head() (b *ledger.AnchorBody, digest [32]byte, err error) {
 	}
 	defer snap.Close()
 	epoch := snap.Epoch()
-	if epoch == 0 || snap.Active() < 2 {
+	if epoch == 0 || snap.Active() < level.CertifiedTime {
 		return nil, digest, nil
 	}
 	_, leaf, err := snap.SpineLeaf(epoch)

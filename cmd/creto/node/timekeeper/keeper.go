@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -235,8 +236,8 @@ func (k *Keeper) Settled() bool {
 // round certifies once: it asks every voter what its clock shows, proposes the answers, and hands over if the ledger's time is
 // no longer this node's.
 func (k *Keeper) round(ctx context.Context, term uint64) (certified bool, err error) {
-	voters, previous, level, dissenters, err := k.basis(term)
-	if err != nil || level < 2 {
+	voters, previous, active, dissenters, err := k.basis(term)
+	if err != nil || active < level.CertifiedTime {
 		return false, err
 	}
 	readings := k.ask(ctx, voters, previous)
@@ -304,7 +305,7 @@ func others(readings []timecert.Reading, own nhi.ID) (out []timecert.Reading) {
 }
 
 // basis is what a round begins with.
-func (k *Keeper) basis(term uint64) (voters []nhi.ID, previous nhi.Digest, level uint32, dissenters []nhi.ID, err error) {
+func (k *Keeper) basis(term uint64) (voters []nhi.ID, previous nhi.Digest, active uint32, dissenters []nhi.ID, err error) {
 	snap, err := k.cfg.Ledger.Read()
 	if errors.Is(err, ledger.ErrNoLedger) {
 		return nil, previous, 0, nil, nil
@@ -429,9 +430,9 @@ func (k *Keeper) dissent(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	last, level := snap.Time(), snap.Active()
+	last, active := snap.Time(), snap.Active()
 	c, err := snap.Certificate()
-	if errors.Join(err, snap.Close()) != nil || level < 2 || c == nil {
+	if errors.Join(err, snap.Close()) != nil || active < level.CertifiedTime || c == nil {
 		return
 	}
 	before := k.lastStamp

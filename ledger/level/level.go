@@ -1,0 +1,49 @@
+// Package level names the feature levels of the replicated state and the table ranges of the store.
+//
+// A cluster has one active level, which an admin raises one step at a time after every voter has
+// been upgraded. Below a feature's level, a binary must produce exactly the results of a binary
+// that lacks the feature. To add replicated behavior, name it under the newest unreleased level and
+// compare that constant with the active level. Never change a released level.
+package level
+
+// Feature levels.
+const (
+	V1 = 1 // released
+	V2 = 2 // released
+	V3 = 3
+
+	// Supported is the highest level that this binary can apply. New clusters start at it.
+	Supported = V3
+)
+
+// Features of level 2.
+const (
+	AccountMoves       = V2 // accounts can be moved and closed; their rows record subtree depth
+	AdminActs          = V2 // administrative calls are recorded in the system log
+	ApprovalChainCheck = V2 // every approval request is checked against the delegation chain
+	Billing            = V2 // price books, invoices and funds
+	CertifiedTime      = V2 // time certificates, dissents and anchors
+	Customers          = V2 // customers, plans and subscriptions
+	Disputes           = V2 // leaves can be disputed and voided
+	Divergence         = V2 // nodes record state divergence
+	ExtendedQuotas     = V2 // rolling periods, rates, carry-over, grants and shares
+	LeaseSlices        = V2 // a reservation can ask for a share of the remaining quota
+	MeterCatalog       = V2 // meter definitions
+	QuotaRaises        = V2 // temporary raises, directly or through an approval
+	ReportedUsage      = V2 // usage that has already happened is recorded even above a quota
+	Retention          = V2 // pruning, legal holds, erasure deadlines and key rotation
+	Reversals          = V2 // usage can be reversed
+	Roles              = V2 // roles of identities and read tokens
+	SignedFinalize     = V2 // raising the level requires an admin's signature
+	SkipCommands       = V2 // admins can skip a command that stops every node
+	Stripe             = V2 // the Stripe connection
+	TenantLimits       = V2 // request limits per tenant
+	Tokens             = V2 // nodes sign events for holders of bearer tokens
+	UncappedFacts      = V2 // facts are charged to every counter, however many there are
+)
+
+// Features of level 3.
+const (
+	AgentRole     = V3 // the agent role can be granted
+	StrictTenants = V3 // tenants can default to least privilege
+)

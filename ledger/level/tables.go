@@ -1,0 +1,16 @@
+package level
+
+// The first table of each component's range. A table is the first byte of a key in the store. A
+// range ends where the next begins.
+const (
+	LedgerTables     = 0x01
+	RegistryTables   = 0x20
+	MeterTables      = 0x30 // including the catalog and customers
+	OversightTables  = 0x40
+	SandboxTables    = 0x50
+	BillingTables    = 0x60
+	StripeTables     = 0x68
+	OutboxTables     = 0x70 // reserved
+	MessagingTables  = 0x78 // reserved
+	UnassignedTables = 0x80
+)
