@@ -11,7 +11,7 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
-// The sandbox's tables. DESIGN.md lists key, value and writer of each.
+// The sandbox's tables. DESIGN.md lists their keys and values.
 const (
 	TableNode    ledger.Table = 0x50 // node → what it offers and has
 	TableClaim   ledger.Table = 0x51 // claim → everything about it but the command

@@ -6,7 +6,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// The tables of the registry. DESIGN.md lists their keys and values.
+// The tables of the registry. nhi/DESIGN.md lists their keys and values.
 const (
 	TableIdentity  byte = 0x20 // id ‖ index → identity version
 	TableKey       byte = 0x21 // key id → key, written once

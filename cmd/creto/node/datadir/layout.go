@@ -12,7 +12,7 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
-// Names in a node's directory. DESIGN.md says what each holds and what losing it means.
+// Names in a node's directory. cmd/creto/node/DESIGN.md describes each file and how to recover it.
 const (
 	GenesisFile    = "genesis.cbor"
 	FirstStartFile = "first-start"
