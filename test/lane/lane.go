@@ -63,6 +63,10 @@ func Long(t testing.TB) {
 	enter(t, "long")
 }
 
+// Race, called after [E2E] or [System], makes the gate run the test under the race detector.
+// The gate reads the call from the source; it does nothing at run time.
+func Race(testing.TB) {}
+
 func enter(t testing.TB, name string) {
 	t.Helper()
 	if testing.Short() {

@@ -1,0 +1,164 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"go/ast"
+	"go/build"
+	"go/doc"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"path"
+	"regexp"
+	"strings"
+)
+
+// raceTags are the build tags of the race build, the only build with cgo. pebblegozstd keeps the
+// pure Go zstd that releases use; pkcs11 adds the HSM code.
+const raceTags = "pebblegozstd,pkcs11"
+
+// target identifies a test binary.
+type target struct {
+	module, dir string // slash-separated, from the repository root
+	race        bool
+}
+
+// test is a top-level test, fuzz target or runnable example.
+type test struct {
+	target
+	name, lane string
+}
+
+var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
+
+// findTests returns the tests of every module in the tree, each with one lane and one build.
+func findTests(tree fs.FS) ([]test, error) {
+	var tests []test
+	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && ignored(name):
+			return fs.SkipDir
+		case d.IsDir() || !strings.HasSuffix(name, "_test.go"):
+			return nil
+		}
+		found, err := testsInFile(tree, name)
+		tests = append(tests, found...)
+		return err
+	})
+	return tests, err
+}
+
+func ignored(dir string) bool {
+	base := path.Base(dir)
+	return dir == "bin" || dir == "demo-out" || base == "testdata" || base == "node_modules" ||
+		base[0] == '_' || base[0] == '.' && dir != "."
+}
+
+func testsInFile(tree fs.FS, name string) ([]test, error) {
+	src, err := fs.ReadFile(tree, name)
+	if err != nil {
+		return nil, err
+	}
+	inPlain, err := inBuild(name, src, false)
+	if err != nil {
+		return nil, err
+	}
+	inRace, err := inBuild(name, src, true)
+	if err != nil || !inPlain && !inRace {
+		return nil, err
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), name, src, parser.ParseComments)
+	if err != nil {
+		return nil, err
+	}
+
+	var tests []test
+	dir := path.Dir(name)
+	module := moduleOf(tree, dir)
+	add := func(name, lane string, race bool) {
+		race = race || lanes[lane].race
+		if inPlain != inRace { // a build constraint leaves no choice
+			race = inRace
+		}
+		tests = append(tests, test{target{module, dir, race}, name, lane})
+	}
+	for _, decl := range file.Decls {
+		fn, ok := decl.(*ast.FuncDecl)
+		if !ok || fn.Recv != nil || fn.Body == nil || fn.Name.Name == "TestMain" || !testName.MatchString(fn.Name.Name) {
+			continue
+		}
+		lane, race, err := declaredLane(fn)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		add(fn.Name.Name, lane, race)
+	}
+	for _, example := range doc.Examples(file) {
+		if example.Output != "" || example.EmptyOutput {
+			add("Example"+example.Name, "unit", false)
+		}
+	}
+	return tests, nil
+}
+
+// declaredLane reads the calls to package lane among a test's own statements. A declaration that
+// it cannot see, such as one in a helper, fails when the test runs in the unit lane.
+func declaredLane(fn *ast.FuncDecl) (lane string, race bool, err error) {
+	lane = "unit"
+	for _, stmt := range fn.Body.List {
+		called := strings.ToLower(laneCall(stmt))
+		race = race || called == "race"
+		if _, ok := lanes[called]; !ok {
+			continue
+		}
+		if lane != "unit" {
+			return "", false, fmt.Errorf("%s declares two lanes, %s and %s", fn.Name, lane, called)
+		}
+		lane = called
+	}
+	return lane, race, nil
+}
+
+// laneCall returns F if the statement is lane.F(...).
+func laneCall(stmt ast.Stmt) string {
+	expr, ok := stmt.(*ast.ExprStmt)
+	if !ok {
+		return ""
+	}
+	call, ok := expr.X.(*ast.CallExpr)
+	if !ok {
+		return ""
+	}
+	fn, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return ""
+	}
+	if pkg, ok := fn.X.(*ast.Ident); !ok || pkg.Name != "lane" {
+		return ""
+	}
+	return fn.Sel.Name
+}
+
+// inBuild reports whether the file is part of the race or plain build on this platform.
+func inBuild(name string, src []byte, race bool) (bool, error) {
+	ctx := build.Default
+	ctx.CgoEnabled = race
+	if race {
+		ctx.BuildTags = strings.Split("race,"+raceTags, ",")
+	}
+	ctx.OpenFile = func(string) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(src)), nil }
+	return ctx.MatchFile(path.Split(name))
+}
+
+func moduleOf(tree fs.FS, dir string) string {
+	for ; dir != "."; dir = path.Dir(dir) {
+		if _, err := fs.Stat(tree, path.Join(dir, "go.mod")); err == nil {
+			break
+		}
+	}
+	return dir
+}
