@@ -19,6 +19,8 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // value is what a counter or gauge stands at.
@@ -72,12 +74,15 @@ func TestRaft09BitFlipInLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil, often)
 		l := c.leader()
-		var last uint64
+		var last, flipped uint64
 		for i := range 100 {
 			last = c.propose(l, fmt.Sprintf("command <%04d>", i))
+			if i == 42 {
+				flipped = last
+			}
 			breathe()
 		}
-		c.agree(last)
+		want := append(c.agree(last), "meanwhile", "after")
 		var bad *member
 		for _, m := range c.members {
 			if m != l {
@@ -91,6 +96,9 @@ func TestRaft09BitFlipInLog(t *testing.T) {
 		var e *Evidence
 		if f.code != ExitStorage || !errors.Is(f.err, ErrCorrupt) || !errors.As(f.err, &e) {
 			t.Fatalf("fatal: got %d %v, want %d with evidence", f.code, f.err, ExitStorage)
+		}
+		if flipped < e.First || flipped >= e.End {
+			t.Errorf("evidence names entries [%d, %d), want a range with the damaged entry %d", e.First, e.End, flipped)
 		}
 		if e.Node != bad.id || e.End-e.First > 9 || e.Expected == e.Read || e.Found == "" {
 			t.Errorf("evidence: got %+v", e)
@@ -112,14 +120,15 @@ func TestRaft09BitFlipInLog(t *testing.T) {
 		if err := l.node.AddNonvoter(t.Context(), bad.id, c.addrOf(fresh)); err != nil {
 			t.Fatal(err)
 		}
-		if got := c.agree(c.propose(l, "after")); len(got) != 102 {
-			t.Errorf("got %d commands, want 102", len(got))
+		if got := c.agree(c.propose(l, "after")); len(got) != 102 || !slices.Equal(got, want) {
+			t.Errorf("got commands %q, want the 102 proposed: %q", got, want)
 		}
 	})
 }
 
 // What would be replayed is verified before it is.
 func TestBitFlipIsNotReplayed(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, often)
 	l := c.leader()
 	for i := range 40 {
@@ -142,6 +151,7 @@ func TestBitFlipIsNotReplayed(t *testing.T) {
 
 // What lies behind the last checkpoint would be replayed, too, and no checkpoint says what it was: the sums in the log's files do.
 func TestBitFlipAfterLastCheckpointIsNotReplayed(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	for i := range 40 {

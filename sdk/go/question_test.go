@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -26,7 +28,14 @@ type liar struct {
 	cretov1.UnimplementedOversightServiceServer
 	cretov1.UnimplementedEventServiceServer
 	cretov1.UnimplementedIdentityServiceServer
-	answer *answer
+	answer    *answer
+	submitted chan *cretov1.SubmitRequest
+}
+
+// Submit records the request and rejects it.
+func (l *liar) Submit(_ context.Context, r *cretov1.SubmitRequest) (*cretov1.SubmitResponse, error) {
+	l.submitted <- r
+	return nil, status.Error(codes.PermissionDenied, "recorded")
 }
 
 // answer is everything that a voter asks a node for.
@@ -175,7 +184,7 @@ func (a *asked) answer(t testing.TB) *answer {
 func (a *asked) voter(t testing.TB) (*Agent, *liar) {
 	t.Helper()
 	ca := newCA(t)
-	l := &liar{}
+	l := &liar{submitted: make(chan *cretov1.SubmitRequest, 1)}
 	addr := startNode(t, ca, spiffe.RoleNode, func(s *grpc.Server) {
 		cretov1.RegisterOversightServiceServer(s, l)
 		cretov1.RegisterEventServiceServer(s, l)
@@ -314,6 +323,27 @@ func TestVoteIsAboutWhatWasShown(t *testing.T) {
 	}
 	if bytes.Equal(q.RequestDigest[:], honest.approval.RequestDigest) {
 		t.Error("a vote on what was shown names the digest of what was not")
+	}
+	if !slices.Equal(q.Statement.Policies, lies.approval.Policies) {
+		t.Errorf("shown policies: got %q, want %q", q.Statement.Policies, lies.approval.Policies)
+	}
+
+	// The signed vote must name what was shown, even if the node now answers honestly.
+	l.answer = honest
+	if _, err := human.Vote(t.Context(), q.Vote(kind.Approve), ""); len(l.submitted) == 0 {
+		t.Fatalf("no vote reached the node: %v", err)
+	}
+	event, err := nhi.DecodeEvent((<-l.submitted).GetEnvelopes()[0].GetPayloads()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	vote := kind.VoteBody{Request: askedAt, Choice: kind.Approve, ActionDigest: a.body.Action.Digest(), RequestDigest: digest}
+	want, err := vote.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if event.Kind != kind.Vote || !bytes.Equal(event.Body, want) {
+		t.Errorf("submitted %s with body %x, want a vote with body %x", event.Kind, event.Body, want)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // skipStatement is what an operator finds out and an admin signs.
@@ -50,6 +51,7 @@ func (c *cluster) skipStatement(i int) (*offline.Poison, *ledger.SignedSkip) {
 // A command that no node can apply stops all three, and again at every start. Each is given the order that the admins have signed; then
 // they start, go on behind it with the same state, and the log says what was stepped over, and by whose word.
 func TestSkipCommandThatStopsEveryNode(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(c.Leader(), c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
@@ -65,36 +67,35 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 	}
 	eventually(t, "a leader", func() bool { return c.Leader() >= 0 })
 	c.Servers()[c.Leader()].raft.ProposeAsync([]byte("no command of any version"))
-	// The leader stops, and so does whoever leads next: then there is no quorum, and the third goes on waiting.
+	// A node stops only once it learns that the command is committed, which takes a quorum.
+	// Restart stopped nodes, as a supervisor would, until each has exited because of the command.
 	stopped := func() {
 		t.Helper()
-		ended := func(i int) bool {
-			select {
-			case <-c.running()[i].done:
-				return true
-			default:
-				return false
-			}
-		}
-		eventually(t, "two nodes to stop", func() bool {
-			n := 0
-			for i := range 3 {
-				if ended(i) {
-					n++
+		exited := map[int]bool{}
+		eventually(t, "all three nodes to stop at the command", func() bool {
+			var down []int
+			for i, n := range c.running() {
+				select {
+				case <-n.done:
+				default:
+					continue
 				}
+				if e, ok := errors.AsType[*ExitError](n.err); !ok || e.Code != consensus.ExitStateMachine || !errors.Is(e, ledger.ErrCommand) {
+					t.Fatalf("node %d: got %v, want exit %d because of the command", i, n.err, consensus.ExitStateMachine)
+				}
+				exited[i] = true
+				down = append(down, i)
 			}
-			return n >= 2
-		})
-		for i := range 3 {
-			if !ended(i) {
-				if err := c.StopNode(i); err != nil && !errors.Is(err, ledger.ErrCommand) {
+			if len(exited) < 3 && len(down) == 2 {
+				if err := c.startNode(context.WithoutCancel(t.Context()), down[0], nil); err != nil {
 					t.Fatal(err)
 				}
-				continue
 			}
-			err := c.running()[i].err
-			if e, ok := errors.AsType[*ExitError](err); !ok || e.Code != consensus.ExitStateMachine || !errors.Is(e, ledger.ErrCommand) {
-				t.Fatalf("node %d: got %v, want exit %d because of the command", i, err, consensus.ExitStateMachine)
+			return len(exited) == 3
+		})
+		for i := range 3 {
+			if err := c.StopNode(i); err != nil && !errors.Is(err, ledger.ErrCommand) {
+				t.Fatal(err)
 			}
 		}
 	}
@@ -167,6 +168,7 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 
 // A node that has stepped over a command by the admins' order may lose its quorum, too: recovery applies its log as its next start would.
 func TestRecoveryFollowsOrdersToSkip(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
