@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A log that was begun offline, for a state that is in no log, keeps nothing from before the command that goes on from it: a member that
 // joins with nothing cannot be given the log from its beginning, and is given the state.
 func TestOfflineLogKeepsNothingBefore(t *testing.T) {
+	lane.Integration(t)
 	c, sms := truncatingCluster(t, 1, nil)
 	l := c.leader()
 	c.stop(l.id)

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A leader whose disk is nearly full refuses proposals before the disk is full, answers reads, and goes on when there is
@@ -177,15 +179,8 @@ func TestNoSpaceStopsAndGivesBallastUp(t *testing.T) {
 // smallDisk mounts an ext4 file system of size bytes.
 func smallDisk(t *testing.T, size int64) string {
 	t.Helper()
-	skip := func(format string, args ...any) {
-		t.Helper()
-		if os.Getenv("CI") == "true" {
-			t.Fatalf(format, args...)
-		}
-		t.Skipf(format, args...)
-	}
 	if os.Getuid() != 0 {
-		skip("mounting a file system needs root")
+		lane.Missing(t, "mounting a file system needs root")
 	}
 	dir := t.TempDir()
 	image, mount := filepath.Join(dir, "image"), filepath.Join(dir, "mount")
@@ -194,7 +189,7 @@ func smallDisk(t *testing.T, size int64) string {
 	}
 	for _, args := range [][]string{{"mkfs.ext4", "-q", "-m", "0", image}, {"mount", "-o", "loop", image, mount}} {
 		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
-			skip("%v: %v: %s", args, err, out)
+			lane.Missing(t, "%v: %v: %s", args, err, out)
 		}
 	}
 	t.Cleanup(func() {
@@ -232,6 +227,8 @@ func fill(t *testing.T, dir string, keep uint64) {
 
 // A real file system of 400 MiB that somebody else fills: first to below the reserve, then to the last byte.
 func TestFault05NoSpaceOnExt4(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	mount := smallDisk(t, 400<<20)
 	c := newCluster(t, 1, nil, func(cfg *Config) {
 		cfg.DataDir = filepath.Join(mount, "data")

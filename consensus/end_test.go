@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // written is a log on a disk, of several files, with one entry a batch, and how many it has.
@@ -137,6 +139,7 @@ func TestNoteOfTheEndIsNeverAhead(t *testing.T) {
 
 // A node that has lost the end of its log does not start, and says which entries; who takes the place of its state must have them.
 func TestNodeThatForgetsDoesNotStart(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	var last uint64

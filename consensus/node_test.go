@@ -18,6 +18,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A node that has stopped on an error leaves the library's queue as it was: whoever waits for an entry in it waits for
@@ -262,10 +264,10 @@ func (c *cluster) fatal(m *member) fatalCall {
 // eventually polls, as nothing in Raft announces every change.
 func (c *cluster) eventually(what string, ok func() bool) {
 	c.t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for !ok() {
 		if time.Now().After(deadline) {
-			c.t.Fatalf("%s: not within 20s", what)
+			c.t.Fatalf("%s: not within a minute", what)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
@@ -325,6 +327,7 @@ func (c *cluster) agree(index uint64) []string {
 }
 
 func TestThreeNodesOverTLS(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 3, newPKI(t), nil)
 	l := c.leader()
 	var last uint64
@@ -374,6 +377,7 @@ func TestThreeNodesOverTLS(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	if _, _, err := l.node.Propose(t.Context(), nil); !errors.Is(err, ErrEmpty) {
@@ -408,6 +412,7 @@ func TestBounds(t *testing.T) {
 }
 
 func TestOpenRefuses(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	c.propose(l, "one")
@@ -445,6 +450,7 @@ func TestOpenRefuses(t *testing.T) {
 
 // A state machine that lost its unsynced tail gets exactly that tail again, whatever the depth.
 func TestRestartReplays(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	var index []uint64
@@ -476,6 +482,7 @@ func TestRestartReplays(t *testing.T) {
 }
 
 func TestReplaceNode(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 3, newPKI(t), nil)
 	l := c.leader()
 	for i := range 10 {
@@ -534,6 +541,7 @@ func TestReplaceNode(t *testing.T) {
 
 // A learner must catch up although its replayed configuration does not have the current leader.
 func TestLearnerAcceptsLeaderItDoesNotKnow(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, newPKI(t), nil)
 	a := c.leader()
 	b := c.prepare("b", nil)
@@ -577,6 +585,7 @@ func TestLearnerAcceptsLeaderItDoesNotKnow(t *testing.T) {
 // A node that was away while the members changed is needed to elect one that it has never heard of. The library alone refuses to vote for
 // it, for ever: only a leader could tell.
 func TestVoteForWhoBecameMemberMeanwhile(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 3, newPKI(t), nil)
 	l := c.leader()
 	var away, other string
@@ -651,6 +660,7 @@ func TestRemovedFollowerStops(t *testing.T) {
 }
 
 func TestStateMachineErrorStops(t *testing.T) {
+	lane.Integration(t)
 	for name, fail := range map[string]error{"error": errors.New("disk of the ledger"), "panic": errPanics} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 1, nil, nil)
@@ -840,6 +850,7 @@ func TestReadIndexSeesAcknowledgedWrites(t *testing.T) {
 }
 
 func TestTornTail(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	var index []uint64

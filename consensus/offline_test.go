@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func openOffline(t *testing.T, m *member) *OfflineLog {
@@ -101,6 +103,7 @@ func TestOfflineLogGoesOn(t *testing.T) {
 
 // A log whose last write was torn ends before it, as at a start of the node, and goes on from there: what was torn never comes back.
 func TestOfflineLogTornTail(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	const n = 20
@@ -172,6 +175,7 @@ func forgetEnd(t *testing.T, dataDir string) {
 // What is refused: a node that runs, one without a log, a log where one is to begin, and a log that was quarantined. A crash between
 // the two writes of Continue leaves the log as it was.
 func TestOfflineLogRefuses(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	c.propose(l, "command")

@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // faultyFS is the log's file system; once armed, fsync fails one time and then reports success again, as Linux does.
@@ -102,6 +104,7 @@ func TestFsyncErrorStopsLeader(t *testing.T) {
 
 // The error comes once; the next fsync on the same file would report success, for pages that are gone.
 func TestRaft07FsyncErrorStopsFollower(t *testing.T) {
+	lane.Integration(t)
 	disks := make(map[string]*faultyFS)
 	c := newCluster(t, 3, newPKI(t), func(cfg *Config) {
 		d := &faultyFS{VFS: fs.New()}
@@ -283,6 +286,7 @@ func TestHungDiskOfFollowerStops(t *testing.T) {
 
 // The same over TLS, in real time, where heartbeats take a path of their own through the library.
 func TestHungDiskOfLeaderOverTLS(t *testing.T) {
+	lane.Integration(t)
 	c, stores := stuckCluster(t, newPKI(t), func(cfg *Config) {
 		cfg.HandOverTimeout, cfg.LeaderStorageTimeout, cfg.StorageTimeout = time.Second, 8*time.Second, 10*time.Second
 	})
@@ -323,6 +327,7 @@ func (s *corruptStore) GetLog(index uint64, log *raft.Log) error {
 }
 
 func TestCorruptLogIsNotServed(t *testing.T) {
+	lane.Integration(t)
 	for _, missing := range []bool{false, true} {
 		t.Run(fmt.Sprintf("missing=%v", missing), func(t *testing.T) {
 			var store *corruptStore
@@ -355,6 +360,7 @@ func TestCorruptLogIsNotServed(t *testing.T) {
 
 // Entries that the library would panic on, at this start and every later one, must not get into the log.
 func TestMalformedEntryIsNotStored(t *testing.T) {
+	lane.Integration(t)
 	for name, entry := range map[string]raft.Log{
 		"type":          {Type: 77},
 		"old type":      {Type: raft.LogAddPeerDeprecated},
@@ -421,6 +427,7 @@ func TestLogHoldsLargestBatches(t *testing.T) {
 }
 
 func TestBootstrapSurvivesCrashBetweenItsWrites(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, nil, nil)
 	l := c.leader()
 	c.stop(l.id)
@@ -527,6 +534,16 @@ func TestRaft05ReadIgnoresOldAnswers(t *testing.T) {
 // A standard error that nobody reads, and that is full, holds up nothing (etcd#22214): neither commits, nor linearizable reads, nor
 // elections, nor the end of the node.
 func TestFault23BlockedLogSink(t *testing.T) {
+	lane.Integration(t)
+	testBlockedLogger(t, false)
+}
+
+func TestBlockedLoggerStopLatency(t *testing.T) {
+	lane.Long(t)
+	testBlockedLogger(t, true)
+}
+
+func testBlockedLogger(t *testing.T, checkLatency bool) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -572,12 +589,13 @@ func TestFault23BlockedLogSink(t *testing.T) {
 	}
 	start := time.Now()
 	c.stop(l.id)
-	if took := time.Since(start); took > 5*time.Second {
+	if took := time.Since(start); checkLatency && took > 5*time.Second {
 		t.Errorf("stopping took %v, want at most 5s", took)
 	}
 }
 
 func TestMetrics(t *testing.T) {
+	lane.Integration(t)
 	reg := prometheus.NewRegistry()
 	c := newCluster(t, 1, nil, func(cfg *Config) { cfg.Registerer = reg })
 	l := c.leader()

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // recorder is a connection that keeps what is written and answers nothing.
@@ -251,6 +253,7 @@ func FuzzPeerPort(f *testing.F) {
 
 // Who holds a certificate of the right authority but not of a member, or claims to be another, changes nothing.
 func TestRaft31PeersAreBoundToTheirIdentity(t *testing.T) {
+	lane.Integration(t)
 	pki := newPKI(t)
 	other := newPKI(t)
 	c := newCluster(t, 3, pki, nil)
@@ -312,6 +315,7 @@ func TestRaft31PeersAreBoundToTheirIdentity(t *testing.T) {
 // The address in a request is only what its sender says. Others are told, and dial, the address that the configuration has for the
 // proven identity; whoever answers there must prove it again.
 func TestAddressInARequestIsNotBelieved(t *testing.T) {
+	lane.Integration(t)
 	pki := newPKI(t)
 	c := newCluster(t, 3, pki, nil)
 	l := c.leader()
@@ -342,6 +346,7 @@ func TestAddressInARequestIsNotBelieved(t *testing.T) {
 
 // A node must not speak to whoever has taken over the address of a member.
 func TestDialVerifiesIdentity(t *testing.T) {
+	lane.Integration(t)
 	pki := newPKI(t)
 	c := newCluster(t, 1, pki, nil)
 	a := c.leader()
@@ -375,6 +380,7 @@ func TestDialVerifiesIdentity(t *testing.T) {
 }
 
 func TestListenerBoundsConnections(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 1, newPKI(t), nil)
 	a := c.leader()
 	s := a.node.trans.stream
@@ -397,6 +403,7 @@ func TestListenerBoundsConnections(t *testing.T) {
 
 // A removed node with a valid certificate cannot disturb those who stay, on old connections either.
 func TestRemovedNodeIsRefused(t *testing.T) {
+	lane.Integration(t)
 	c := newCluster(t, 3, newPKI(t), nil)
 	l := c.leader()
 	var gone *member

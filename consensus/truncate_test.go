@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // keepSM keeps configurations, and says that everything applied is durable.
@@ -108,6 +110,7 @@ func TestCutByAge(t *testing.T) {
 
 // A log that would take days to fill a file lets go of what is older than it may be all the same, also after a restart: no file has it any more.
 func TestQuietLogForgets(t *testing.T) {
+	lane.Integration(t)
 	var age atomic.Int64
 	c, _ := truncatingCluster(t, 1, func(cfg *Config) {
 		cfg.SegmentBytes, cfg.KeepLogBytes, cfg.MaxLogBytes, cfg.KeepLogTime = 8<<20, 1<<30, 1<<30, time.Nanosecond
@@ -376,6 +379,7 @@ func TestLivelockIsNoticed(t *testing.T) {
 
 // Raft 13: state that is behind where the log begins, or behind what was transferred, is refused with the exact reason.
 func TestRaft13StateBehindLog(t *testing.T) {
+	lane.Integration(t)
 	c, sms := truncatingCluster(t, 1, nil)
 	m := c.leader()
 	c.propose(m, "first")
@@ -515,6 +519,7 @@ func TestFault08LostFiles(t *testing.T) {
 // Fault 7, the part of the log's own metadata (flips in the log itself: TestRaft09…, in state: ledger TestRaft10…, on the way: ledger/transfer
 // TestWrongBytes): whatever bit of it is flipped, the node does not start, or has what it had.
 func TestFault07FlippedMetadata(t *testing.T) {
+	lane.Integration(t)
 	c, sms := truncatingCluster(t, 1, nil)
 	m := c.leader()
 	for i := range 20 {

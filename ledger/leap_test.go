@@ -7,12 +7,14 @@ import (
 
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A leap second, as clocks live through it: stepped by one second, which a node notices and says for a minute, or smeared over
 // hours. tick holds every stamp against the rules: after the one before, and not beyond the ceiling. What is left is which
 // quality tells it, and how far stamps are off meanwhile.
 func TestFault12LeapSecond(t *testing.T) {
+	lane.Volume(t)
 	// step moves the clocks of some nodes; they say so for the minute in which they do not count.
 	step := func(nodes int, by time.Duration) func(c *clocks) {
 		return func(c *clocks) {

@@ -564,7 +564,7 @@ func TestRoomComesBackAfterARestart(t *testing.T) {
 func shrunk(t *testing.T, dir string, before int64) {
 	t.Helper()
 	after := bytesIn(t, dir)
-	for end := time.Now().Add(20 * time.Second); after > before/3 && time.Now().Before(end); after = bytesIn(t, dir) {
+	for end := time.Now().Add(time.Minute); after > before/3 && time.Now().Before(end); after = bytesIn(t, dir) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if t.Logf("%d bytes before, %d after", before, after); after > before/3 {

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // scrubbed is a ledger on the disk with a few hundred leaves.
@@ -107,6 +108,7 @@ func TestPurgeWaitsForScrub(t *testing.T) {
 // Raft 10: a flipped bit in a table file, or in a file of values, is found by the scrub and by a read, and nothing wrong is returned. The
 // store says so to whoever has to stop the node.
 func TestRaft10BitFlipInTable(t *testing.T) {
+	lane.Volume(t)
 	for _, ext := range []string{".sst", ".blob"} {
 		var told atomic.Pointer[error]
 		f, dir := scrubbed(t, func(err error) { told.CompareAndSwap(nil, &err) })

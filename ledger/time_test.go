@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // clocks are voters with clocks of their own around one ledger, in virtual time: f.Now is the true time.
@@ -214,6 +215,7 @@ func TestStampsOfANewLeaderAreCarried(t *testing.T) {
 
 // The rest of the list: whatever a minority of clocks does, stamps strictly increase, keep to the certificate, and are right.
 func TestFault12Clocks(t *testing.T) {
+	lane.Volume(t)
 	for _, tc := range []struct {
 		name   string
 		voters int
@@ -298,6 +300,7 @@ func mustRead(t *testing.T, l *ledger.Log) *ledger.Snapshot {
 // A leader that was paused for ten seconds proposes the time of before, then that of now: neither passes for certified before
 // there is a certificate.
 func TestFault12Pause(t *testing.T) {
+	lane.Volume(t)
 	c := newClocks(t, 3)
 	c.run(3 * time.Second)
 	clear(c.seen)
@@ -322,6 +325,7 @@ func TestFault12Pause(t *testing.T) {
 // When most clocks step together, the ledger follows forward, as it must, and stands still, flagged, when they step back: only
 // an outside authority can tell such a step.
 func TestFault12MajorityStep(t *testing.T) {
+	lane.Volume(t)
 	c := newClocks(t, 3)
 	c.run(3 * time.Second)
 	for _, n := range c.nodes {
@@ -373,6 +377,7 @@ func TestReadingsAreOfOneMoment(t *testing.T) {
 
 // Observations count once, for the certificate they name, by voters, in their own name.
 func TestFault12ReplayedObservations(t *testing.T) {
+	lane.Volume(t)
 	c := newClocks(t, 3)
 	c.run(2 * time.Second)
 	now := func(o timecert.Observation) timecert.Observation {
@@ -526,6 +531,7 @@ func (c *clocks) lastLeaf(slot uint32) *ledger.StoredEvent {
 // A ledger that goes on from an old state, elsewhere and later, stamps nothing as certified before its own voters have certified
 // it, and nothing below what it had stamped.
 func TestFault12RestoredFromAnOldState(t *testing.T) {
+	lane.Volume(t)
 	c := newClocks(t, 3)
 	c.run(5 * time.Second)
 	clear(c.seen)

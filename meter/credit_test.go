@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func (w *world) credit(amount uint64, expires int64, priority uint8) ledger.Decision {
@@ -227,6 +228,7 @@ func TestCarryOverFollowsItsQuota(t *testing.T) {
 // Whatever is spent, leased, closed, measured, forgiven and given, under a limit that changes: but for what credits have paid, no
 // counter comes to hold more than its limit, and no unit of a credit is lost or made.
 func TestCreditsConserve(t *testing.T) {
+	lane.Volume(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
 		set := kind.QuotaBody{Account: acctTeam, Meter: "tok", Period: kind.Day, Limit: 100, Mode: kind.Block, Carry: &kind.Carry{Max: 30}}

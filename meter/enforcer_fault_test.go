@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A holder that has lost the ledger spends until its lease is over and not after; what it says later about a hold is recorded, and what
@@ -131,6 +132,7 @@ func TestRaft25LimitLoweredBelowLeases(t *testing.T) {
 // A holder crashes again and again, at any moment, with answers lost and requests sent twice (raft.md, fault 20): what was honoured was
 // charged, nothing goes above the limit, and at the end nothing is left open.
 func TestFault20HolderCrashes(t *testing.T) {
+	lane.Volume(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		const limit = 20_000

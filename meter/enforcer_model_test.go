@@ -11,12 +11,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Three holders under one limit, in random orders of spends, new limits, crashes, partitions, lost answers, failovers, and jumps of the
 // ledger's clock in both directions.
 // TestModel holds the ledger's half of the protocol to Q1–Q6; this holds both halves together.
 func TestModelOfHolders(t *testing.T) {
+	lane.Volume(t)
 	type step struct {
 		what string
 		who  int

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // tryFor spends n units within a second, and says whether it could.
@@ -85,6 +86,7 @@ func TestHold(t *testing.T) {
 
 // Ten agents share a budget of 1000 under partitions, lost answers and crashes, for ten minutes (raft.md, scenario 22).
 func TestRaft22TenAgentsShareABudget(t *testing.T) {
+	lane.Volume(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limit(1000, kind.Block)

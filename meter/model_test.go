@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The model knows quotas, leases and direct spends, and no counters: it derives charged, open and excess from the whole
@@ -269,6 +270,7 @@ func (m *model) room(account nhi.ID, list []modelCharge) uint64 {
 }
 
 func TestModel(t *testing.T) {
+	lane.Volume(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
 		m := &model{

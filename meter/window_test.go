@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestRollingWindow(t *testing.T) {
@@ -69,6 +70,7 @@ func TestRollingDaysFollowTheZone(t *testing.T) {
 }
 
 func TestThrottle(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t)
 	// 3600 an hour are one a second, and at most ten at a time.
 	w.quota(kind.QuotaBody{Account: acctTeam, Meter: "tok", Period: kind.Hour, Limit: 3600, Burst: 10, Mode: kind.Throttle})

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // model is a request as the design describes it, in the plainest terms: it keeps everything that happened, moves through
@@ -319,6 +320,7 @@ func newModel(w *world, id uint64, chains []kind.Chain, at, ttl int64) *model {
 // TestModel holds random orders of everything that can happen to requests, at random times and with ticks at random places,
 // against the model: outcomes, whether votes count, and states.
 func TestModel(t *testing.T) {
+	lane.Volume(t)
 	// Runs share a ledger, because making one costs more than a run; not for long, because its links last a year.
 	var w *world
 	runs := 0

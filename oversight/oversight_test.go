@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The whole path: policy, request, vote, grant, claim with a reservation, report; and a second claim refused (21).
@@ -202,6 +203,7 @@ func TestRequestRefusals(t *testing.T) {
 // One agent cannot bury its humans under requests, nor the ledger: so many wait at once, and no more until one of them ends, by
 // whatever way, also if no tick has come to say so.
 func TestPendingRequestsAreBounded(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t)
 	w.publish(w.chain("payments", 1, "bob"))
 	ask := func() ledger.EventResult { return w.submit(w.asBot(kind.Request, w.requestBody(w.action(500)))) }

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestClaimRunReport(t *testing.T) {
@@ -493,6 +494,7 @@ func TestRemovedNodeStillReports(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t)
 	w.ready("n1", 1)
 	claims := make([]ledgertest.Signed, MaxOpenPerAgent)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // chromium is a browser without a window, driven over the DevTools protocol through a pipe.
@@ -31,10 +32,7 @@ func startChromium(t *testing.T, url string) *chromium {
 	program, err := exec.LookPath("chromium")
 	if err != nil {
 		if program, err = exec.LookPath("google-chrome"); err != nil {
-			if os.Getenv("CI") == "true" {
-				t.Fatal("chromium is absent")
-			}
-			t.Skip("chromium is absent: the page was built, not opened")
+			lane.Missing(t, "chromium is absent: the page was built, not opened")
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -185,6 +183,7 @@ func (c *chromium) shot(name string) {
 // TestPage builds the page, opens it from the disk in Chromium and checks files with it: it says first whether everything holds, and if
 // not, where, what that means and what to do; it fits a telephone; it can reach nothing; and names of files stay text.
 func TestPage(t *testing.T) {
+	lane.System(t)
 	page, err := build(t.Context())
 	if err != nil {
 		t.Fatal(err)

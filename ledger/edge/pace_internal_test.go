@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // machine commits so many events a second, in the order in which calls are taken.
@@ -87,6 +88,7 @@ func percentile(all []time.Duration, p int) time.Duration {
 // Ten times as many callers as a machine can serve: whatever its rate and the size of calls, what is taken is answered in time, the
 // machine is never idle for want of calls, and a tenant beside the loud one is served as if it were alone.
 func TestOverloadIsRefusedAndNotQueued(t *testing.T) {
+	lane.Volume(t)
 	for _, tt := range []struct{ rate, callers, events int }{{3_000, 320, 1}, {30_000, 320, 256}, {30_000, 320, 4608}, {120_000, 640, 1024}} {
 		synctest.Test(t, func(t *testing.T) {
 			const length = 30 * time.Second
@@ -122,6 +124,7 @@ func TestOverloadIsRefusedAndNotQueued(t *testing.T) {
 
 // A machine that becomes slower, and faster again, is given what it can commit in time.
 func TestPaceFollowsTheMachine(t *testing.T) {
+	lane.Volume(t)
 	synctest.Test(t, func(t *testing.T) {
 		p, m := newPace(), new(machine)
 		for _, rate := range []int{40_000, 8_000, 40_000} {

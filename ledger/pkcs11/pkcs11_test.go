@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/pkcs11"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const pin = "1234"
@@ -30,10 +31,7 @@ func softhsm(t *testing.T) pkcs11.Config {
 	}
 	tool, err := exec.LookPath("softhsm2-util")
 	if err != nil || module == "" {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("SoftHSM is not installed (Debian: softhsm2)")
-		}
-		t.Skip("SoftHSM is not installed (Debian: softhsm2)")
+		lane.Missing(t, "SoftHSM is not installed (Debian: softhsm2)")
 	}
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "tokens"), 0o700); err != nil {
@@ -102,6 +100,7 @@ func (k *token) makeKey(t *testing.T, label string, id byte, extractable bool) p
 }
 
 func TestKEK(t *testing.T) {
+	lane.System(t)
 	cfg := softhsm(t)
 	if _, err := pkcs11.Open(cfg); err == nil {
 		t.Error("a key that is not there: got no error")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/rfc3161"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const opensslConfig = `
@@ -41,12 +42,11 @@ ess_cert_id_alg = sha256
 
 // An authority of another make, OpenSSL's, is understood: its token verifies, and its time and accuracy are read.
 func TestOpenSSLAuthority(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("CI needs openssl")
-		}
-		t.Skip("openssl is not installed")
+		lane.Missing(t, "openssl is not installed")
 	}
 	dir := t.TempDir()
 	write := func(name, text string) {

@@ -21,7 +21,7 @@ import (
 
 func stamp(t *testing.T, a *rfc3161test.Authority) (*rfc3161.Token, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := &rfc3161.Authority{URL: a.URL, Roots: a.Roots(), Client: new(http.Client)}
 	return c.Stamp(ctx, sha256.Sum256([]byte("head")), rand.Reader)

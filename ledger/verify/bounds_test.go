@@ -14,10 +14,12 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestBoundsOfTrustFiles shows each count of a trust file at its bound and one above.
 func TestBoundsOfTrustFiles(t *testing.T) {
+	lane.Volume(t)
 	base := []string{"ledger_id " + testLedger, "log " + logSigner(t, testOrigin).VKey().String()}
 	ed := func(i int) string {
 		return VKey{Name: fmt.Sprintf("w%d", i), Type: KeyCosignature, Key: string(edKey(t, i))}.String()
@@ -70,6 +72,7 @@ func edKey(t *testing.T, i int) []byte {
 
 // TestBoundsOfAudits shows that a statement names at most 256 leaves, and counts no more than there is.
 func TestBoundsOfAudits(t *testing.T) {
+	lane.Volume(t)
 	key, err := nhi.NewPrivateKey(bytes.Repeat([]byte{3}, 64))
 	if err != nil {
 		t.Fatal(err)
@@ -114,6 +117,7 @@ func TestBoundsOfAudits(t *testing.T) {
 
 // TestBoundsOfTallies shows that what a report counts does not grow with the names in a file, and that it says so.
 func TestBoundsOfTallies(t *testing.T) {
+	lane.Volume(t)
 	y := newTally()
 	for i := range maxTallies + 5 {
 		y.add(&Leaf{Kind: fmt.Sprintf("k%d", i), Quantities: []Quantity{{Meter: fmt.Sprintf("m%d", i), N: 1}}})
@@ -125,6 +129,7 @@ func TestBoundsOfTallies(t *testing.T) {
 
 // TestBoundsOfFiles shows that a file with one link, one frame's byte or one receipt too many is refused for that.
 func TestBoundsOfFiles(t *testing.T) {
+	lane.Volume(t)
 	trust, err := parseLines(trustLines(t))
 	if err != nil {
 		t.Fatal(err)
@@ -195,6 +200,7 @@ func TestBoundsOfFiles(t *testing.T) {
 
 // TestBoundsOfKeyHistory shows that a system log may have had 4,096 nodes with cosigning keys and no more.
 func TestBoundsOfKeyHistory(t *testing.T) {
+	lane.Volume(t)
 	key, err := nhi.NewPrivateKey(bytes.Repeat([]byte{3}, 64))
 	if err != nil {
 		t.Fatal(err)

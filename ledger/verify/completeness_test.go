@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -61,6 +62,7 @@ func TestCompletenessVerifies(t *testing.T) {
 }
 
 func TestCompletenessEveryFlip(t *testing.T) {
+	lane.Volume(t)
 	f := newFixture(t, 1)
 	file := f.completeness(t, f.Epochs[0].Leaf.Time, f.Epochs[1].Leaf.Time, 1, 2)
 	for i := 0; i < len(file); i += flipStride {
@@ -183,6 +185,7 @@ func TestCompletenessWriterCounts(t *testing.T) {
 
 // TestCompletenessConstantMemory looks at how much memory is in use near the first and near the last of many leaves.
 func TestCompletenessConstantMemory(t *testing.T) {
+	lane.Volume(t)
 	f := newFixture(t, 0)
 	for range 5000 {
 		check(t, f.AppendSystem(f.one, "system.tick"))

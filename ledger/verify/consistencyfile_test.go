@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // grown is a ledger of nine epochs.
@@ -83,6 +84,7 @@ func TestConsistencyFileFails(t *testing.T) {
 
 // TestConsistencyFileEveryFlip shows that no changed bit goes unnoticed, and that the change is not taken for a split view.
 func TestConsistencyFileEveryFlip(t *testing.T) {
+	lane.Volume(t)
 	f := grown(t, 1)
 	file := encode(t, must[*verify.ConsistencyFile](t)(f.Consistency(3, 9)))
 	for i := 0; i < len(file); i += flipStride {

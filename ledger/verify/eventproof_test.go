@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func (f *fixture) proof(t testing.TB, tenant *verifytest.Tenant, index int) *verify.EventProof {
@@ -209,6 +210,7 @@ func TestEventProofAsked(t *testing.T) {
 // TestEventProofEveryFlip flips one bit in every byte of a proof file: none verifies, neither as it is nor after somebody
 // has made the checksum fit again.
 func TestEventProofEveryFlip(t *testing.T) {
+	lane.Volume(t)
 	f := newFixture(t, 1)
 	file := encode(t, f.proof(t, f.one, 0))
 	for i := 0; i < len(file); i += flipStride {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // forked are two ledgers with the same keys that differ from epoch 4 on.
@@ -144,6 +145,7 @@ func TestTlog08ForkEvidence(t *testing.T) {
 
 // A fork file of which one bit was changed is never taken as evidence.
 func TestForkFileBits(t *testing.T) {
+	lane.Volume(t)
 	honest, liar := forked(t)
 	file := encode(t, evidence(t, honest, liar, 5, 1, 9, 1))
 	for i := 0; i < len(file); i += 7 * flipStride {

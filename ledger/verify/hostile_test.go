@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // harmless are the changes of one field that leave a true file: what is optional may be left out, a period may be narrower than its
@@ -28,6 +29,7 @@ func harmless(f verifytest.File) bool {
 // TestHostileFiles holds every file of test/vectors, and each of them with one field changed, against what it is to be called. The
 // programs in WebAssembly and in Python are held against the same (ledger/verify/wasm, sdk/python).
 func TestHostileFiles(t *testing.T) {
+	lane.Volume(t)
 	files, hostile, err := verifytest.ReadFiles(filepath.Join("..", "..", "test", "vectors"))
 	if err != nil {
 		t.Fatal(err)

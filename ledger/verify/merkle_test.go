@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/shared"
 	"github.com/transparency-dev/merkle/proof"
 	"golang.org/x/mod/sumdb/tlog"
@@ -154,6 +155,7 @@ func TestConformanceReferenceTree(t *testing.T) {
 }
 
 func TestTlog13Boundary(t *testing.T) {
+	lane.Volume(t)
 	var file struct {
 		Proofs []struct {
 			Kind        string

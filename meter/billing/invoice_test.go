@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // day is the beginning of a day of 2025, which has ended when a fixture begins.
@@ -130,6 +131,7 @@ type paper struct {
 // In whatever order people act: numbers have no gaps, no day is billed twice, a void invoice's days can be billed again, and credit notes
 // never give back more than was billed.
 func TestInvoicesInAnyOrder(t *testing.T) {
+	lane.Volume(t)
 	w, b := withBook(t)
 	run := 0
 	rapid.Check(t, func(t *rapid.T) {

@@ -10,10 +10,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A sink that is started again goes on where the brokers had everything, and what comes twice has the same index.
 func TestSinkLosesNothingOverARestart(t *testing.T) {
+	lane.Integration(t)
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "usage"))
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +83,7 @@ func TestSinkLosesNothingOverARestart(t *testing.T) {
 }
 
 func TestCursorIsRead(t *testing.T) {
+	lane.Integration(t)
 	path := filepath.Join(t.TempDir(), "cursor")
 	for text, want := range map[string]uint64{"12\n": 12, "-1": 0, "x": 0, "99999999999999999999": 0} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

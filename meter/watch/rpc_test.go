@@ -124,7 +124,7 @@ func (h *house) watch(req *cretov1.WatchRequest) (messages func(n int) []string)
 			case err := <-ended:
 				ended <- err
 				h.T.Fatalf("stream ended after %q: %v", out, err)
-			case <-time.After(10 * time.Second):
+			case <-time.After(time.Minute):
 				h.T.Fatalf("got %q, want %d messages", out, n)
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/schema"
 	"github.com/cedar-policy/cedar-go/x/exp/schema/validate"
 	exptypes "github.com/cedar-policy/cedar-go/x/exp/types"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/shared"
 	"github.com/google/go-cmp/cmp"
 )
@@ -167,27 +168,19 @@ func TestCedarIntegrationSuite(t *testing.T) {
 	}
 }
 
-// skipOutsideCI skips a test that lacks something which CI has.
-func skipOutsideCI(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf(format, args...)
-	}
-	t.Skipf(format, args...)
-}
-
 // Cedar's fuzz corpus, which its Go module ships: what the slice of a set
 // says equals what the whole set says and what the reference says. One file
 // in four by default; CRETO_CEDAR_CORPUS=all runs the 62,000 requests of all
 // 7,750.
 func TestIdentity29SlicingOracleCorpus(t *testing.T) {
+	lane.Volume(t)
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/cedar-policy/cedar-go").Output()
 	if err != nil {
-		skipOutsideCI(t, "the module cache is not reachable through the go command: %v", err)
+		lane.Missing(t, "the module cache is not reachable through the go command: %v", err)
 	}
 	f, err := os.Open(filepath.Join(strings.TrimSpace(string(out)), "corpus-tests.tar.gz"))
 	if err != nil {
-		skipOutsideCI(t, "cedar-go is here without its corpus: %v", err)
+		lane.Missing(t, "cedar-go is here without its corpus: %v", err)
 	}
 	defer f.Close()
 	files := untar(t, f)
@@ -251,6 +244,7 @@ func untar(t *testing.T, r io.Reader) map[string][]byte {
 // Random bundles and requests over every form of scope: the engine's slices
 // equal the whole sets.
 func TestIdentity29SlicingOracleRandom(t *testing.T) {
+	lane.Volume(t)
 	rng := rand.New(rand.NewPCG(29, 1))
 	pick := func(l ...string) string { return l[rng.IntN(len(l))] }
 	principals := []string{"", "", ` == Agent::"a1"`, ` == Human::"h1"`, ` == Service::"a1"`, " is Agent", " is Human", ` in Group::"g1"`, ` in Agent::"a1"`, ` is Agent in Group::"g2"`}
@@ -258,9 +252,6 @@ func TestIdentity29SlicingOracleRandom(t *testing.T) {
 	resources := []string{"", ` == Account::"x"`, ` == Resource::"x"`, ` in Account::"top"`, ` in Account::"mid"`, " is Account", " is Resource", ` is Account in Account::"top"`, ` in Account::"x"`}
 	conditions := []string{"", "", ` when { context.n > 5 }`, ` when { context.absent > 5 }`, ` unless { context has n }`, ` when { context.n + 9223372036854775807 > 0 }`}
 	requests := 100_000
-	if testing.Short() {
-		requests = 5_000
-	}
 	const perBundle = 500
 	outcomes := map[bool]int{}
 	for range requests / perBundle {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func unhex(t testing.TB, s string) []byte {
@@ -283,6 +285,15 @@ func TestUnmarshalMax(t *testing.T) {
 
 // TestHostileShapes: what an input claims costs nothing; what it nests ends early.
 func TestHostileShapes(t *testing.T) {
+	testHostileShapes(t, false)
+}
+
+func TestHostileShapesLatency(t *testing.T) {
+	lane.Long(t)
+	testHostileShapes(t, true)
+}
+
+func testHostileShapes(t *testing.T, checkLatency bool) {
 	var anyV any
 	var list []inner
 	for name, c := range map[string]struct {
@@ -305,7 +316,7 @@ func TestHostileShapes(t *testing.T) {
 			}
 			best = min(best, time.Since(start))
 		}
-		if best > time.Millisecond {
+		if checkLatency && best > time.Millisecond {
 			t.Errorf("%s: refused in %v, want < 1 ms", name, best)
 		}
 		var before, after runtime.MemStats

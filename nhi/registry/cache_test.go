@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestCachesAgreeWithState(t *testing.T) {
@@ -89,6 +90,7 @@ func TestCacheAtOlderPositions(t *testing.T) {
 }
 
 func TestCacheIsBounded(t *testing.T) {
+	lane.Volume(t)
 	c := newCache[int](64)
 	at := Position{Slot: 1}
 	for i := range 10_000 {

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // accounts of the property tests: a tree in which i's parent is i/2, root 1.
@@ -171,6 +172,7 @@ func naive(c *Chain, r Request) bool {
 // A chain never allows what any link above refuses, and resolving it from what
 // was recorded gives what registering it gave.
 func TestChainsOnlyNarrow(t *testing.T) {
+	lane.Volume(t)
 	rapid.Check(t, func(t *rapid.T) {
 		c, vias := drawChain(t)
 		var again *Chain
@@ -196,6 +198,7 @@ func TestChainsOnlyNarrow(t *testing.T) {
 
 // Any one widening of a link that is otherwise accepted is refused.
 func TestAnyWideningIsRefused(t *testing.T) {
+	lane.Volume(t)
 	widenings := []struct {
 		name  string
 		widen func(t *rapid.T, c *Chain, l *Link) bool // false: does not apply

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The tests of this file are named after the acceptance scenarios of identity.
@@ -288,6 +289,15 @@ func TestIdentity09NonCanonicalLink(t *testing.T) {
 
 // Oversized, deep and numerous are refused quickly and cheaply.
 func TestIdentity10HugeLink(t *testing.T) {
+	testHugeLink(t, false)
+}
+
+func TestHugeLinkLatency(t *testing.T) {
+	lane.Long(t)
+	testHugeLink(t, true)
+}
+
+func testHugeLink(t *testing.T, checkLatency bool) {
 	scopes := append([]byte{0xb3}, 14)
 	scopes = append(scopes, 0x9a, 0x00, 0x0f, 0x42, 0x40) // array of 10^6 elements
 	for name, body := range map[string][]byte{
@@ -310,7 +320,7 @@ func TestIdentity10HugeLink(t *testing.T) {
 			if grown := after.TotalAlloc - before.TotalAlloc; grown > 1<<20 {
 				t.Errorf("allocated %d bytes", grown)
 			}
-			if took > 50*time.Millisecond { // expected well below 1 ms; the margin is for a busy machine
+			if checkLatency && took > 50*time.Millisecond { // expected well below 1 ms; the margin is for a busy machine
 				t.Errorf("took %v", took)
 			}
 		})

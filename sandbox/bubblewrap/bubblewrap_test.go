@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/sandbox/backend"
 	"github.com/creto-systems/creto/sandbox/backend/backendtest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // cgroups reports whether control groups can be made here.
@@ -26,7 +27,11 @@ func cgroups(t *testing.T) bool {
 	return true
 }
 
-func TestBackend(t *testing.T) { backendtest.Suite(t, New(Config{}), cgroups(t)) }
+func TestBackend(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
+	backendtest.Suite(t, New(Config{}), cgroups(t))
+}
 
 func TestBackendWithoutControlGroups(t *testing.T) {
 	backendtest.Suite(t, New(Config{NoCgroup: true}), false)
@@ -40,8 +45,10 @@ func TestProbeSaysWhatIsMissing(t *testing.T) {
 
 // Places of the node have user ids of their own, so that one run cannot reach another's processes or use up its limits.
 func TestPlacesHaveTheirOwnUserIDs(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	if os.Geteuid() != 0 {
-		t.Skip("needs root: without it all runs are the node's own user")
+		lane.Missing(t, "needs root: without it all runs are the node's own user")
 	}
 	b := New(Config{})
 	backendtest.Ready(t, b)
@@ -56,7 +63,7 @@ func TestPlacesHaveTheirOwnUserIDs(t *testing.T) {
 			done <- err
 		}()
 	}
-	for deadline := time.Now().Add(10 * time.Second); countProcesses(DefaultUIDBase) < 4 || countProcesses(DefaultUIDBase+1) < 4; {
+	for deadline := time.Now().Add(time.Minute); countProcesses(DefaultUIDBase) < 4 || countProcesses(DefaultUIDBase+1) < 4; {
 		if time.Now().After(deadline) {
 			t.Error("the two runs have not two user ids on the host")
 			break
@@ -68,4 +75,9 @@ func TestPlacesHaveTheirOwnUserIDs(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestKillLatency(t *testing.T) {
+	lane.Long(t)
+	backendtest.KillLatency(t, New(Config{}))
 }

@@ -5,7 +5,6 @@ package node
 import (
 	"crypto/sha256"
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -16,10 +15,13 @@ import (
 	"github.com/creto-systems/creto/sandbox/bubblewrap"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/oci"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The whole path with whatever isolates here: claim, allocation, run, report, usage, output, proof.
 func TestRealSandboxes(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	var works []backend.Backend
 	for _, b := range []backend.Backend{bubblewrap.New(bubblewrap.Config{}), oci.New(oci.Config{})} {
 		if err := b.Probe(t.Context()); err != nil {
@@ -29,10 +31,7 @@ func TestRealSandboxes(t *testing.T) {
 		works = append(works, b)
 	}
 	if len(works) == 0 {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("neither bubblewrap nor runc works here")
-		}
-		t.Skip("neither bubblewrap nor runc works here")
+		lane.Missing(t, "neither bubblewrap nor runc works here")
 	}
 	rootfs, program := backendtest.Build(t, "github.com/creto-systems/creto/sandbox/hello")
 	want, err := backend.HashRootfs(rootfs)

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // spine serves the heads of a test ledger, as far as it pretends to have come.
@@ -193,21 +194,23 @@ func (r *run) fault(want HeadFault, exit int) {
 	if got != exit {
 		r.t.Errorf("verification of the evidence: got exit code %d, want %d", got, exit)
 	}
-	if got := verifyInPython(r.t, file, sealed(r.t, 0, false).Trust()); got != exit {
-		r.t.Errorf("verification of the evidence in Python: got exit code %d, want %d", got, exit)
-	}
+	verifyInPython(r.t, file, sealed(r.t, 0, false).Trust(), exit)
 }
 
-// verifyInPython returns the exit code of sdk/python for a file.
-func verifyInPython(t *testing.T, file string, trust []byte) int {
+// verifyInPython checks the exit code of sdk/python for a file. It uses a subtest, so that the
+// caller continues without Python.
+func verifyInPython(t *testing.T, file string, trust []byte, want int) {
 	t.Helper()
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("python3 is absent")
+	t.Run("python", func(t *testing.T) {
+		if got := pythonExitCode(t, file, trust); got != want {
+			t.Errorf("%s: got exit code %d, want %d", file, got, want)
 		}
-		t.Skip("python3 is absent: the second verifier was not asked")
-	}
+	})
+}
+
+func pythonExitCode(t *testing.T, file string, trust []byte) int {
+	t.Helper()
+	python := lane.Program(t, "python3")
 	path := filepath.Join(t.TempDir(), "trust.txt")
 	if err := os.WriteFile(path, trust, 0o600); err != nil {
 		t.Fatal(err)

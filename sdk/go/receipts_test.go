@@ -239,9 +239,7 @@ func TestWithheldLeaf(t *testing.T) {
 		if r.Kind == verify.KindCompleteness && r.Period.EndLeaf > missing.Index {
 			t.Errorf("the file has %d leaves, and so the promised one", r.Period.EndLeaf)
 		}
-		if got := verifyInPython(t, name, p.Trust()); got != 0 {
-			t.Errorf("%s in Python: got exit code %d", name, got)
-		}
+		verifyInPython(t, name, p.Trust(), 0)
 	}
 
 	// A cluster that gives no such log, or one of another time, or one that does not verify, is late and no more.

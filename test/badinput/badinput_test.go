@@ -27,6 +27,7 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // house is a cluster with a tenant, an agent that works and others that may not.
@@ -185,6 +186,7 @@ func withUnknownKey(p []byte) []byte {
 
 // TestBadInput goes through leader and followers alike.
 func TestBadInput(t *testing.T) {
+	lane.E2E(t)
 	h := newHouse(t)
 	first := h.usage(h.agent, 5)
 	resp, err := h.submit(0, h.tenant.ID, first)

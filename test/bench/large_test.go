@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestMain(m *testing.M) {
@@ -22,6 +24,7 @@ func TestMain(m *testing.M) {
 // TestLargeLedger runs the part large with 3,000 events: that the fill is accepted, and that another process finds, proves and replays
 // what a crash has left.
 func TestLargeLedger(t *testing.T) {
+	lane.Volume(t)
 	var out bytes.Buffer
 	b := &bench{out: &out}
 	if err := b.grow(t, t.TempDir(), 3_000); err != nil {

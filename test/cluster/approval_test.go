@@ -12,11 +12,13 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestOneClaimWins: many requests are approved, the leader is killed, and for each the claim is tried many times at once, with
 // ids of their own, through every node. Exactly one of them is accepted, and the quota is reserved once.
 func TestOneClaimWins(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	tenant := h.tenant()
 	l := h.load(tenant, 2)

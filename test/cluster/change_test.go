@@ -14,11 +14,13 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestRaft16ReplaceNode: a node is lost with its disk under load; it is removed, and another joins with an empty one, reads the whole
 // log, gets a vote, and counts: with one of the old nodes down as well, writes go on.
 func TestRaft16ReplaceNode(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	l := h.load(h.tenant(), 4)
 	h.more(l, 100, 30*time.Second)
@@ -64,6 +66,7 @@ func TestRaft16ReplaceNode(t *testing.T) {
 // the leader killed in between. Whatever stands before the revocation's leaf may be accepted; nothing behind it is, whoever was
 // told what in which order.
 func TestRevocationRacesWithUse(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	tenant := h.tenant()
 	account, err := tenant.Account(t.Context(), "tok", 1<<40)

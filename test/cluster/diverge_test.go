@@ -19,11 +19,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestRaft14DifferingStateHalts: one node's store says something else than its log, by a bit in a counter. At the next seal it
 // is contradicted, says in the system log what it has computed, stops, and does not start again; the others go on.
 func TestRaft14DifferingStateHalts(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	h.expected = []string{"a node signed another head", "this node's state is not the quorum's", "evidence against a node written"}
 	leader, err := h.Leader(t.Context())

@@ -7,10 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestRaft01KillLeaderThenAll: kill -9 of the leader under load, its return, and kill -9 of all three at once.
 func TestRaft01KillLeaderThenAll(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	l := h.load(h.tenant(), 6)
 	h.load(h.tenant(), 2) // another tenant, so that isolation is there to be broken
@@ -42,6 +45,7 @@ func TestRaft01KillLeaderThenAll(t *testing.T) {
 // TestPartition: the leader cut off from both others while clients go on on both sides, then one that hears nobody and is
 // heard, then one that is heard by nobody.
 func TestPartition(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Proxies: true})
 	tenant := h.tenant()
 	l := h.load(tenant, 4)
@@ -83,6 +87,7 @@ func TestPartition(t *testing.T) {
 // TestRaft04PausedLeader: a leader that stops in its tracks and comes back believing it leads. What it tells its clients then must
 // be true.
 func TestRaft04PausedLeader(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	tenant := h.tenant()
 	l := h.load(tenant, 3)
@@ -106,6 +111,7 @@ func TestRaft04PausedLeader(t *testing.T) {
 // middle of a write, and that of another has lost its last record, as after one that took what was never synced. Both come
 // back, and nothing that was acknowledged is missing anywhere.
 func TestTornTail(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	l := h.load(h.tenant(), 4)
 	h.more(l, 150, 30*time.Second)

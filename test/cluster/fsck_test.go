@@ -20,11 +20,13 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestOutsidersAcceptEveryNode: programs that know nothing of Creto read the tenant's log and the spine from each of three
 // nodes, at the size they have, and accept them; through a proxy that flips one bit of a tile they do not.
 func TestOutsidersAcceptEveryNode(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	tenant := h.tenant()
 	l := h.load(tenant, 6)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -24,6 +25,10 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	flag.Parse()
+	if testing.Short() { // no unit test needs the binary
+		return m.Run()
+	}
 	dir, err := os.MkdirTemp("", "creto-test-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -49,9 +54,8 @@ type harness struct {
 	marks   map[int]publish.Height // by node, when it was last stopped for another version
 }
 
-// Writes must resume this soon after a leader is lost. The design asks for 3 s on an idle machine, which the benchmark
-// measures; tests share two cores with other tests under the race detector.
-const resumeLimit = 20 * time.Second
+// resumeLimit ends a test whose writes never resume. The benchmark measures failover time.
+const resumeLimit = time.Minute
 
 func newHarness(t *testing.T, opt Options) *harness {
 	t.Helper()

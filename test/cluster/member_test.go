@@ -18,10 +18,12 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Raft 3: of five nodes two die for good. Writes go on, and every node that is left says that no more may fail.
 func TestRaft03TwoOfFiveDie(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Nodes: 5})
 	l := h.load(h.tenant(), 3)
 	h.more(l, 40, 60*time.Second)
@@ -62,6 +64,7 @@ var patient = datadir.RaftConfig{Heartbeat: 2 * time.Second, Election: 2 * time.
 
 // Raft 17: a node that was a member and whose disk is empty neither begins a cluster, nor joins, nor votes: it says why and ends.
 func TestRaft17EmptyDiskWithOldID(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Raft: patient})
 	l := h.load(h.tenant(), 2)
 	h.more(l, 20, 30*time.Second)
@@ -105,6 +108,7 @@ func TestRaft17EmptyDiskWithOldID(t *testing.T) {
 
 // A rolling restart, one drained node after the other, under load: no call of a client fails.
 func TestRollingRestartWithoutAFailedWrite(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Raft: patient})
 	l := h.load(h.tenant(), 6)
 	h.more(l, 100, 30*time.Second)
@@ -237,6 +241,7 @@ func (h *harness) transferred(slow int, kills int) (total, twice uint64) {
 // Raft 12, with processes: 64 MiB of state, the taking and the giving node killed in the middle of it. What had arrived is not sent
 // again, and the node ends up with what the others have.
 func TestRaft12TransferOfProcesses(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Edit: shortLogs(16 << 20)})
 	tenant := h.tenant()
 	lead, err := h.Leader(t.Context())
@@ -263,9 +268,7 @@ func TestRaft12TransferOfProcesses(t *testing.T) {
 
 // TestSoakTransfer is the same at 2 GiB, at the rate that nodes have by default.
 func TestSoakTransfer(t *testing.T) {
-	if os.Getenv("CRETO_SOAK") == "" {
-		t.Skip("make soak runs it")
-	}
+	lane.Long(t)
 	h := newHarness(t, Options{Edit: shortLogs(64 << 20)})
 	tenant := h.tenant()
 	lead, err := h.Leader(t.Context())
@@ -289,6 +292,7 @@ func TestSoakTransfer(t *testing.T) {
 // Fault 14: nodes join, get votes and are removed while the leader is killed and links are cut. Every change is there in the end, nothing
 // acknowledged is lost, and there are never two histories.
 func TestFault14MembershipUnderKillsAndCuts(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Proxies: true})
 	l := h.load(h.tenant(), 3)
 	h.more(l, 30, 60*time.Second)

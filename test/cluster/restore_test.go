@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // trust fetches a trust file through one node and writes it to a file as well.
@@ -48,6 +49,7 @@ func verifies(t *testing.T, what string, file []byte, trust *verify.Trust, want 
 // bytes, the new epoch's spine goes on from the old head and names it, what was proved before still verifies, and the old cluster's keys
 // count for nothing in it.
 func TestRaft33(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Admins: 2})
 	tenant := h.tenant()
 	l := h.load(tenant, 3)
@@ -232,6 +234,7 @@ func same(t *testing.T, x, y *ledger.Snapshot, b *backup.Backup) {
 // what it goes on from; one alone, or a log that has changed, is refused. Everything that was acknowledged is there, the evidence stands
 // in the system log with the uncertain tail, new nodes give it a quorum again, and no head that was ever shown is contradicted.
 func TestRaft34(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Admins: 2})
 	tenant := h.tenant()
 	l := h.load(tenant, 4)

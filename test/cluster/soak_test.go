@@ -5,10 +5,13 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestSoakFaults does one random thing after the other to a cluster under load, for as long as CRETO_SOAK says, and then looks.
 func TestSoakFaults(t *testing.T) {
+	lane.Long(t)
 	limit, err := time.ParseDuration(os.Getenv("CRETO_SOAK"))
 	if err != nil {
 		t.Skip("CRETO_SOAK is no duration; make soak sets it")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // clusterStatus is what `creto cluster status -o json` says of a cluster that is not well.
@@ -35,6 +36,7 @@ type clusterStatus struct {
 // `creto cluster status` tells an operator of a degraded cluster what is wrong, as text and as JSON, from every node that runs: how many
 // more nodes may fail, who does not answer and is how far behind, whose clock is not heard, until when the certificate lasts, and how much room the disk has.
 func TestStatusOfADegradedCluster(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{Edit: func(c *datadir.Config) { c.Time.MaxError = 20 * time.Millisecond }})
 	l := h.load(h.tenant(), 2)
 	h.more(l, 20, 30*time.Second)

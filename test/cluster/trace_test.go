@@ -26,6 +26,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const (
@@ -88,7 +89,9 @@ func recording(t *testing.T) []request {
 	}
 	f, err := os.Open(filepath.Join(dir, "azure-llm-code.csv"))
 	if errors.Is(err, os.ErrNotExist) {
-		t.Log("no recording in $CRETO_DATA or ../shared/data: the traffic is generated")
+		t.Run("recorded trace", func(t *testing.T) {
+			t.Skip("no trace in $CRETO_DATA or ../shared/data: using generated traffic")
+		})
 		rng, out := rand.New(rand.NewPCG(8, 8)), make([]request, 8819)
 		for i := range out {
 			out[i] = request{input: 3 + uint64(rng.ExpFloat64()*2000), output: 6 + uint64(rng.ExpFloat64()*rng.ExpFloat64()*30)}
@@ -152,6 +155,7 @@ func (a *tracer) ask(ctx context.Context, r request) error {
 // for all, while leaders are killed. The limit holds at every index, and the invoice is what the recording says of the requests that
 // were allowed.
 func TestTraceUnderOneLimit(t *testing.T) {
+	lane.E2E(t)
 	h := newHarness(t, Options{})
 	begun := time.Now()
 	rows := recording(t)

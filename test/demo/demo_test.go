@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // names are the humans of the demonstration. They stand nowhere but in this file and where the demonstration puts them.
@@ -65,6 +67,7 @@ func program(t *testing.T) string {
 }
 
 func TestDemo(t *testing.T) {
+	lane.E2E(t)
 	creto := program(t)
 	dir := filepath.Join(t.TempDir(), "out")
 	cmd := exec.CommandContext(t.Context(), creto, "demo", "--dir", dir, "--events", "900", "--human", names[0], "--human", names[1])
@@ -103,8 +106,8 @@ func TestDemo(t *testing.T) {
 	}
 	switch line := regexp.MustCompile(`a command ran under (bubblewrap|runc|oci) .*exit code 0`); {
 	case line.Match(out.Bytes()):
-	case bytes.Contains(out.Bytes(), []byte("LEFT OUT: ")) && os.Getenv("CI") != "true":
-		t.Log("neither bubblewrap nor runc is here: the sandbox was left out")
+	case bytes.Contains(out.Bytes(), []byte("LEFT OUT: ")):
+		t.Run("sandbox", func(t *testing.T) { lane.Missing(t, "neither bubblewrap nor runc works here") })
 	default:
 		t.Error("no command ran in a sandbox")
 	}
@@ -141,6 +144,7 @@ func TestLeakIsFound(t *testing.T) {
 }
 
 func TestRefuses(t *testing.T) {
+	lane.E2E(t)
 	creto := program(t)
 	foreign := t.TempDir()
 	keep := filepath.Join(foreign, "keep")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestMutationsNameExistingTests checks that each mutation's test pattern matches a test in its
@@ -57,10 +59,9 @@ func testNames(t *testing.T, dir string) []string {
 
 // TestEveryPlaceIsThere: code that has moved takes its mutation along.
 func TestEveryPlaceIsThere(t *testing.T) {
+	lane.E2E(t)
 	for _, tool := range []string{"bash", "perl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
+		lane.Program(t, tool)
 	}
 	if out, err := exec.CommandContext(t.Context(), "./mutate.sh", "--places").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -69,9 +70,8 @@ func TestEveryPlaceIsThere(t *testing.T) {
 
 // TestSoakMutations runs them all: several minutes.
 func TestSoakMutations(t *testing.T) {
-	if os.Getenv("CRETO_SOAK") == "" {
-		t.Skip("takes minutes; make soak runs it")
-	}
+	lane.Long(t)
+	t.Setenv(lane.Env, "") // the script runs tests of other lanes
 	out, err := exec.CommandContext(t.Context(), "./mutate.sh").CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // published publishes the newest seal of a fixture. It signs once for each size: the checkpoint is what a verifier starts
@@ -240,10 +241,8 @@ func fill(f *ledgertest.Fixture, tenant nhi.ID, by *ledgertest.Identity, n int) 
 // TestTlog13OutsidersAcceptTheLogAtExactSizes grows one tenant's log through the sizes at which tiles begin, fill and nest, and lets
 // both outside verifiers read it at each, and the spine beside it.
 func TestTlog13OutsidersAcceptTheLogAtExactSizes(t *testing.T) {
+	lane.Volume(t)
 	sizes := []int64{0, 1, 255, 256, 257, 65537}
-	if testing.Short() {
-		sizes = sizes[:5]
-	}
 	f := ledgertest.New(t, ledger.Kind{Name: "ping", Handler: ping{}})
 	site := newSite(t, f)
 	tenant, token := ledgertest.ID("filled tenant"), "token of the filled tenant"
@@ -293,9 +292,6 @@ func TestTlog13OutsidersAcceptTheLogAtExactSizes(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"/tile/0/000", "/tile/entries/000", "/tile/1/000"} {
-		if testing.Short() && path == "/tile/1/000" {
-			continue
-		}
 		t.Run("tampered"+path, func(t *testing.T) {
 			site.tamper = at(path)
 			defer func() { site.tamper = nil }()
@@ -314,6 +310,7 @@ func TestTlog13OutsidersAcceptTheLogAtExactSizes(t *testing.T) {
 
 // TestOutsidersAcceptALongSpine seals until the spine's own tiles nest.
 func TestOutsidersAcceptALongSpine(t *testing.T) {
+	lane.Volume(t)
 	f := ledgertest.New(t)
 	site := newSite(t, f)
 	origin := verify.SpineOrigin(ledgertest.Cluster)
@@ -348,6 +345,7 @@ func TestOutsidersAcceptALongSpine(t *testing.T) {
 // TestTlog25ExitDrill takes everything that a log serves into a directory, ends the cluster, and reads it from a plain file
 // server: outside verifiers accept it, and so do files that were exported before.
 func TestTlog25ExitDrill(t *testing.T) {
+	lane.Volume(t)
 	f := ledgertest.New(t, ledger.Kind{Name: "ping", Handler: ping{}})
 	site := newSite(t, f)
 	tenant, token := ledgertest.ID("filled tenant"), "token of the filled tenant"

@@ -7,10 +7,12 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A checker that goes on reads what is new, on whichever replica, and notices a replica whose past is another one.
 func TestContinueReadsWhatIsNew(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	w.busy()
 	var k Checker
@@ -45,6 +47,7 @@ func TestContinueReadsWhatIsNew(t *testing.T) {
 }
 
 func TestContinueFinds(t *testing.T) {
+	lane.Volume(t)
 	wrong := false
 	for _, c := range []struct {
 		name, want string
@@ -87,6 +90,7 @@ func TestContinueFinds(t *testing.T) {
 
 // A replica of which an earlier leaf was another one has another root there.
 func TestContinueFindsAnotherPast(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	w.use(100, 0, 0)
 	l := w.Open(w.config())

@@ -8,10 +8,12 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Usage under ids of other systems counts in the same quotas as any other, whether anybody knows the id or not.
 func TestExternalUsageCountsInQuotas(t *testing.T) {
+	lane.Volume(t)
 	w := newWorldAt(t, ledger.SupportedLevel, nil)
 	w.Accepted(w.submit(w.Event(w.Authority, kind.Set, kind.QuotaBody{Account: w.Tenant, Meter: "req", Period: kind.Total, Limit: 10, Mode: kind.Block})))
 	id := kind.External(w.Tenant, kind.ExternalSubscription, "sub_1")

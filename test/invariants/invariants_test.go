@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // world is a ledger with every domain on it, something to charge, and the promises its submissions led to.
@@ -142,6 +143,7 @@ func (w *world) check(more ...Replica) (Report, error) {
 }
 
 func TestASoundLedgerHolds(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	w.busy()
 	// A replica that is behind, and one that is not.
@@ -189,6 +191,7 @@ func (w *world) replica(name string, l *ledger.Log) Replica {
 
 // TestEachCheckerFinds shows that a checker fails on what it is there for.
 func TestEachCheckerFinds(t *testing.T) {
+	lane.Volume(t)
 	// A handler that is wrong in the same way on every node, and when it is.
 	counters := func(fn func(key, value []byte) []byte) func(ledger.View, *ledger.Event, *ledger.Decision) {
 		return func(v ledger.View, ev *ledger.Event, d *ledger.Decision) {
@@ -255,6 +258,7 @@ func TestEachCheckerFinds(t *testing.T) {
 
 // TestReplicasThatDecideDifferentlyAreFound: one replica's handler writes something of its own.
 func TestReplicasThatDecideDifferentlyAreFound(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	w.busy()
 	cfg := w.config()
@@ -281,6 +285,7 @@ func TestReplicasThatDecideDifferentlyAreFound(t *testing.T) {
 
 // TestForkIsFound: two logs that share a beginning and then went different ways.
 func TestForkIsFound(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	w.use(100, 0, 0)
 	l := w.Open(w.config())

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // keeper acts in a development cluster and keeps what was promised.
@@ -93,6 +94,7 @@ func (k *keeper) restart(i int) {
 // Leaves are pruned, held and erased while events go on and every node is stopped and started, the leader first: what is left holds
 // against everything that was promised, on every node, and a replay of the Raft log comes to the same rows.
 func TestPrunedLogsUnderFaults(t *testing.T) {
+	lane.Volume(t)
 	dir := t.TempDir()
 	d, err := node.StartDev(context.WithoutCancel(t.Context()), node.DevConfig{Dir: dir, Version: "test"})
 	if err != nil {
@@ -248,6 +250,7 @@ func TestPrunedLogsUnderFaults(t *testing.T) {
 
 // A checker of pruning that has no teeth would pass over a leaf that went without an act, and an act without leaves.
 func TestPrunedLeavesNeedAnAct(t *testing.T) {
+	lane.Volume(t)
 	payload := func(b ledger.PrunedBody) []byte { return canon.MustMarshal(b) }
 	for name, tt := range map[string]struct {
 		gone []uint64

@@ -12,10 +12,12 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	okind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Whatever is done to quotas and to the tree, the leaves give the counters.
 func TestGovernedQuotasHold(t *testing.T) {
+	lane.Volume(t)
 	w := newWorldAt(t, 2, nil)
 	admit := func(name string, body any) {
 		t.Helper()

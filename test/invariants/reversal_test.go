@@ -7,9 +7,11 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestReversalsAreChecked(t *testing.T) {
+	lane.Volume(t)
 	for name, bug := range map[string]func(*ledger.Decision){
 		"sound":            func(*ledger.Decision) {},
 		"returns nothing":  func(d *ledger.Decision) { d.Writes = nil },

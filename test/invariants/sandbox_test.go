@@ -12,10 +12,12 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/sandbox"
 	skind "github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Claims hold room as leases: until their usage is counted, they end without a run, or somebody writes it off.
 func TestSandboxClaimsHoldRoom(t *testing.T) {
+	lane.Volume(t)
 	w := newWorld(t, nil)
 	for _, m := range []string{skind.MeterCPU, skind.MeterWall} {
 		w.Accepted(w.submit(w.Event(w.Authority, kind.Set, kind.QuotaBody{

@@ -15,12 +15,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestAlertDrills goes through the alerts that no other test makes fire and end, each with a fault of its own, on a cluster of its own. It takes
 // twenty minutes, so `make drills` runs it. Of each alert the last drill that held is kept in docs/transcripts/drills.txt, which TestKeptDrills
 // holds against the rules and the pages. CRETO_DRILLS names alerts, or is "all".
 func TestAlertDrills(t *testing.T) {
+	lane.Long(t)
 	wanted := os.Getenv("CRETO_DRILLS")
 	if wanted == "" {
 		t.Skip("make drills runs it")

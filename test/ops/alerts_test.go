@@ -16,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // configure changes a setting in the node.yaml of every node, and restarts one after the other.
@@ -54,6 +55,7 @@ func configure(t *testing.T, d *node.Dev, name string, value any) {
 // The page pushback: a tenant sends more than limits.tenant lets it; when the bound is raised, as the page says, nobody is turned away.
 // The page files-run-out: the process has opened more than four fifths of the files that it may; when the limit is raised, it has not.
 func TestDrillPushbackAndFiles(t *testing.T) {
+	lane.System(t)
 	d := startDev(t, node.DevConfig{})
 	p := startPrometheus(t, d.Servers())
 	stop := load(t, d)

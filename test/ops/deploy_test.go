@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const rulesFile = "deploy/prometheus/creto.rules.yaml"
@@ -49,17 +51,8 @@ func tool(t *testing.T, name, pkg string) string {
 	if err == nil {
 		return path
 	}
-	lacking(t, "%s is missing: .ci/run installs Debian's package %s", name, pkg)
+	lane.Missing(t, "%s is missing: .ci/run installs Debian's package %s", name, pkg)
 	return ""
-}
-
-// lacking skips a test for want of something that the machine has not; in CI it fails, since .ci/run sees to it that the machine has.
-func lacking(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf(format, args...)
-	}
-	t.Skipf(format, args...)
 }
 
 func run(t *testing.T, dir, name string, args ...string) string {
@@ -78,6 +71,7 @@ var ruleTests = []string{"creto.rules_test.yaml", "creto.rules_days_test.yaml"}
 
 // promtool accepts the rules and the configuration, and the rules' unit tests pass.
 func TestRulesUnderPromtool(t *testing.T) {
+	lane.System(t)
 	promtool := tool(t, "promtool", "prometheus")
 	run(t, "deploy/prometheus", promtool, "check", "rules", "creto.rules.yaml")
 	run(t, "deploy/prometheus", promtool, "check", "config", "--syntax-only", "prometheus.yaml")
@@ -263,6 +257,7 @@ func hasTest(t *testing.T, dir, name string) bool {
 
 // systemd accepts the unit, and it restarts nothing that a restart does not mend.
 func TestUnit(t *testing.T) {
+	lane.System(t)
 	unit := read(t, "deploy/systemd/creto.service")
 	for _, want := range []string{
 		"ExecStart=/usr/local/bin/creto server --dir /var/lib/creto", "RestartPreventExitStatus=1 72 73", "Restart=on-failure", "User=creto", "StateDirectoryMode=0700",

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // value is a metric without labels of a node.
@@ -46,6 +47,7 @@ func spend(t *testing.T, a *creto.Agent, meter string) error {
 // The pages node-down, no-node-to-spare, node-not-ready and no-leader, in that order: one node ends, then a second one; what the
 // pages say to look at shows it; starting the nodes again, as they say, ends it, and what was acknowledged is there.
 func TestDrillMajorityDown(t *testing.T) {
+	lane.Integration(t)
 	d := startDev(t, node.DevConfig{})
 	all := d.Servers()
 	var addrs []string
@@ -117,6 +119,7 @@ func TestDrillMajorityDown(t *testing.T) {
 // The page leader-changes: handing over moves the counter that the alert looks at, and submissions go on; what
 // submissions cost is in the histogram that submit-slow looks at.
 func TestDrillLeaderChanges(t *testing.T) {
+	lane.Integration(t)
 	d := startDev(t, node.DevConfig{})
 	var addrs []string
 	for _, s := range d.Servers() {
@@ -151,6 +154,7 @@ func TestDrillLeaderChanges(t *testing.T) {
 // The page certificate-expires: the SVID is replaced by hand from the CA's directory, while the node is down, and what the alert
 // looks at moves.
 func TestDrillCertificate(t *testing.T) {
+	lane.Integration(t)
 	d := startDev(t, node.DevConfig{Nodes: 1})
 	before := value(t, d.Servers()[0], "creto_svid_expires_seconds")
 	if left := time.Until(time.Unix(int64(before), 0)); left < 7*24*time.Hour {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // metricRow is | `name` | type | unit | labels | meaning |.
@@ -42,6 +43,7 @@ func documentedMetrics(t *testing.T) map[string]documented {
 
 // Every metric that a node of a cluster gives stands in docs/reference/metrics.md with its type and labels, and every one that stands there is given.
 func TestMetricsAreDocumented(t *testing.T) {
+	lane.Integration(t)
 	d := startDev(t, node.DevConfig{})
 	for _, s := range d.Servers() {
 		service(t, d, client(t, d, d.ReadToken, s.GRPCAddr()))

@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // clusterName is the label that the scraped nodes get; Grafana's $cluster.
@@ -212,6 +213,7 @@ var neverHere = map[string]string{}
 // dashboard and every rule: each panel shows series, each rule is evaluated without an error on metrics that are there, and on a
 // cluster that is well no alert is firing or pending.
 func TestDashboardAndRulesOnACluster(t *testing.T) {
+	lane.System(t)
 	d := startDev(t, node.DevConfig{})
 	p := startPrometheus(t, d.Servers())
 	stop := load(t, d)

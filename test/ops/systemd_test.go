@@ -21,6 +21,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 var readmeCommands = regexp.MustCompile("(?s)```text\n(useradd.*?)```")
@@ -28,6 +29,7 @@ var readmeCommands = regexp.MustCompile("(?s)```text\n(useradd.*?)```")
 // The unit under a real systemd: process 1 of a container of namespaces, in which the commands of deploy/README.md are run as they stand
 // there, and three nodes are started, killed, hung, restarted and stopped.
 func TestUnitUnderSystemd(t *testing.T) {
+	lane.System(t)
 	transcript, _ := underSystemd(t, machine{script: "drive.sh"})
 	t.Logf("%d things held", strings.Count(transcript, "\n  ok  "))
 }
@@ -40,6 +42,7 @@ var notRun = map[string]string{
 // The runbooks, gone through: faults in a cluster under systemd make alerts of a Prometheus fire, the commands of the pages are run as they
 // stand there, and the alerts end. Every command of a page for creto, systemctl, journalctl, df and du is run.
 func TestRunbooksUnderSystemd(t *testing.T) {
+	lane.System(t)
 	tool(t, "prometheus", "prometheus")
 	transcript, share := underSystemd(t, machine{script: "drill.sh"})
 	b, err := os.ReadFile(filepath.Join(share, "ran"))
@@ -121,7 +124,7 @@ func underSystemd(t *testing.T, m machine) (transcript, share string) {
 	t.Helper()
 	const systemd = "/lib/systemd/systemd"
 	if os.Getuid() != 0 {
-		lacking(t, "it needs root to make the container")
+		lane.Missing(t, "it needs root to make the container")
 	}
 	for name, pkg := range map[string]string{
 		"unshare": "util-linux", "nsenter": "util-linux", "pivot_root": "util-linux", "systemctl": "systemd", "journalctl": "systemd", "python3": "python3", "ip": "iproute2",
@@ -129,10 +132,10 @@ func underSystemd(t *testing.T, m machine) (transcript, share string) {
 		tool(t, name, pkg)
 	}
 	if _, err := os.Stat(systemd); err != nil {
-		lacking(t, "there is no systemd: %v", err)
+		lane.Missing(t, "there is no systemd: %v", err)
 	}
 	if b, err := os.ReadFile("/proc/filesystems"); err != nil || !strings.Contains(string(b), "cgroup2") {
-		lacking(t, "the kernel has no cgroup2")
+		lane.Missing(t, "the kernel has no cgroup2")
 	}
 	commands := readmeCommands.FindStringSubmatch(read(t, "deploy/README.md"))
 	if commands == nil {

@@ -11,10 +11,13 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestPlatforms type-checks the program for every platform but linux/amd64, for which the other tests compile it.
 func TestPlatforms(t *testing.T) {
+	lane.Volume(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all that is read stays
 	c := newChecker()
 	for _, platform := range []string{"linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"} {
@@ -32,6 +35,7 @@ func TestPlatforms(t *testing.T) {
 
 // TestFindsWhatAPlatformLacks holds the check against programs that only Unix can run.
 func TestFindsWhatAPlatformLacks(t *testing.T) {
+	lane.Volume(t)
 	c := newChecker()
 	for _, program := range []string{"unixonly", "unixfile"} {
 		if _, errs := c.check(t, "darwin/arm64", "./testdata/"+program); len(errs) != 0 {

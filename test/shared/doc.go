@@ -2,6 +2,6 @@
 // public conformance vectors and recorded traffic.
 //
 // The one call is [Dir]: tests ask for a folder by name and are skipped where it is absent,
-// so a clean clone tests what it holds; in CI an absent folder is a failure, so that a skip
-// can never pass for a result. The package never downloads anything.
+// so a clean clone tests what it holds. The gate lists those skips.
+// The package never downloads anything.
 package shared

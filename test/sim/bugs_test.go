@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // within is how many seeds may pass before a planted bug is found: most are by the third, and one that needs luck was once missed by twelve.
@@ -11,6 +13,7 @@ const within = 48
 
 // TestPlantedBugsAreFound: a simulator that finds nothing has shown nothing until it finds what is there.
 func TestPlantedBugsAreFound(t *testing.T) {
+	lane.Volume(t)
 	for _, name := range slices.Sorted(maps.Keys(Bugs)) {
 		t.Run(name, func(t *testing.T) {
 			if racing && Bugs[name].Faults == nil {

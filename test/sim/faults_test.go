@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	mkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // only runs short schedules of one row of the fault matrix. Whatever the row attacks is checked in every run.
@@ -39,7 +40,11 @@ func only(t *testing.T, row string, clocks bool, beside ...string) {
 	}
 }
 
-func TestFault01Kills(t *testing.T)               { only(t, "F1", false) }
+func TestFault01Kills(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F1", false)
+}
+
 func TestFault02PowerFailures(t *testing.T)       { only(t, "F2", false) }
 func TestFault03TornWrites(t *testing.T)          { only(t, "F3", false) }
 func TestFault04DiskErrors(t *testing.T)          { only(t, "F4", false) }
@@ -100,6 +105,7 @@ func (c *client) sign(t *testing.T, ev *nhi.Event) *nhi.Envelope {
 // An event's answer is lost with the leader that gave it. The same bytes, sent to whoever leads then, get the same leaf, and
 // there is one.
 func TestRaft20RetryAfterLostAnswer(t *testing.T) {
+	lane.Volume(t)
 	o := Run(t, Options{Seed: 20, Clients: 1, Script: func(w *World) {
 		for i := range 8 {
 			c := w.client(3000 + i)
@@ -146,6 +152,7 @@ func TestRaft20RetryAfterLostAnswer(t *testing.T) {
 
 // The same id with another body is a conflict, whoever leads meanwhile, and the answer names the first one's digest.
 func TestRaft21SameIDOtherBody(t *testing.T) {
+	lane.Volume(t)
 	o := Run(t, Options{Seed: 21, Clients: 1, Script: func(w *World) {
 		c := w.client(3000)
 		c.patient = true
@@ -182,6 +189,7 @@ func TestRaft21SameIDOtherBody(t *testing.T) {
 
 // A leader that can send and hears nothing gives up; whoever leads instead keeps leading, and every client's writes go on.
 func TestFault09DeafLeader(t *testing.T) {
+	lane.Volume(t)
 	o := Run(t, Options{Seed: 15, Script: func(w *World) {
 		w.pass(2 * time.Second)
 		old := w.leader()

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // seedDir keeps what once failed, each in a file named after its seed.
@@ -109,6 +110,7 @@ func same(a, b *Outcome) bool {
 }
 
 func TestKeptPlansAreRead(t *testing.T) {
+	lane.Volume(t)
 	o := Options{Seed: 5, Steps: 6}
 	k := kept{seed: 5, clocks: true, plan: o.plan(), note: "found\n\nsomething\n"}
 	dir := t.TempDir()
@@ -128,6 +130,7 @@ func TestKeptPlansAreRead(t *testing.T) {
 
 // A plan of which one fault alone breaks what is planted gets short.
 func TestFailingPlansGetShorter(t *testing.T) {
+	lane.Volume(t)
 	o := Bugs["disks lose what they have synced"]
 	o.Seed, o.Steps, o.Faults = 1, 8, []string{"F2 power of all", "F15 transfers", "F10 delay"}
 	out := Run(t, o)

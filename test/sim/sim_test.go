@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestMain lets the heap grow further between collections: runs are short, and what they leave is dropped as a whole. At the end
@@ -108,6 +110,7 @@ func seeds(t *testing.T) (from, to uint64) {
 // TestSim runs whole schedules, as many at a time as there are processors: each is one bubble, whose goroutines mostly wait for each
 // other.
 func TestSim(t *testing.T) {
+	lane.Volume(t)
 	from, to := seeds(t)
 	keep := ""
 	if os.Getenv("CRETO_SIM_SEEDS") != "" {
@@ -140,6 +143,7 @@ func TestSim(t *testing.T) {
 
 // TestKeptSeeds runs the plans that once failed, with the seeds that had drawn them.
 func TestKeptSeeds(t *testing.T) {
+	lane.Volume(t)
 	files, err := filepath.Glob(filepath.Join(seedDir, "*.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -163,6 +167,7 @@ const progress = 15 * time.Second
 
 // TestSoakSim goes on with ever new seeds for as long as CRETO_SOAK says.
 func TestSoakSim(t *testing.T) {
+	lane.Long(t)
 	d, err := time.ParseDuration(os.Getenv("CRETO_SOAK"))
 	if err != nil {
 		t.Skip("runs under make soak: CRETO_SOAK says for how long")

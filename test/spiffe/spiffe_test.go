@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const domain = "workload.test"
@@ -112,7 +113,7 @@ func (w *world) hear(ok bool) {
 			if (err == nil) == ok {
 				return
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(time.Minute):
 			w.Fatalf("heard nothing with ok %t", ok)
 		}
 	}
@@ -121,7 +122,7 @@ func (w *world) hear(ok bool) {
 // run opens the source and watches until the test ends.
 func (w *world) run() *spiffe.Source {
 	w.Helper()
-	ctx, cancel := context.WithTimeout(w.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
 	defer cancel()
 	s, err := w.w.Open(ctx)
 	if err != nil {
@@ -142,6 +143,7 @@ func (w *world) run() *spiffe.Source {
 // What the endpoint gives is taken up while it runs, and after it was away; what is not this process's, or hangs together with
 // nothing, is not.
 func TestWorkload(t *testing.T) {
+	lane.Integration(t)
 	w := newWorld(t)
 	first := w.svid(w.ca, node(1))
 	w.give(first, w.bundle(w.ca))
@@ -185,6 +187,7 @@ func TestWorkload(t *testing.T) {
 
 // A process that starts waits for an endpoint that is late, and not for ever.
 func TestWorkloadIsLate(t *testing.T) {
+	lane.Integration(t)
 	w := newWorld(t)
 	w.end.Stop()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -217,7 +220,7 @@ func shake(t *testing.T, server, client *spiffe.Source) (state tls.ConnectionSta
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	_, _ = a.SetDeadline(deadline), b.SetDeadline(deadline)
 	nodes := spiffe.AllowRoles(domain, spiffe.RoleNode)
 	sc, cc := tls.Server(a, spiffe.ServerTLS(server, nodes, true)), tls.Client(b, spiffe.ClientTLS(client, nodes))
@@ -239,6 +242,7 @@ func shake(t *testing.T, server, client *spiffe.Source) (state tls.ConnectionSta
 // While the endpoint is away everything goes on with what there is; when the bundle has expired nothing connects, in neither
 // direction, and connections that stand are good for nothing more; a new bundle opens everything again.
 func TestRaft32ExpiredBundleFailsClosed(t *testing.T) {
+	lane.Integration(t)
 	w := newWorld(t)
 	w.give(w.svid(w.ca, node(1)), w.bundle(w.ca))
 	s := w.run()

@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
 
@@ -166,6 +167,7 @@ func (p *party) witnessedFrom(least uint64) uint64 {
 // in proofs, that a trust file which asks for them refuses a checkpoint without them, that nothing waits for witnesses that are
 // not there, and that they go on where they were.
 func TestLitewitness(t *testing.T) {
+	lane.E2E(t)
 	a, b, c := newLitewitness(t, "witness.example/a"), newLitewitness(t, "witness.example/b"), newLitewitness(t, "witness.example/c")
 	p := newParty(t, a, b, c)
 	p.write() // no witness is there yet
@@ -235,6 +237,7 @@ func TestLitewitness(t *testing.T) {
 // file which wants two of three witnesses accepts at most one of the two, whatever three witnesses of which one lies do, and that
 // both together are evidence.
 func TestTlog08ForkedLogIsNotCosigned(t *testing.T) {
+	lane.E2E(t)
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)

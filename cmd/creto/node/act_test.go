@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // acts are the recorded calls of a method, as the system log has them.
@@ -59,6 +60,7 @@ func (c *cluster) acts(cc *grpc.ClientConn, method string) (out []ledger.ActBody
 // something says how, every one that has no signed event of its own is recorded, and without a quorum, when nothing can be
 // recorded, nothing is done.
 func TestEveryAdminActIsALeafFirst(t *testing.T) {
+	lane.Integration(t)
 	for method, r := range methods {
 		// All of a cluster's actions are for administrators and members to answer for, but looking at its status.
 		changes := strings.HasPrefix(string(r.action), "cluster.") && r.action != roles.ClusterStatus || method == cretov1.ClusterService_Join_FullMethodName
@@ -206,6 +208,7 @@ func backUp(ctx context.Context, cc *grpc.ClientConn) error {
 // No command administers beside the log: every kind whose name says so can be signed by somebody, stands in one table of the ledger,
 // and is refused from whoever may not, on the record.
 func TestEveryAdminKindIsHeldAgainstItsSigner(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	token, admin := c.dial(0, c.ReadToken, false), c.dial(0, "", true)
 	human, humanKey := c.register(token, registry.Human)
@@ -267,6 +270,7 @@ func TestEveryAdminKindIsHeldAgainstItsSigner(t *testing.T) {
 
 // Roles are granted on the log and hold from the next call on; who has lost one keeps no connection that it opened.
 func TestRolesAreGrantedOnTheLog(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	token := c.dial(0, c.ReadToken, false)
 	id, key := c.register(token, registry.Human)
@@ -327,6 +331,7 @@ func TestRolesAreGrantedOnTheLog(t *testing.T) {
 // Who runs the cluster sees that tenants have events and not what is in them; an admin that only audits changes nothing, not by
 // calls and not by signed events.
 func TestAdminRoles(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := c.dial(0, "", true)
 	events := cretov1.NewEventServiceClient(admin)

@@ -13,10 +13,12 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A new node at the address of a member is refused before it is in the log, where Raft's configuration would never take it.
 func TestAddressOfAMemberIsRefused(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := c.dial(0, "", true)
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)

@@ -10,10 +10,13 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The admin socket opens to its owner only: it has all rights and asks for no certificate.
 func TestAdminSocketIsItsOwners(t *testing.T) {
+	lane.System(t)
 	// Everybody may enter the directories above, so that it is the socket's own mode that decides.
 	dir, err := os.MkdirTemp("", "creto-admin-")
 	if err != nil {
@@ -38,10 +41,7 @@ func TestAdminSocketIsItsOwners(t *testing.T) {
 		_ = c.Close()
 	}
 	if os.Getuid() != 0 {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("only root can try as somebody else")
-		}
-		t.Skip("only root can try as somebody else")
+		lane.Missing(t, "only root can try as somebody else")
 	}
 	refused := make(chan error)
 	go func() {

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // try submits one event and returns what became of it.
@@ -53,6 +54,7 @@ func (c *cluster) delegate(cc *grpc.ClientConn, human nhi.ID, humanKey *nhi.Priv
 
 // One action through every room: policy, request, refused self-approval, vote, claim with quota reserved, second claim.
 func TestApproval(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(1, c.ReadToken, false)
 	alice, aliceKey := c.register(cc, registry.Human)

@@ -8,11 +8,13 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestLeaderThatLiesIsDisputed shows that an event which nobody signed, let in by a leader that does not verify signatures, is found
 // by followers, that a leaf voids it in the log of every node, and that the followers' statements say so.
 func TestLeaderThatLiesIsDisputed(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)

@@ -28,10 +28,12 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Who shows nothing is answered before its request is read, and holds few calls at once.
 func TestAnonymous(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, "", false)
 	for method, want := range map[string]codes.Code{
@@ -140,7 +142,7 @@ func TestListenerYields(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = conn.Close() })
-		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		if _, err := conn.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00")); err != nil {
 			t.Fatal(err)
 		}
@@ -203,6 +205,7 @@ func TestConnectionPrincipal(t *testing.T) {
 
 // A token that is removed ends what it has opened.
 func TestRemovedToken(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
@@ -234,6 +237,7 @@ func TestRemovedToken(t *testing.T) {
 
 // An admin whose identity is revoked administers no longer, whatever its certificate says.
 func TestRevokedAdmin(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := c.dial(0, "", true)
 	key, err := nhi.GenerateKey(rand.Reader)

@@ -25,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // collect collects from a node of a development cluster and returns the files of the archive, and all of it unpacked.
@@ -68,6 +69,7 @@ func collect(t *testing.T, cfg datadir.Config, log []byte) (*bundle.Manifest, ma
 // A bundle of a node that runs holds what helps, and none of: keys, tokens, names, what addenda and events say; not even what
 // somebody has written into the log.
 func TestBundleHoldsNoSecretsAndNoNames(t *testing.T) {
+	lane.Integration(t)
 	dir := filepath.Join(t.TempDir(), "ada-lovelace")
 	c := startDev(t, DevConfig{Dir: dir, Nodes: 1})
 	s := c.Servers()[0]
@@ -204,6 +206,7 @@ func serveOnce(s *Server, path string) int {
 
 // Without mutual TLS a ledger that is no test gives no stacks and no log.
 func TestDebugPagesNeedTLS(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	s := c.Servers()[0]
 	if code := serveOnce(s, "/debug/goroutines"); code != 200 {

@@ -8,17 +8,17 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestPublishedClients lets the clients that two products publish report usage here, and read it back. CRETO_NODE_MODULES names a folder that has them,
 // which `make` fills.
 func TestPublishedClients(t *testing.T) {
+	lane.System(t)
 	dir := os.Getenv("CRETO_NODE_MODULES")
 	if _, err := os.Stat(filepath.Join(dir, "node_modules")); dir == "" || err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("CRETO_NODE_MODULES names no folder with their clients")
-		}
-		t.Skip("CRETO_NODE_MODULES names no folder with their clients")
+		lane.Missing(t, "CRETO_NODE_MODULES names no folder with their clients")
 	}
 	s := openShop(t, DevConfig{Nodes: 1})
 	source, err := os.ReadFile("testdata/clients/clients.mjs")
@@ -61,12 +61,10 @@ func TestPublishedClients(t *testing.T) {
 // CRETO_SCHEMATHESIS_LONG (`make clients`) it asks many more, at random, with each kind of token. CRETO_SCHEMATHESIS names the folder with its packages,
 // which `make` fills.
 func TestSchemathesis(t *testing.T) {
+	lane.System(t)
 	packages := os.Getenv("CRETO_SCHEMATHESIS")
 	if _, err := os.Stat(filepath.Join(packages, "schemathesis")); packages == "" || err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("CRETO_SCHEMATHESIS names no folder with schemathesis")
-		}
-		t.Skip("CRETO_SCHEMATHESIS names no folder with schemathesis")
+		lane.Missing(t, "CRETO_SCHEMATHESIS names no folder with schemathesis")
 	}
 	s := openShop(t, DevConfig{Nodes: 1})
 	dir := t.TempDir()

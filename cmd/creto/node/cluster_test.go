@@ -34,6 +34,7 @@ import (
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // eventually waits for a condition that another goroutine brings about.
@@ -48,6 +49,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 
 // Every method of the API has a rule, and every rule a method.
 func TestMethodTable(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	registered := make(map[string]bool)
 	for service, info := range c.Servers()[0].grpc.GetServiceInfo() {
@@ -70,6 +72,7 @@ func TestMethodTable(t *testing.T) {
 // Whoever may not see a tenant gets, from every method that names one, byte for byte the answer of a tenant that does not
 // exist.
 func TestRaft30TenantIsolation(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	unknown := nhi.ID{1, 2, 3}
 	callers := map[string]*grpc.ClientConn{
@@ -141,7 +144,7 @@ func callAny(t *testing.T, cc *grpc.ClientConn, method string, tenant nhi.ID) er
 	if f := md.Input().Fields().ByName("tenant"); f != nil {
 		req.Set(f, protoreflect.ValueOfBytes(tenant[:]))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if !md.IsStreamingServer() && !md.IsStreamingClient() {
 		return cc.Invoke(ctx, method, req, dynamicpb.NewMessage(md.Output()))
@@ -188,6 +191,7 @@ func fill(m protoreflect.Message, depth int) {
 
 // A follower forwards writes, and a linearizable read on any node sees them at once.
 func TestForwardAndRead(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	var conns []*grpc.ClientConn
 	for i := range c.Servers() {
@@ -214,6 +218,7 @@ func TestForwardAndRead(t *testing.T) {
 
 // A stopped cluster begins again where it was, on other ports, and a stopped leader is replaced.
 func TestRestart(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	c := startDev(t, DevConfig{Dir: dir})
 	cc := c.dial(0, c.ReadToken, false)
@@ -247,6 +252,7 @@ func TestRestart(t *testing.T) {
 
 // A founder that has lost its Raft log must not vote as if it had never voted.
 func TestLostLog(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	c := startDev(t, DevConfig{Dir: dir, Nodes: 1})
 	if err := c.Close(); err != nil {
@@ -293,6 +299,7 @@ func (c *cluster) join(admin *grpc.ClientConn, j *JoinConfig) *JoinResult {
 
 // A node joins by a token, which works once; it replays the log, gets a vote and replaces a node that is lost.
 func TestJoinAndReplace(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	admin := c.dial(0, "", true)
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)
@@ -404,6 +411,7 @@ func TestJoinAndReplace(t *testing.T) {
 
 // The clock of a test ledger moves for all nodes, and timers follow it.
 func TestSetClock(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := cretov1.NewClusterServiceClient(c.dial(0, "", true))
 	before := c.Clock.Now()
@@ -423,6 +431,7 @@ func TestSetClock(t *testing.T) {
 
 // A sandbox node's SVID opens the sandbox stream and nothing that is for voters.
 func TestJoinSandbox(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := c.dial(0, "", true)
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)
@@ -481,7 +490,7 @@ func TestJoinSandbox(t *testing.T) {
 	// The peer listener does not let it in: TLS 1.3 tells the client with the first read.
 	conn, err := tls.Dial("tcp", c.Servers()[0].PeerAddr(), spiffe.ClientTLS(source, anybody))
 	if err == nil {
-		_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		if _, err = conn.Read(make([]byte, 1)); !isAlert(err) {
 			t.Errorf("peer listener: got %v, want the connection refused", err)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
 
@@ -166,6 +167,7 @@ func (c *cluster) usage(agent nhi.ID, n uint64) *nhi.Event {
 
 // A development cluster is ready soon because it waits for none of Raft's timers.
 func TestDevWaitsForNoTimer(t *testing.T) {
+	lane.Integration(t)
 	for _, nodes := range []int{1, 3} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -180,6 +182,7 @@ func TestDevWaitsForNoTimer(t *testing.T) {
 }
 
 func TestDev(t *testing.T) {
+	lane.Integration(t)
 	start := time.Now()
 	c := startDev(t, DevConfig{})
 	t.Logf("ready after %v", time.Since(start))
@@ -282,6 +285,7 @@ func (c *cluster) changeMember(ctx context.Context, req *cretov1.ChangeMemberReq
 }
 
 func TestDevSaysWhichPortIsTaken(t *testing.T) {
+	lane.Integration(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // documentedListeners are the listeners in the table of docs/reference/ports.md.
@@ -59,6 +60,7 @@ func documentedListeners(t *testing.T) (names []string) {
 // Whoever sends a byte now and then, at whatever stage of a connection, is cut off by every listener that docs/reference/ports.md names, and
 // who sends in time is served beside it.
 func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
+	lane.Integration(t)
 	s, made := startTLS(t)
 	admin, err := tls.LoadX509KeyPair(made.AdminSVID.Cert, made.AdminSVID.Key)
 	if err != nil {
@@ -159,6 +161,7 @@ func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
 // A request that is a byte larger than its method takes is refused, with a reason that programs can read, before anything is done;
 // its connection goes on.
 func TestGiantRequestsOnEveryMethod(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	admin := c.dial(0, "", true)
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)

@@ -15,10 +15,12 @@ import (
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // An agent's program decides by the tenant's policy, its chain and its quota without asking, until they change on the ledger.
 func TestEnforcerOnACluster(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(1, c.ReadToken, false)
 	human, humanKey := c.register(cc, registry.Human)

@@ -16,11 +16,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestErasedBytesLeaveEveryStore erases a name in a running cluster. Nobody asks the nodes to: the ciphertext and its wrapped
 // key go from the table files of all of them.
 func TestErasedBytesLeaveEveryStore(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(0, c.ReadToken, false)
 	name := nhi.Addendum{Salt: [16]byte{1}, Data: []byte("Ada Lovelace, who shall be forgotten")}
@@ -92,6 +94,7 @@ func TestErasedBytesLeaveEveryStore(t *testing.T) {
 // TestErasedBytesLeaveCopies shows that what is called purged lies in no copy of the state either: one that was made for another node, with
 // links to the files of then, is deleted before.
 func TestErasedBytesLeaveCopies(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	index := c.withAddendum(cc, c.AuthorityKey, registration(c, t), "what Ada Lovelace is called: 5c1d77e0")

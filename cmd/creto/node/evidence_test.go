@@ -11,11 +11,13 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestEquivocationIsPackaged shows that a node which signs, with its own keys, another head than the cluster published leaves
 // evidence in the directory of whoever it told, which a third party can check with the trust file, and that publishing goes on.
 func TestEquivocationIsPackaged(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // stuck is the stream of a client that does not read.
@@ -42,6 +43,7 @@ func (c *counted) Send(m *cretov1.ExportChunk) error {
 
 // A reader that stands still holds the state that its export is made from for a bounded time.
 func TestSlowExport(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)

@@ -18,12 +18,14 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A follower's SVID ends in the middle of traffic and its endpoint gives no new one: what it had open is closed, it is let in
 // nowhere, and the others lose no event; with a new SVID it is back by itself. When it is removed, the SVID that it still has opens
 // nothing. (A node with another's id at the Raft port: consensus: TestRaft31PeersAreBoundToTheirIdentity.)
 func TestFault19CertificatesUnderLoad(t *testing.T) {
+	lane.Volume(t)
 	c, is := startWorkloadDev(t, 3)
 	clients, err := spiffe.NewSource(time.Now, nil, is.bundle(is.ca))
 	if err != nil {

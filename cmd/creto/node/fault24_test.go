@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // rawCodec sends bytes as they are in place of a message.
@@ -81,6 +82,7 @@ func sendRaw(ctx context.Context, cc *grpc.ClientConn, method string, b []byte) 
 // Bytes that no client of ours would send, by callers that are let in: to every method of the API, and to the Raft port under the
 // SVID of a voter. Every call is refused or answered, no log grows by it, nobody else notices, and the term stays.
 func TestFault24MaliciousBytes(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	src := c.adminSource()
 	tr := c.startTraffic(src, 0, 1, 2)

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // shop is a cluster with an account and a token that speaks for a service.
@@ -103,6 +104,7 @@ func (s *shop) spent(meter string) (sum uint64) {
 }
 
 func TestRecordThroughAnyNode(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{})
 	watch, err := cretov1.NewWatchServiceClient(s.dial(1, s.ReadToken, false)).Watch(t.Context(), &cretov1.WatchRequest{Tenant: s.Tenant[:], Account: s.account[:], About: "usage"})
 	if err != nil {
@@ -178,6 +180,7 @@ func TestRecordThroughAnyNode(t *testing.T) {
 
 // TestTokenOpensNothingElse shows what callers get who show a token that speaks for a service, or one that does not hold.
 func TestTokenOpensNothingElse(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 1})
 	revoked := s.agentToken(s.service)
 	s.byAuthority(registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: sha256.Sum256([]byte(revoked))})
@@ -211,6 +214,7 @@ func TestTokenOpensNothingElse(t *testing.T) {
 
 // Usage under an id of another system is charged to whoever that is, and kept while nobody knows it; the id itself lies beside the log.
 func TestRecordUnderExternalIDs(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 1})
 	token := s.agentToken(s.service, "usage.external")
 	known := &meterkind.CustomerBody{ID: nhi.ID{5}, Account: s.account, Currency: "EUR", Externals: []nhi.Digest{meterkind.External(s.Tenant, meterkind.ExternalCustomer, "cus_1")}}
@@ -296,6 +300,7 @@ func TestUsageOfAnotherAccountIsNoRepetition(t *testing.T) {
 
 // The drop-in paths charge the same account and meter by each of their names, and say what a token lacks.
 func TestDropInsResolveNames(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 1})
 	both, external := s.agentToken(s.service, "usage", "usage.external"), s.agentToken(s.service, "usage.external")
 	alike := nhi.ID{77}.String() // an external id that looks like an account's

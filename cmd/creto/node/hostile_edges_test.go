@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // heapWatch follows how large this process's heap gets.
@@ -72,6 +73,7 @@ func (s *Server) strangersReach() map[string]string {
 // Strangers who send a byte now and then to every listener are cut off, ten thousand connections that say nothing close one another,
 // requests larger than allowed are refused: memory stays bounded, and the tenant's events are acknowledged all the while.
 func TestFault17HostileConnections(t *testing.T) {
+	lane.Volume(t)
 	const (
 		slow     = 100 // connections to each listener
 		idle     = 10_000
@@ -201,6 +203,7 @@ func TestFault17HostileConnections(t *testing.T) {
 // and is in every log, leaf by leaf; what is not is refused with a delay, and memory stays below its limit. The rest
 // of the scenario, which is about time, is a part of the bench.
 func TestRaft35Overload(t *testing.T) {
+	lane.Volume(t)
 	const (
 		requestBytes = 16 << 20 // of every node: room for three requests being read
 		senders      = 30

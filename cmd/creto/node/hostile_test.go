@@ -14,10 +14,12 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Bad envelopes are refused with typed answers, leave no leaf, and the cluster goes on.
 func TestBadInput(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	client := cretov1.NewEventServiceClient(cc)
@@ -118,6 +120,7 @@ func newID(t *testing.T) nhi.ID {
 
 // Garbage and old TLS on every port end the connection and nothing else.
 func TestFault24GarbageOnPorts(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	s := c.Servers()[0]
 	for name, address := range map[string]string{"peer": s.addresses.Peer, "grpc": s.addresses.GRPC, "read": s.addresses.Read, "metrics": s.addresses.Metrics} {
@@ -127,7 +130,7 @@ func TestFault24GarbageOnPorts(t *testing.T) {
 		}
 		garbage := make([]byte, 64<<10)
 		_, _ = rand.Read(garbage)
-		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		_, _ = conn.Write(garbage)
 		if _, err := io.Copy(io.Discard, conn); isTimeout(err) {
 			t.Errorf("%s: the connection is still open after garbage", name)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // What differs from run to run.
@@ -40,6 +41,7 @@ var varying = []struct {
 // TestHTTPTranscripts holds what callers over HTTP get against recorded exchanges, status line, content type and body. A request is a line with
 // method and path, headers, and a body up to the line that begins with "<"; -update records the answers anew.
 func TestHTTPTranscripts(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 1})
 	for _, meter := range []string{"pages", "images"} {
 		s.byAuthority(meterkind.Set, &meterkind.QuotaBody{Account: s.account, Meter: meter, Period: meterkind.Total, Limit: 3, Mode: meterkind.Block})
@@ -147,10 +149,7 @@ var shown = []struct {
 // runExamples runs the commands of docs/guides/usage.md as they stand there, and holds the answers against those that it shows.
 func (s *shop) runExamples(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		lane.Missing(t, "%v", err)
 	}
 	const page = "../../../docs/guides/usage.md"
 	raw, err := os.ReadFile(page)
@@ -195,6 +194,7 @@ func (s *shop) runExamples(t *testing.T) {
 // TestCallersOverHTTPAreNoneOfAnother: all of them come by one connection within the process, whose bounds must not let one who waits keep out
 // the others.
 func TestCallersOverHTTPAreNoneOfAnother(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1, configure: func(_ int, cfg *datadir.Config) { cfg.Limits.Streams = 1 }})
 	get := func(ctx context.Context, path string) (*http.Response, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Servers()[0].APIURL()+"/v1/tenants/"+c.Tenant.String()+path, nil)
@@ -209,7 +209,7 @@ func TestCallersOverHTTPAreNoneOfAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer waits.Body.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	other, err := get(ctx, "/identities")
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func askTrust(addr string) (net.Conn, error) {
@@ -31,6 +32,7 @@ func askTrust(addr string) (net.Conn, error) {
 
 // A stranger that holds as many idle connections as the read listener has keeps no auditor out.
 func TestIdleConnectionsHoldNoReadPort(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1, configure: func(_ int, cfg *datadir.Config) { cfg.Limits.Connections = 8 }})
 	addr := c.Servers()[0].addresses.Read
 	for i := range 8 {
@@ -51,6 +53,7 @@ func TestIdleConnectionsHoldNoReadPort(t *testing.T) {
 
 // An SVID whose node or admin the log does not know (any more) opens no log of the node.
 func TestUnknownAdminReadsNoLog(t *testing.T) {
+	lane.Integration(t)
 	s, made := startTLS(t)
 	p := spiffe.SystemPrincipal(s.identity.Genesis.TrustDomain, spiffe.RoleAdmin, nhi.ID{7, 7, 7})
 	cert := forge(t, made.CADir, p, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // joiner asks to join as JoinCluster does, and takes nothing up: its answers are lost.
@@ -76,6 +77,7 @@ func (j *joiner) ask(k *datadir.JoinKeys) (*cretov1.JoinResponse, error) {
 
 // A lost answer costs no second token: who asks again with the same keys is answered again, and nobody else is.
 func TestJoinAnswerLost(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	admin := c.dial(0, "", true)
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)
@@ -180,6 +182,7 @@ func TestJoinAnswerLost(t *testing.T) {
 
 // A join that is not answered says where its keys are.
 func TestJoinUnanswered(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	bundle, err := os.ReadFile(c.AdminSVID.Bundle)
 	if err != nil {

@@ -10,11 +10,13 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A node that is told otherwise of leap seconds than the others is not ready and says why, while they are; it goes on voting and
 // recording; told the same, it is ready.
 func TestMixedLeapModes(t *testing.T) {
+	lane.Integration(t)
 	var alike atomic.Bool
 	c := startDev(t, DevConfig{configure: func(i int, cfg *datadir.Config) {
 		if i == 2 && !alike.Load() {

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // setLimits commits an act of the admin about the cluster's tenant.
@@ -26,6 +27,7 @@ func (c *cluster) setLimits(admin *grpc.ClientConn, l ledger.TenantLimits) *cret
 // An admin raises and lowers a tenant's limits while it sends through a follower: the act is on the log before it holds, it holds on
 // every node, and it does so after a restart and on a node that has taken over the state of another.
 func TestTenantLimitsOnTheLog(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{edit: shortLog})
 	admin := c.dial(c.Leader(), "", true)
 	lead := c.Leader()

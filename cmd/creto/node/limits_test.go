@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // makeTenant makes another tenant and returns its authority's key and a client with its read token.
@@ -52,6 +53,7 @@ func (c *cluster) makeTenant(admin *grpc.ClientConn, token string) (tenant, auth
 // A tenant that floods every node is held to its rate, with a typed refusal that says when to come again; a tenant beside it gets
 // every event in. The rate is that of the tenant, not of a node: it counts where all events pass, on the leader.
 func TestTenantCannotStarveAnother(t *testing.T) {
+	lane.Volume(t)
 	const rate = 40
 	var limits datadir.TenantLimits
 	c := startDev(t, DevConfig{Nodes: 3, configure: func(_ int, cfg *datadir.Config) {

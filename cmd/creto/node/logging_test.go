@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // fullPipe is a standard error that nobody reads, and that is full.
@@ -42,6 +43,7 @@ func fullPipe(t *testing.T) *slog.Logger {
 
 // Nobody reads what the nodes log, down to debug: the cluster starts, takes events and answers linearizable reads (etcd#22214).
 func TestFault23BlockedLogHoldsUpNothing(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Logger: fullPipe(t)})
 	admin := c.dial(0, "", true)
 	start := time.Now()
@@ -59,6 +61,7 @@ func TestFault23BlockedLogHoldsUpNothing(t *testing.T) {
 // Whoever scrapes and does not read holds up neither the ledger nor other scrapers: twenty connections to each node ask for the
 // metrics hundreds of times and never read an answer.
 func TestFault23BlockedScrapeHoldsUpNothing(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	ask := []byte(strings.Repeat("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n", 500))
 	for _, s := range c.Servers() {

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A node whose seed is not that of the ledger's log key does not start: it would publish heads that nobody believes. Neither does a
 // founder that has no state yet.
 func TestOtherLogSeedIsRefused(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	c.grown(0, 1)
 	if err := c.StopNode(0); err != nil {

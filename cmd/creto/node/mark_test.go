@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // grown writes until something new is published, and returns the size of it.
@@ -93,6 +94,7 @@ func mix(t *testing.T, base string, parts map[string]string) string {
 // signed. One that has lost its end (an old copy of the disk beside the node's own marks), or holds another history, is refused when the
 // recovery is prepared and when it is finished.
 func TestRecoveryRefusesALogBelowTheMark(t *testing.T) {
+	lane.Volume(t)
 	old, other := filepath.Join(t.TempDir(), "old"), filepath.Join(t.TempDir(), "other")
 	dir := filepath.Join(t.TempDir(), "cluster")
 	c := startDev(t, DevConfig{Dir: dir, Nodes: 1})
@@ -201,6 +203,7 @@ func extends(t *testing.T, dir string, mark publish.Height) {
 // TestTlog05CopiedDiskSignsNothingBesideItsMark: the only voter is started on an old copy of its log and state, with the marks that it has
 // left behind since. It signs nothing while it is below them, and stops once its log has grown past them another way.
 func TestTlog05CopiedDiskSignsNothingBesideItsMark(t *testing.T) {
+	lane.Integration(t)
 	dir, old := filepath.Join(t.TempDir(), "cluster"), filepath.Join(t.TempDir(), "old")
 	node1 := filepath.Join(dir, "node1")
 	c := startDev(t, DevConfig{Dir: dir, Nodes: 1})
@@ -264,6 +267,7 @@ func TestTlog05CopiedDiskSignsNothingBesideItsMark(t *testing.T) {
 // TestTlog05OldCopyOfOneNodeComesBack: one node of three is started on an old copy of everything it had, marks too. It hears of the rest,
 // signs the same heads again, and nobody finds anything that contradicts what it has signed before.
 func TestTlog05OldCopyOfOneNodeComesBack(t *testing.T) {
+	lane.Integration(t)
 	dir, old := filepath.Join(t.TempDir(), "cluster"), filepath.Join(t.TempDir(), "old")
 	c := startDev(t, DevConfig{Dir: dir})
 	c.grown(0, 1)

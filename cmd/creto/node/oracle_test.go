@@ -22,11 +22,13 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A caller of one tenant that asks for another's learns nothing from how the answer is found: for every method, the same is
 // looked up as often, in the same order, whether the tenant exists or not. Both ways are timed and printed.
 func TestRaft30NoTimingOracle(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	s := c.Servers()[0]
 	service, _ := c.register(c.dial(0, c.ReadToken, false), registry.Service)
@@ -114,6 +116,7 @@ func metric(t *testing.T, m prometheus.Metric) float64 {
 
 // Refused calls are counted, all of them, and recorded, ten a second at most: with who asked for what, and without the token.
 func TestRaft30DenialsAreAudited(t *testing.T) {
+	lane.Integration(t)
 	said := new(lockedBuffer)
 	c := startDev(t, DevConfig{Nodes: 1, Logger: slog.New(slog.NewJSONHandler(said, nil))})
 	service, _ := c.register(c.dial(0, c.ReadToken, false), registry.Service)

@@ -34,6 +34,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // outageRow is | `method` | `CODE` | `CODE` | `CODE` | … | of docs/operations/outage.md.
@@ -51,7 +52,7 @@ type outageCall struct {
 // answer makes the call and says how it ended, in the words of the page.
 func (o *outageCall) answer(t *testing.T, c *cluster) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if o.url != "" {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, o.url, nil)
@@ -79,7 +80,7 @@ func (o *outageCall) answer(t *testing.T, c *cluster) string {
 		err = o.as.Invoke(ctx, o.path, o.req, resp)
 	} else {
 		// The first message decides; that a stream which is idle stays open is an answer too.
-		wait := 20 * time.Second
+		wait := time.Minute
 		if o.path == cretov1.SandboxService_Connect_FullMethodName {
 			wait = time.Second
 		}
@@ -345,6 +346,16 @@ func (c *cluster) cosignRequest(i int) (node int, req *cretov1.CosignRequest) {
 // followed and on one that led, is what docs/operations/outage.md says; and what was waiting is settled when the majority is back. The ten
 // minutes pass on the ledger's clock.
 func TestOutage(t *testing.T) {
+	lane.Volume(t)
+	testOutage(t, false)
+}
+
+func TestOutageLatency(t *testing.T) {
+	lane.Long(t)
+	testOutage(t, true)
+}
+
+func testOutage(t *testing.T, checkLatency bool) {
 	text, err := os.ReadFile("../../../docs/operations/outage.md")
 	if err != nil {
 		t.Fatal(err)
@@ -354,11 +365,11 @@ func TestOutage(t *testing.T) {
 		want[m[1]+m[2]] = [3]string{m[3], m[4], m[5]}
 	}
 	for _, led := range []bool{false, true} {
-		t.Run(map[bool]string{false: "follower", true: "leader"}[led], func(t *testing.T) { outage(t, led, want) })
+		t.Run(map[bool]string{false: "follower", true: "leader"}[led], func(t *testing.T) { outage(t, led, checkLatency, want) })
 	}
 }
 
-func outage(t *testing.T, led bool, want map[string][3]string) {
+func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
 	// The page is about the timers of a default configuration.
 	c := startDev(t, DevConfig{Raft: datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}})
 	i := c.Leader()
@@ -396,6 +407,9 @@ func outage(t *testing.T, led bool, want map[string][3]string) {
 		}
 	}
 	gone := time.Now()
+	if !checkLatency {
+		eventually(t, "the node to notice the outage", func() bool { return c.Servers()[i].raft.State().Leader.ID == "" })
+	}
 	for column, at := range []time.Duration{3 * time.Second, 10 * time.Second, 10 * time.Minute} {
 		if at == 10*time.Minute {
 			c.Clock.Advance(at - time.Since(gone))
@@ -411,7 +425,7 @@ func outage(t *testing.T, led bool, want map[string][3]string) {
 				start := time.Now()
 				answer := o.answer(t, c)
 				// Nobody is kept waiting for what cannot come; an operator who drains a node waits for another leader.
-				if took := time.Since(start); took > 5*time.Second && (o.row != "ClusterService.Drain" || took > 15*time.Second) {
+				if took := time.Since(start); checkLatency && took > 5*time.Second && (o.row != "ClusterService.Drain" || took > 15*time.Second) {
 					t.Errorf("after %v: %s took %v", at, o.row, took)
 				}
 				mu.Lock()

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // needle is a piece of an addendum, in every form in which it may stand somewhere.
@@ -141,6 +142,7 @@ func (h *haystack) raftLog(dir string) {
 // clear: not in Raft logs, state, local stores and logs of three nodes, not in state that is on its way to a node that was behind, and not
 // in a backup or its keyring. Files are read as they are, the state through its decoder too.
 func TestAddendaAreCiphertextEverywhere(t *testing.T) {
+	lane.Volume(t)
 	dir := t.TempDir()
 	said, err := os.Create(filepath.Join(dir, "log.jsonl"))
 	if err != nil {

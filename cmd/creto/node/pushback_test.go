@@ -13,11 +13,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A tenant that floods a node is pushed back over gRPC, with a reason and a delay, while another log's event is taken and
 // answered; what was pushed back is accepted when it comes again.
 func TestPushbackOverGRPC(t *testing.T) {
+	lane.Integration(t)
 	const perCall = 512
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc, admin, s := c.dial(0, c.ReadToken, false), c.dial(0, "", true), c.Servers()[0]

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // notReads are the methods that answer with something else than the state of a log.
@@ -72,6 +73,7 @@ const priceBook = `{"id":"b","currency":"EUR","effective":"2026-01-01T00:00:00Z"
 
 // Every read says whether it is linearizable, and as of which index and time.
 func TestEveryReadSaysAsOfWhen(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc, admin := c.dial(0, c.ReadToken, false), c.dial(0, "", true)
 	service, key := c.register(cc, registry.Service)
@@ -140,7 +142,7 @@ func bytesOf[T ~[32]byte](b T) []byte { return b[:] }
 // readOnce returns the first answer of a method.
 func readOnce(t *testing.T, cc *grpc.ClientConn, md protoreflect.MethodDescriptor, method string, req *dynamicpb.Message) (*dynamicpb.Message, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	resp := dynamicpb.NewMessage(md.Output())
 	if !md.IsStreamingServer() {

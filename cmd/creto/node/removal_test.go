@@ -12,11 +12,13 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Of two removals at once, through the leader and through another node, or both through the leader, at most as many are made as the least
 // quorum allows. There is no way around that.
 func TestTwoRemovalsKeepTheLeastQuorum(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 5, configure: func(_ int, cfg *datadir.Config) { cfg.Membership.MinQuorum = 4 }})
 	eventually(t, "a leader", func() bool { return c.Leader() >= 0 })
 	lead := c.Leader()

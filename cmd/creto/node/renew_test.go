@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // shortLived replaces the SVID in a directory by one for the same key that ends soon and is past half of its life. The CA itself
@@ -96,6 +97,7 @@ func (c *cluster) renew(node int, f spiffe.Files, csr []byte) (*x509.Certificate
 // A sandbox node's SVID is renewed while it is used, for the same principal, by the node that has the CA, also if that one is
 // away for a while; nobody else gets one.
 func TestRenewSandboxSVID(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	c := startDev(t, DevConfig{Nodes: 1, Dir: dir})
 	admin := c.dial(0, "", true)

@@ -12,17 +12,16 @@ import (
 	p11 "github.com/miekg/pkcs11"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestRestoreWithPKCS11: the key never leaves the token; the new nodes get its label and the PIN.
 func TestRestoreWithPKCS11(t *testing.T) {
+	lane.System(t)
 	const module, pin = "/usr/lib/softhsm/libsofthsm2.so", "1234"
 	tool, err := exec.LookPath("softhsm2-util")
 	if _, serr := os.Stat(module); err != nil || serr != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("SoftHSM is not installed (Debian: softhsm2)")
-		}
-		t.Skip("SoftHSM is not installed (Debian: softhsm2)")
+		lane.Missing(t, "SoftHSM is not installed (Debian: softhsm2)")
 	}
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "tokens"), 0o700); err != nil {

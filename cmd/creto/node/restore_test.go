@@ -32,6 +32,7 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // backupOf writes a backup that a node gives to a file.
@@ -250,6 +251,7 @@ func isKEKError(err, is error) bool {
 
 // TestRestoreWithKeysInFiles: the keys of an old node come from its list.
 func TestRestoreWithKeysInFiles(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "keys"), 0o700); err != nil {
 		t.Fatal(err)
@@ -317,6 +319,7 @@ func newTransit(t *testing.T) (*transit, string) {
 
 // TestRestoreWithVault: the key never leaves the transit engine; the new nodes get its address and a token.
 func TestRestoreWithVault(t *testing.T) {
+	lane.Integration(t)
 	_, url := newTransit(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "vault-token"), []byte("s.token\n"), 0o600); err != nil {
@@ -327,6 +330,7 @@ func TestRestoreWithVault(t *testing.T) {
 
 // TestRestoreRefuses: what cannot be restored is refused, leaves nothing behind, and says what to do.
 func TestRestoreRefuses(t *testing.T) {
+	lane.Integration(t)
 	_, url := newTransit(t)
 	keys := t.TempDir()
 	for name, text := range map[string]string{"vault-token": "s.token\n", "wrong": strings.Repeat("k", 32)} {
@@ -429,6 +433,7 @@ func without(b []byte, kind byte) []byte {
 // TestRestoredStateIsNotForTheOldLog: a restored state beside the old cluster's log, or beside one that begins without the admins' word,
 // would be a second ledger under the same name. It does not start.
 func TestRestoredStateIsNotForTheOldLog(t *testing.T) {
+	lane.Integration(t)
 	s := save(t, nil)
 	dir := filepath.Join(t.TempDir(), "new")
 	cfg := s.config(dir)
@@ -499,6 +504,7 @@ func signStatement(t *testing.T, keyFile string, statement []byte) *ledger.Signe
 
 // A directory that was moved away before its node may begin is said, and does not keep those behind it from it.
 func TestFinishRestoreNamesNodesThatAreGone(t *testing.T) {
+	lane.Integration(t)
 	s := save(t, nil)
 	dir := filepath.Join(t.TempDir(), "new")
 	cfg := s.config(dir)

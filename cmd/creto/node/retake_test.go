@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // ended waits until a node has stopped by itself.
@@ -108,6 +109,7 @@ func (c *cluster) signsHead(dir string, head publish.Sealed) {
 // part again. It is refused to a node against which there is no evidence, to one that runs, and to one whose mark says more than the
 // state that it would get, or something else.
 func TestRetakeInPlace(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	sick := (c.Leader() + 1) % 3
 	dir, id := c.dirs[sick], c.Servers()[sick].ID()
@@ -264,6 +266,7 @@ func TestRetakeInPlace(t *testing.T) {
 
 // A node that lags behind this one's mark does not end it: the next is asked. All of them do, and one that contradicts.
 func TestRetakeAsksTheNext(t *testing.T) {
+	lane.Volume(t)
 	down := errors.New("it does not answer")
 	given := &transfer.Manifest{Index: 7}
 	for _, test := range []struct {

@@ -25,11 +25,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestRetentionOfACluster shows the whole path: an admin sets the floors, the tenant what it keeps, time passes, the leader prunes,
 // and every node answers for what is gone by saying from where on the log is whole.
 func TestRetentionOfACluster(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{})
 	cc, admin := c.dial(1, c.ReadToken, false), c.dial(0, "", true)
 	c.submit(admin, c.AdminKey, c.event(nhi.ID{}, c.Admin, ledger.KindRetentionTerms, &ledger.TermsBody{
@@ -182,6 +184,7 @@ func (c *cluster) withAddendum(cc *grpc.ClientConn, key nhi.Signer, e *nhi.Event
 // as one of a subject is; one that a legal hold keeps back says so; and one of a subject whose leaf was erased before is in the Raft log as
 // long as that is.
 func TestErasuresThatAreNotComplete(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	s := c.Servers()[0]
@@ -239,6 +242,7 @@ func TestErasuresThatAreNotComplete(t *testing.T) {
 // then open it without the first; that an erasure of a subject goes through the log and out of the files of every node; and that an
 // erased tenant is closed.
 func TestErasureAndRotationOfACluster(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	const text = "what Ada Lovelace is called: 5c1d77e0"
 	c := startDev(t, DevConfig{Dir: dir})

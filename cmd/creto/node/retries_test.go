@@ -8,11 +8,13 @@ import (
 
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A thousand concurrent submissions of one event, through all nodes and over a change of the leader, are one leaf: each that is
 // answered gets the same index and leaf hash, the amount counts once, and another intent under the same id is refused with evidence.
 func TestTlog23ConcurrentRetriesAreOneLeaf(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{})
 	var conns []*grpc.ClientConn
 	for i := range c.Servers() {

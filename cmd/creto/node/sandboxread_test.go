@@ -11,10 +11,12 @@ import (
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A command line is what an event says, whichever method shows it: who runs the cluster sees that there is a run, and no word of it.
 func TestOperatorReadsNoCommands(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	human, humanKey := c.register(cc, registry.Human)

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A secret lies in files of one name, which are 0600, or, without a name, in none.
@@ -37,6 +38,7 @@ type secret struct {
 // The CA's key, the log key, the key-encryption key, nodes' keys and tokens lie in the files made for them and nowhere else: not
 // in the Raft log, the state, the local store, or the logs of a cluster of one founder and two nodes that joined it.
 func TestSecretsStayInTheirFiles(t *testing.T) {
+	lane.Volume(t)
 	dir := t.TempDir()
 	said, err := os.Create(filepath.Join(dir, "log.jsonl"))
 	if err != nil {

@@ -11,11 +11,13 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A node whose state store cannot write its tables stops with the exit code of a disk, as if its log had failed, and is not
 // quarantined: what is acknowledged is there when the disk is well again.
 func TestStateThatCannotBeWrittenStopsTheNode(t *testing.T) {
+	lane.Integration(t)
 	var full atomic.Bool
 	cause := func() error {
 		if full.Load() {

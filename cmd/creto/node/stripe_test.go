@@ -17,11 +17,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	fake "github.com/creto-systems/creto/test/fakes/stripe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The leader has sent usage and dies before it knows that Stripe has it: the next one goes on, and Stripe counts it once. What a customer is
 // entitled to is its limit as soon as Stripe says so, to whichever node.
 func TestStripeOverAChangeOfLeader(t *testing.T) {
+	lane.Integration(t)
 	dir, clock := t.TempDir(), new(timekeeper.TestClock)
 	stripe := fake.New(t, clock.Now)
 	d := &Dev{Dir: dir}
@@ -110,6 +112,7 @@ func TestStripeOverAChangeOfLeader(t *testing.T) {
 
 // A node counts the tenants that would be billed through Stripe and are not while it leads, since its configuration lacks their keys.
 func TestStripeWithoutKey(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	s := c.Servers()[0]
 	want := func(when string, want ...nhi.ID) {

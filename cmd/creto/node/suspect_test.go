@@ -5,11 +5,13 @@ import (
 
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // What was signed within a window of compromise, found out later, is marked wherever leaves are shown; what came before is not,
 // and neither is anybody else's.
 func TestIdentity18SuspectInQueries(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	cc := c.dial(0, c.ReadToken, false)
 	thief, key := c.register(cc, registry.Service)
@@ -57,6 +59,7 @@ func TestIdentity18SuspectInQueries(t *testing.T) {
 
 // A token that was stolen shows in the same way: what a node signed for whoever had it is marked by whom it speaks for.
 func TestSuspectThroughToken(t *testing.T) {
+	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 1})
 	got, err := s.record(0, s.token, s.used("a", 1))
 	if err != nil || got[0].GetOutcome() != "accepted" {

@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // wrongClock is the machine's clock, off by what a test says.
@@ -72,6 +73,7 @@ func (c *cluster) timeStatus(i int) *cretov1.TimeStatus {
 
 // A new cluster certifies its time; every answer says so; the status of every node names every clock.
 func TestTimeIsCertified(t *testing.T) {
+	lane.Integration(t)
 	c, _ := startClocks(t)
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
@@ -109,7 +111,7 @@ func TestTimeIsCertified(t *testing.T) {
 		t.Fatal("no leader")
 	}
 	before := c.timeStatus(i)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := c.Servers()[i].raft.TransferLeadership(ctx); err != nil {
 		t.Fatal(err)
@@ -126,6 +128,7 @@ func TestTimeIsCertified(t *testing.T) {
 // The leader's clock is an hour ahead, and it does not know: what it stamps stays at the ceiling, STALE; the followers dissent,
 // and it hands over; then time is good again.
 func TestRaft26LeaderClockAhead(t *testing.T) {
+	lane.Integration(t)
 	c, clocks := startClocks(t)
 	cc := c.dial(0, c.ReadToken, false)
 	service, key := c.register(cc, registry.Service)
@@ -169,6 +172,7 @@ func TestRaft26LeaderClockAhead(t *testing.T) {
 
 // A clock that is moved says so and counts as absent, for a minute; a leader with such a clock hands over, and the others go on.
 func TestSteppedClock(t *testing.T) {
+	lane.Integration(t)
 	c, clocks := startClocks(t)
 	leader := -1
 	eventually(t, "a certificate", func() bool {
@@ -193,6 +197,7 @@ func TestSteppedClock(t *testing.T) {
 // Clocks that know nothing certify nothing, and nobody hands over for it; the status says why, and whoever vouches for them makes
 // time good.
 func TestUnsureClocks(t *testing.T) {
+	lane.Integration(t)
 	var cfg DevConfig
 	var clocks []*wrongClock
 	for range 3 {
@@ -255,6 +260,7 @@ func startAnchored(t *testing.T, authorities ...*rfc3161test.Authority) (*cluste
 // A majority of the clocks is an hour wrong together, and certifies it. The authority's next token says so, and every time is TAINTED
 // until two admins have cleared it.
 func TestRaft27MajorityOfClocksWrong(t *testing.T) {
+	lane.Integration(t)
 	tsa := rfc3161test.New(t)
 	c, clocks := startAnchored(t, tsa)
 	cc := c.dial(0, c.ReadToken, false)
@@ -326,6 +332,7 @@ func TestRaft27MajorityOfClocksWrong(t *testing.T) {
 // Authorities that hang, refuse or lie in their certificates cost their own tokens and nothing else: writes go on, times stay good, and the
 // one that works is recorded.
 func TestFault21AuthoritiesHang(t *testing.T) {
+	lane.Integration(t)
 	hangs, refuses, works := rfc3161test.New(t), rfc3161test.New(t), rfc3161test.New(t)
 	hangs.Hook(func(_ http.ResponseWriter, r *http.Request) bool {
 		hangs.Hang(r)

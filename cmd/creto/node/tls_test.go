@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // startTLS starts one node all of whose listeners speak TLS, as outside a development cluster.
@@ -98,6 +99,7 @@ func forge(t *testing.T, caDir string, p spiffe.Principal, from, to time.Time) *
 
 // Every listener speaks TLS 1.3 only and lets in whom docs/reference/ports.md says.
 func TestListenersSpeakTLS(t *testing.T) {
+	lane.Integration(t)
 	s, made := startTLS(t)
 	now := time.Now()
 	valid := func(caDir string, role spiffe.Role, id nhi.ID) *tls.Certificate {
@@ -155,7 +157,7 @@ func TestListenersSpeakTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(time.Minute))
 		if _, err := io.WriteString(c, get); err != nil {
 			t.Errorf("%s: write in the clear: %v", name, err)
 		}

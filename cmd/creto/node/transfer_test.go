@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // shortLog makes Raft logs that are cut soon.
@@ -87,6 +88,7 @@ func (c *cluster) outrun(index uint64) {
 // A node that is too far behind for the Raft log takes over the state of another, starts again by itself, is confirmed and has
 // everything.
 func TestStateTransfer(t *testing.T) {
+	lane.Volume(t)
 	c := startDev(t, DevConfig{edit: shortLog})
 	slow := (c.Leader() + 1) % 3
 	end := c.Servers()[slow].raft.State().LastIndex
@@ -130,6 +132,7 @@ func TestStateTransfer(t *testing.T) {
 
 // A node that has taken over state which no head of the quorum has confirmed gives it to nobody, by no way.
 func TestUnconfirmedStateIsGivenToNobody(t *testing.T) {
+	lane.Integration(t)
 	c := startDev(t, DevConfig{Nodes: 1})
 	s, admin := c.Servers()[0], c.dial(0, "", true)
 	for _, unproven := range []bool{true, false} {
@@ -145,6 +148,7 @@ var errEnded = errors.New("the process ends here")
 // Fault 13: state travels while writes go on, and the taking node ends at every stage of it. Nothing acknowledged is lost, and it ends
 // up with what the others have.
 func TestFault13TransferUnderWrites(t *testing.T) {
+	lane.Volume(t)
 	var mu sync.Mutex
 	left := []string{
 		"manifest", "chunk", "file", "files", "assembled", "verified", "log", "decided", "away state", "in state", "away raft", "in raft", "taken", "done",

@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 	fake "github.com/creto-systems/creto/test/spiffe"
 )
 
@@ -240,6 +241,7 @@ func (c *cluster) holds(acked map[uint64]nhi.Digest) {
 // The CA and every SVID are replaced while events go through all nodes, in the order that the design demands, and no event goes
 // without its acknowledgement.
 func TestRaft32RotationUnderLoad(t *testing.T) {
+	lane.Volume(t)
 	c, is := startWorkloadDev(t, 3)
 	clients, err := spiffe.NewSource(time.Now, nil, is.bundle(is.ca))
 	if err != nil {
@@ -309,6 +311,7 @@ func TestRaft32RotationUnderLoad(t *testing.T) {
 // Where nodes have their SVIDs from a Workload API, a node that joins gets none from the cluster: its own endpoint gives it one, for
 // the id under which it was enrolled, and it follows the log like any other.
 func TestJoinWithWorkloadAPI(t *testing.T) {
+	lane.Integration(t)
 	c, is := startWorkloadDev(t, 1)
 	admin := c.dial(0, "", true)
 	bundle := is.bundle(is.ca).PEM()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func testLeaf(i uint64) []byte { return fmt.Appendf(nil, "leaf %d", i) }
@@ -42,6 +43,7 @@ func (f *fakeRows) Scan(_, from []byte, _ bool, fn func(raw, value []byte) bool)
 // TestTileNodes holds every node that a tile reader gives against the tree's own, at sizes that do not fall, with tiles that were
 // cached at smaller sizes, in a tree of three levels of tiles.
 func TestTileNodes(t *testing.T) {
+	lane.Volume(t)
 	const most = 2*TileWidth*TileWidth + 3*TileWidth
 	nodes := make(map[compact.NodeID]nhi.Digest)
 	st := &fakeRows{rows: make(map[string][]byte)}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // browser is the program, run under node.
@@ -25,10 +26,7 @@ func newBrowser(t *testing.T) *browser {
 	}
 	var err error
 	if b.node, err = exec.LookPath("node"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("node is absent")
-		}
-		t.Skip("node is absent: the program was built, not run")
+		lane.Missing(t, "node is absent: the program was built, not run")
 	}
 	root, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
 	if err != nil {
@@ -79,6 +77,7 @@ WebAssembly.instantiate(fs.readFileSync(process.argv[3]), go.importObject).then(
 // TestBrowserBuild builds the WebAssembly program, runs it under node and has it answer calls that are wrong, and say to every file of
 // test/vectors, and to each of them with one field changed, what ledger/verify does.
 func TestBrowserBuild(t *testing.T) {
+	lane.System(t)
 	b := newBrowser(t)
 	files, hostile, err := verifytest.ReadFiles(filepath.Join("..", "..", "..", "test", "vectors"))
 	if err != nil {

@@ -115,7 +115,7 @@ func TestCalls(t *testing.T) {
 		if code, text := get(guarded, path); code != http.StatusUnauthorized {
 			t.Errorf("%s without a token: got %d %q, want it refused", path, code, text)
 		}
-		deadline := time.Now().Add(10 * time.Second)
+		deadline := time.Now().Add(time.Minute)
 		for {
 			code, text := get(open, path)
 			if code == http.StatusOK && strings.Contains(text, want) {

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/meter/kind"
 	fake "github.com/creto-systems/creto/test/fakes/stripe"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // startMock runs stripe-mock, which holds each request against the description of the API that Stripe publishes.
@@ -90,6 +91,8 @@ func fieldsOf(path string, v any) (out []string) {
 
 // Stripe's own description of the API takes what is sent, and the Stripe that other tests rely on answers in the same shapes.
 func TestShapes(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	own := fake.New(t, time.Now)
 	own.Entitle(cus, "pro")
 	line := &kind.StripeLine{Customer: ledgertest.ID("acme"), Stripe: cus, Event: input, Time: time.Now().Unix(), Value: -7}

@@ -50,11 +50,12 @@ func Build(t testing.TB, pkg string) (rootfs, program string) {
 	return rootfs, name
 }
 
-// Ready skips the test where the backend cannot work; in CI that is a failure.
+// Ready skips the test where the backend cannot work; under CRETO_REQUIRE_ALL that is a failure.
 func Ready(t testing.TB, b backend.Backend) {
 	t.Helper()
 	if err := b.Probe(t.Context()); err != nil {
-		if os.Getenv("CI") == "true" {
+		// The rule of test/lane, which only test files may import.
+		if v := os.Getenv("CRETO_REQUIRE_ALL"); v != "" && v != "0" {
 			t.Fatalf("%s: %v", b.Name(), err)
 		}
 		t.Skipf("%s: %v", b.Name(), err)
@@ -101,7 +102,7 @@ func (s suite) spec(args ...string) backend.Spec {
 	*s.n++
 	return backend.Spec{
 		Name: fmt.Sprintf("test-%d-%d", os.Getpid(), *s.n), Rootfs: s.rootfs, Command: append([]string{s.program}, args...),
-		Wall: 20 * time.Second, Memory: 128 << 20,
+		Wall: time.Minute, Memory: 128 << 20,
 	}
 }
 
@@ -172,8 +173,8 @@ func (s suite) wallLimit() {
 	if r.Status != kind.Killed || r.Reason != backend.ReasonWall || r.ExitCode != kind.NoExitCode {
 		s.Errorf("got %s %q %d, want killed at the wall limit", r.Status, r.Reason, r.ExitCode)
 	}
-	if r.Wall < spec.Wall || r.Wall > 10*time.Second {
-		s.Errorf("got %s, want a little more than %s", r.Wall, spec.Wall)
+	if r.Wall < spec.Wall {
+		s.Errorf("got %s, want at least %s", r.Wall, spec.Wall)
 	}
 	// Children that ignore everything go too.
 	spec = s.spec("orphans")

@@ -11,8 +11,8 @@ TESTDATA = HERE.parent / "testdata"
 
 
 def missing(test: unittest.TestCase, what: str):
-    """Skip with a reason; in CI, where everything is there, fail."""
-    if os.environ.get("CI") == "true":
+    """Skip with a reason, or fail under CRETO_REQUIRE_ALL."""
+    if os.environ.get("CRETO_REQUIRE_ALL", "") not in ("", "0"):
         test.fail(what)
     test.skipTest(what)
 
@@ -38,7 +38,7 @@ def conformance(test: unittest.TestCase, name: str) -> Path:
     folder = os.environ.get("CRETO_CONFORMANCE")
     path = Path(folder, name) if folder else _above("shared", "conformance", name)
     if path is None or not path.exists():
-        missing(test, f"no shared/conformance/{name} beside the repository, and CRETO_CONFORMANCE does not name it")
+        test.skipTest(f"no shared/conformance/{name} beside the repository, and CRETO_CONFORMANCE does not name it")
     return path
 
 

@@ -5,11 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestFilesAreCurrent: the files in the repository are what the generator
 // writes.
 func TestFilesAreCurrent(t *testing.T) {
+	lane.Volume(t)
 	files, err := generate()
 	if err != nil {
 		t.Fatal(err)

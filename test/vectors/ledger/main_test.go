@@ -5,10 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestFileIsCurrent: the files in the repository are what the generator writes.
 func TestFileIsCurrent(t *testing.T) {
+	lane.Volume(t)
 	v, err := generate()
 	if err != nil {
 		t.Fatal(err)

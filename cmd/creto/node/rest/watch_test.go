@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // follower answers streams as a node would: one message for each leaf from the index on, then what end says, if anything.
@@ -184,12 +185,11 @@ func TestServerSentEvents(t *testing.T) {
 
 // A browser's EventSource gets every message once, though the stream breaks after each few.
 func TestEventSourceInABrowser(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	program, err := exec.LookPath("chromium")
 	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("chromium is absent")
-		}
-		t.Skip("chromium is absent")
+		lane.Missing(t, "chromium is absent")
 	}
 	tenant := nhi.ID{1}
 	f := &follower{token: watchToken(t, tenant), upTo: 9, end: errors.New("broken off")}
