@@ -1,38 +1,13 @@
-# Go 1.26, git, make, a C compiler (for -race) and Python are all that building and testing need;
-# CONTRIBUTING.md has the command that installs the rest. `make help` explains every target.
+# `make help` lists the targets. test/README.md describes the test lanes.
 
-SHELL      := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+SHELL         := /bin/bash
+.SHELLFLAGS   := -euo pipefail -c
 .DEFAULT_GOAL := build
-MAKEFLAGS  += --no-print-directory
+MAKEFLAGS     += --no-print-directory
 
-# Half of a first `make test` is compiling (CONTRIBUTING.md has the figures). So the compiler writes no tables for debuggers, which the linker would drop,
-# takes one processor for a package, and collects no garbage below 512 MiB. None of that changes an instruction.
-COMPILE := -dwarf=false -c=1 -d=gcstart=512
-# What only tests and tools link takes longer to inline than to run.
-AUXILIARY := honnef.co modernc.org zombiezen.com go.opentelemetry.io/otel/semconv github.com/bufbuild github.com/stripe github.com/twmb/franz-go/pkg/kfake
-# $(call gcflags,PREFIXES,FLAGS) gives the compiler more flags for the packages below the prefixes.
-gcflags = $(foreach p,$1,'-gcflags=$p/...=$(COMPILE) $2')
-
-# One set of flags for all that is not -race: vet, staticcheck, fuzzing, the binary and what tests build then share
-# one build cache, which is minutes on two cores.
+# Exported, so that programs built by tests share the build cache.
 export CGO_ENABLED := 0
-ifeq ($(findstring $(COMPILE),$(GOFLAGS)),)
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath '-gcflags=all=$(COMPILE)' $(call gcflags,$(AUXILIARY),-l))
-endif
-# Memory is there, processors are few.
-build vet staticcheck race clockless: export GOGC := 400
-
-PLAINLY = $(GO) test -shuffle=on -vet=off -timeout 15m
-# The arithmetic of signatures shares nothing between goroutines; watched, it would be most of what tests do.
-ARITHMETIC := github.com/cloudflare/circl github.com/oasisprotocol filippo.io/edwards25519 filippo.io/mldsa \
-	$(addprefix crypto/internal/fips140/,edwards25519 nistec mlkem bigmod sha3)
-# Large, and hardly run by tests.
-COLD := cel.dev buf.build codeberg.org go.opentelemetry.io go.yaml.in golang.org/x/text github.com/twmb github.com/gogo github.com/antlr4-go github.com/getsentry \
-	github.com/klauspost github.com/prometheus github.com/grpc-ecosystem github.com/cockroachdb/errors github.com/creto-systems/creto/proto github.com/creto-systems/creto/cmd
-# -race needs cgo, with which Pebble would take a zstd in C instead of the one that is shipped, and with which PKCS#11 can be tested.
-RACEFLAGS = -race -tags=pebblegozstd,pkcs11 $(call gcflags,$(ARITHMETIC),-race=false) $(call gcflags,$(COLD),-l)
-RACE      = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(PLAINLY) $(RACEFLAGS)
+export GOFLAGS     := $(strip $(filter-out -trimpath,$(GOFLAGS)) -trimpath)
 
 GO        ?= go
 FUZZTIME  ?= 60s
@@ -41,157 +16,135 @@ BENCHTIME ?= 60s
 DRILLS    ?= all
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 
-# What gates a change. Tests of clusters wait a third of their time; what does not mind how long it takes runs meanwhile.
-FIRST     := fmt build arch
-THEN      := race cluster witness readme clockless
-MEANWHILE := vet python platforms generate-check pkcs11 wasm staticcheck
+# RUN and DIRS narrow a lane: make test-integration RUN=Restart DIRS=cmd/creto/node
+lane = $(GO) run ./test/gate -run '$(value RUN)' $1 $(DIRS)
 
-.PHONY: build test check fmt vet staticcheck arch race cluster clockless sim witness fuzz fuzz-seeds soak drills bench demo \
-	vuln generate generate-check cross platforms pkcs11 wasm python readme clients clean help
+.PHONY: build wasm cross demo generate clean help check fmt vet staticcheck generate-check vuln \
+	test test-unit test-integration test-volume test-e2e test-system test-long readme \
+	sim fuzz soak drills clients bench
 
-# Without tables for debuggers, which take the linker longer than all the rest. Stack traces and profiles have their names all the same.
-build: ## build bin/creto, static and reproducible (the default target)
+# Building
+
+build: ## build bin/creto, static and reproducible (default)
 	$(GO) build -ldflags=-w -o bin/creto ./cmd/creto
 
-test: ## everything that gates a change, phase by phase with durations; what CI runs
-	@GO="$(GO)" tools/phases.sh "$(FIRST)" "$(THEN)" "$(MEANWHILE)"
+wasm: ## build bin/verify.html, the offline browser verifier
+	@mkdir -p bin
+	$(GO) run ./cmd/verifypage -o bin/verify.html
 
-check: fmt vet arch ## the fast subset: formatting, vet, import rule, unit tests without -race
-	$(GO) test -vet=off $$($(GO) list ./... | grep -v '/creto/test/')
+cross: ## compile for every supported platform; run before a release
+	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -o /dev/null ./cmd/creto; done
 
-fmt: ## list files that gofmt would change, and fail if there are any
-	@files=$$(find . -name '*.go' -not -path './bin/*' -not -path './proto/.deps/*' -not -path '*/testdata/*'); \
-	out=$$(gofmt -l $$files); if [[ -n $$out ]]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
+demo: build ## run the demo on a local three-node cluster
+	@$(GO) build -o bin/creto-hello ./sandbox/hello
+	@bin/creto demo
 
-vet: ## go vet on every package
+generate: ## regenerate code from proto/
+	tools/generate.sh
+
+clean: ## remove build and demo output
+	rm -rf bin proto/.deps demo-out
+
+help: ## print this list
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
+
+# Static checks
+
+check: fmt vet ## quick check between edits: gofmt, vet and unit tests without -race
+	$(GO) test -short -vet=off ./...
+
+fmt: ## fail if gofmt would change a file
+	@out=$$(find . -name '*.go' -not -path './bin/*' -not -path '*/testdata/*' -exec gofmt -l {} +); \
+	if [[ -n $$out ]]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
+
+vet: ## run go vet
 	$(GO) vet ./...
 	$(GO) vet -C test/witness ./...
+	CGO_ENABLED=1 $(GO) vet -race -tags=pebblegozstd,pkcs11 ./ledger/pkcs11
 
-# `go tool` takes no flags for the compiler, and would compile the standard library once more.
-staticcheck: ## staticcheck in the version that go.mod pins
+staticcheck: ## run the staticcheck version pinned in go.mod
 	@$(GO) build -o bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck ./...
 
-arch: ## the import rule, package comments and DESIGN.md files (test/arch)
-	$(GO) test -vet=off ./test/arch
+generate-check: ## fail if generated code is out of date
+	tools/generate.sh --check
 
-# What is about volume or arithmetic, not about goroutines, takes ten times as long under -race and shows no more: the tests named here, and
-# the packages that drive a built program from outside, run in the phase `cluster`. A name that is missing here only costs time.
-PLAIN   := Test(Addenda|BoundsOf|CompletenessEvery|ConsistencyFileEvery|EventProofEvery|Fault(12|13|17|19|20|24)|GiantRequests|HostileFiles|Identity29|JoinAndReplace|Model|Outage|OverloadIsRefused|PaceFollows|PublishedClients|Raft(10|22|32|35)|RecoveryRefuses|Retake|RetentionOfACluster|Schemathesis|SecretsStay|SkipCommandThat|StateTransfer|TenantCannot|TenantLimits|TileNodes)
-PROGRAM := ^./(cmd/creto|cmd/verifypage|ledger/verify/wasm|test/.*)$$
-NODE    := ./cmd/creto/node
-PACKAGES = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed 's,^$(CURDIR),.,'
+vuln: ## check dependencies for known vulnerabilities (queries vuln.go.dev)
+	$(GO) build -C tools -o ../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
+	bin/tools/govulncheck ./...
 
-# Tests of clusters wait more than they compute, so a package of them runs in several processes (tools/shards.sh), beside the others. What they
-# share is built first: commands that start on an empty build cache at once would each compile all of it.
-race: ## unit and cluster tests, -race -shuffle=on
-	@CGO_ENABLED=1 $(GO) build $(RACEFLAGS) $(NODE)
-	@tools/beside.sh bin/test.log \
-		"CGO_ENABLED=1 tools/shards.sh 3 $(NODE) . '^$(PLAIN)' $(RACEFLAGS)" \
-		"$(RACE) -skip '^$(PLAIN)' ./consensus" \
-		"$(RACE) -p 2 -skip '^$(PLAIN)' $$($(PACKAGES) | grep -vE -e '$(PROGRAM)' -e '^($(NODE)|./consensus)$$' | tr '\n' ' ')"
+# The test gate. Recipes first compile the programs that their tests build, so that no real-time
+# cluster competes with the compiler.
 
-# Clients that other products publish, as the lock file has them. Where npm reaches no registry there are none; in CI the test that needs them fails then.
-CLIENTS := bin/clients/node_modules/.ready
-$(CLIENTS): $(wildcard cmd/creto/node/testdata/clients/package*.json)
-	@mkdir -p bin/clients && cp $^ bin/clients
-	@if npm ci --silent --no-audit --no-fund --prefix bin/clients; then touch $@; else echo "no clients of other products: npm has not brought them"; fi
+test: ## static checks and every lane that needs no root; lists skipped tests
+	@tools/steps.sh fmt generate-check vet staticcheck wasm \
+		test-unit test-integration test-volume test-e2e readme
 
-# The same for schemathesis, from PyPI.
+test-unit: ## unit tests and fuzz seeds, with -race
+	@$(call lane,unit)
+
+test-integration: ## in-process clusters, with -race
+	@$(call lane,integration)
+
+test-volume: ## the simulator and other CPU-heavy tests, without -race
+	@$(call lane,volume)
+
+test-e2e test-system test-long: export CRETO_BIN = $(CURDIR)/bin/creto
+test-e2e: export CRETO_BINARY = $(CURDIR)/bin/creto
+test-e2e: export CRETO_BUF = $(CURDIR)/bin/tools/buf
+test-e2e: build ## the built binary: CLI scripts, clusters, upgrades, guides, Python
+	$(GO) build -C tools -ldflags=-w -o $(CRETO_BUF) github.com/bufbuild/buf/cmd/buf
+	$(GO) build -C test/witness -o ../../bin/tools/ filippo.io/torchwood/cmd/litewitness
+	$(GO) run ./test/cluster/prebuild
+	@$(call lane,e2e)
+
+readme: ## run the README's commands as written
+	@tools/readme.sh README.md
+
+# Third-party clients. If one cannot be installed, its test reports a missing prerequisite.
+NPM_CLIENTS  := bin/clients/node_modules/.ready
 SCHEMATHESIS := bin/clients/schemathesis/.ready
+
+$(NPM_CLIENTS): $(wildcard cmd/creto/node/testdata/clients/package*.json)
+	@mkdir -p bin/clients && cp $^ bin/clients
+	-npm ci --silent --no-audit --no-fund --prefix bin/clients && touch $@
+
 $(SCHEMATHESIS): cmd/creto/node/testdata/clients/requirements.txt
 	@rm -rf $(@D)
-	@if PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target $(@D) -r $<; \
-	then touch $@; else echo "no schemathesis: pip has not brought it"; fi
+	-PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check \
+		--no-deps --no-compile --only-binary :all: --target $(@D) -r $< && touch $@
 
-cluster clients: export CRETO_SCHEMATHESIS = $(CURDIR)/$(dir $(SCHEMATHESIS))
-cluster clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
-cluster: export CRETO_BIN = $(CURDIR)/bin/creto
-cluster: build $(CLIENTS) $(SCHEMATHESIS) ## clusters of the built program, floods and arithmetic, without -race
-	@tools/beside.sh bin/test-programs.log \
-		"tools/shards.sh 2 ./test/cluster ." \
-		"tools/shards.sh 2 ./test/ops ." \
-		"$(PLAINLY) -p 1 $$($(PACKAGES) | grep -E '$(PROGRAM)' | grep -vE '^./(cmd/creto|test/(sim|cluster|ops|arch|platforms))$$' | tr '\n' ' ')"
-	@plain=$$(grep -rlE --include=*_test.go 'func $(PLAIN)' . | xargs dirname | sort -u | grep -vE -e '$(PROGRAM)' -e '^$(NODE)$$' | tr '\n' ' '); \
-	tools/beside.sh bin/test-cluster.log \
-		"tools/shards.sh 2 $(NODE) '^$(PLAIN)'" \
-		"$(PLAINLY) -parallel 4 ./cmd/creto" \
-		"$(PLAINLY) -p 1 -run '^$(PLAIN)' $$plain"
+test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
+test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
+test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) ## tests that need root or system packages
+	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
+	@$(call lane,system)
 
-clockless: ## sim and fuzz-seeds side by side: neither minds how long anything takes
-	@tools/beside.sh bin/clockless.log "$(MAKE) sim" "$(MAKE) fuzz-seeds"
+# Long runs, for an idle machine. They gate nothing.
 
-sim: ## the simulator: a cluster in virtual time under faults, and planted bugs that it must find (make soak runs more seeds)
+test-long: build ## latency bounds, mutation tests and a large state transfer
+	@$(call lane,long)
+
+sim: ## run the simulator and print its statistics
 	@mkdir -p bin
-	CRETO_SIM_SUMMARY=$(CURDIR)/bin/sim.txt $(GO) test -count=1 -vet=off -timeout 10m ./test/sim
+	CRETO_SIM_SUMMARY=$(CURDIR)/bin/sim.txt $(GO) test -count=1 -timeout 0 ./test/sim
 	@cat bin/sim.txt
 
-witness: ## a real witness, litewitness, cosigns a real cluster's spine (test/witness, a module of its own)
-	$(GO) test -C test/witness -vet=off -count=1 -timeout 10m ./...
-
-fuzz: ## fuzz every target of every package for FUZZTIME each (60s)
+fuzz: ## fuzz every target for FUZZTIME (60s)
 	@GUIDED=1 FUZZTIME=$(FUZZTIME) test/fuzz.sh
 
-fuzz-seeds: ## fuzz every target of every package from its seeds, 3s each
-	@FUZZTIME=3s test/fuzz.sh
+soak: ## run clusters and the simulator under faults for SOAKTIME (30m)
+	CRETO_LANE=long CRETO_SOAK=$(SOAKTIME) $(GO) test -count=1 -timeout 0 -v -run '^TestSoak' ./test/...
 
-soak: build ## long runs under faults (tests named TestSoak…) for SOAKTIME (30m)
-	CRETO_SOAK=$(SOAKTIME) $(GO) test -count=1 -run '^TestSoak' -timeout 0 -v ./test/...
+drills: ## trigger alerts and follow their runbooks; DRILLS selects alerts
+	CRETO_LANE=long CRETO_DRILLS="$(DRILLS)" $(GO) test -count=1 -timeout 0 -v -run '^TestAlertDrills$$' ./test/ops
 
-drills: ## the alerts that make test does not drill: fault, alert, the page's commands, the end; DRILLS names some of them
-	CRETO_DRILLS="$(DRILLS)" $(GO) test -count=1 -run '^TestAlertDrills$$' -timeout 0 -v ./test/ops
+clients: $(NPM_CLIENTS) $(SCHEMATHESIS) ## third-party clients, with a long Schemathesis run
+	CRETO_REQUIRE_ALL=1 CRETO_SCHEMATHESIS_LONG=1 \
+		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|Schemathesis)$$' ./cmd/creto/node
 
-bench: build ## the figures the design must reach, and those of peers, with percentiles and machine, BENCHTIME per load (60s)
+bench: build ## benchmark Creto and comparable systems for BENCHTIME (60s) per load
 	@status=0; \
 	CRETO_BENCH=$(BENCHTIME) $(GO) run ./test/bench -o bin/bench.json || status=$$?; \
 	$(GO) run -C test/peers . -time $(BENCHTIME) -creto ../../bin/bench.json || status=$$?; \
 	exit $$status
-
-demo: build ## three nodes, real traffic, a killed leader, an approval, a sandbox, proofs checked offline
-	@$(GO) build -o bin/creto-hello ./sandbox/hello
-	@bin/creto demo
-
-vuln: ## known vulnerabilities in what we link (asks vuln.go.dev, so not part of test)
-	$(GO) build -C tools -o ../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
-	bin/tools/govulncheck ./...
-
-generate: ## write the Go of proto/creto/v1 beside its sources
-	tools/generate.sh
-
-generate-check: ## fail if the generated Go is not what its sources say
-	@tools/generate.sh --check
-
-platforms: ## type-check cmd/creto for linux, darwin and windows on amd64 and arm64
-	$(GO) test -vet=off -timeout 0 ./test/platforms
-
-# Whether it compiles and links is the question; without inlining the answer takes half as long. `make test` type-checks the same (test/platforms).
-cross: ## build cmd/creto for linux, darwin and windows on amd64 and arm64, without cgo (before a release: 12 minutes on an empty cache)
-	@host=$$($(GO) env GOHOSTOS)/$$($(GO) env GOHOSTARCH); \
-	for p in $(PLATFORMS); do \
-		flags=('-gcflags=all=$(COMPILE) -l'); [[ $$p != $$host ]] || flags=(); \
-		echo "$$p"; \
-		GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build "$${flags[@]}" -o /dev/null ./cmd/creto; \
-	done
-
-pkcs11: ## what `race`, which tests PKCS#11 against SoftHSM, leaves of it: vet with its build tag, and the tests of a binary without
-	@CGO_ENABLED=1 $(GO) vet $(RACEFLAGS) ./ledger/pkcs11
-	$(PLAINLY) ./ledger/pkcs11
-
-clients: $(CLIENTS) $(SCHEMATHESIS) ## usage through the clients that OpenMeter and Lago publish, and a long run of schemathesis on the API (minutes)
-	CI=true CRETO_SCHEMATHESIS_LONG=1 $(GO) test -vet=off -count=1 -timeout 1h -v -run '^Test(PublishedClients|Schemathesis)$$' $(NODE)
-
-wasm: ## build the verifier for the browser, and bin/verify.html, one page that works offline
-	@mkdir -p bin
-	$(GO) run ./cmd/verifypage -o bin/verify.html
-
-python: build ## the verifier in Python: its tests, and both verifiers on the same files
-	cd sdk/python && python3 -m unittest
-
-readme: ## run the README's commands as written (all but make test, which is this)
-	@tools/readme.sh README.md
-
-clean: ## remove what building and the demo leave behind
-	rm -rf bin proto/.deps demo-out
-
-help: ## print this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))

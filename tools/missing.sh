@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# missing.sh: prints the Debian packages that `make test` uses and this machine lacks, on one line.
+# missing.sh: prints the Debian packages that the test gate uses and this machine lacks, on one line.
 set -euo pipefail
 
 missing=()
@@ -27,6 +27,8 @@ need pivot_root util-linux
 need softhsm2-util softhsm2
 need openssl openssl
 need curl curl
+need perl perl
+need mkfs.ext4 e2fsprogs
 python3 -c 'import pip' 2>/dev/null || missing+=(python3-pip)
 [[ -e /lib/systemd/systemd ]] || missing+=(systemd)
 [[ -e /usr/include/stdlib.h ]] || missing+=(libc6-dev)

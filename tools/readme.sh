@@ -12,8 +12,11 @@ if [[ -z $commands ]]; then
 	exit 1
 fi
 
-script=$(mktemp)
-trap 'rm -f "$script"' EXIT
+# `go install` must not replace the user's own binary.
+GOBIN=$(mktemp -d)
+trap 'rm -rf "$GOBIN"' EXIT
+export GOBIN PATH=$GOBIN:$PATH
+script=$GOBIN/readme.sh
 while IFS= read -r line; do
 	bare=${line%%#*}
 	bare=${bare%"${bare##*[![:space:]]}"}
