@@ -1,24 +1,50 @@
 #!/usr/bin/env bash
-# generate.sh [--check]: lints proto/ and writes its Go beside the sources, or with --check only
-# says which files are not what their source says. Needs no network beyond the Go module proxy
-# and no buf registry: buf/validate comes from the module cache.
+# Lints proto/ and generates the Go API, both OpenAPI documents, and the gRPC and node.yaml
+# references. It uses the Go module proxy but no buf registry.
+#
+#   --check    write nothing; fail if a generated file is out of date
+#   --no-lint  skip buf, which takes minutes to build
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+mode=${1:-}
+if [[ ! $mode =~ ^(--check|--no-lint)?$ ]]; then
+	echo "usage: $0 [--check | --no-lint]" >&2
+	exit 2
+fi
 
 mkdir -p bin/tools
 go -C tools mod download github.com/bufbuild/protovalidate
 validate=$(go -C tools list -m -f '{{.Dir}}' github.com/bufbuild/protovalidate)/proto/protovalidate
-go build -C tools -o ../bin/tools/protos ./protos
+go build -C tools -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
 go build -o bin/tools/ $(go list tool | grep /protoc-gen-)
 
-if [[ ${1:-} == --check ]]; then
-	exec bin/tools/protos -check proto "$validate"
+# emit FILE COMMAND... writes the command's output to FILE, or compares them with --check.
+emit() {
+	local file=$1 output
+	output=$("${@:2}")
+	if [[ $mode != --check ]]; then
+		printf '%s\n' "$output" >"$file"
+	elif ! cmp -s "$file" - <<<"$output"; then
+		echo "$file is out of date; run make generate" >&2
+		exit 1
+	fi
+}
+
+if [[ -z $mode ]]; then
+	# The module cache is read-only; a copy keeps buf's workspace inside the repository and removable.
+	deps=proto/.deps/protovalidate/buf/validate
+	mkdir -p "$deps"
+	install -m 644 "$validate/buf/validate/validate.proto" "$deps/"
+	go build -C tools -o ../bin/tools/buf github.com/bufbuild/buf/cmd/buf
+	(cd proto && ../bin/tools/buf lint --path creto)
 fi
 
-# The module cache is read-only; a copy keeps buf's workspace inside the repository and removable.
-deps=proto/.deps/protovalidate/buf/validate
-mkdir -p "$deps"
-install -m 644 "$validate/buf/validate/validate.proto" "$deps/"
-go build -C tools -o ../bin/tools/buf github.com/bufbuild/buf/cmd/buf
-(cd proto && ../bin/tools/buf lint --path creto)
-bin/tools/protos proto "$validate"
+if [[ $mode == --check ]]; then
+	bin/tools/protos -check proto "$validate"
+else
+	bin/tools/protos proto "$validate"
+fi
+rest=cmd/creto/node/rest
+emit $rest/openapi3.json bin/tools/openapi3 proto/creto/v1/openapi.swagger.json $rest/openapi3.overlay.yaml
+emit docs/reference/node-config.md bin/tools/nodeconfig cmd/creto/node/datadir/config.go

@@ -1,5 +1,6 @@
 // Command protos writes what is made of the .proto files below a folder, Go beside each source and one description of the REST API, with
 // the plugins that the repository's go.mod pins; with -check it writes nothing and fails when a file is not what its source says.
+// It treats docs/reference/grpc.md the same way.
 //
 //	protos [-check] FOLDER INCLUDE…
 //
@@ -97,6 +98,7 @@ func run(ctx context.Context, folder string, includes []string, check bool) erro
 			}
 		}
 	}
+	err = writeReference(req, check)
 	for name := range stale {
 		err = errors.Join(err, fmt.Errorf("%s/%s is not what its source says; run make generate", folder, name))
 	}

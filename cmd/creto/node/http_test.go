@@ -109,6 +109,7 @@ func exchange(t *testing.T, url, request string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	checkAgainstOpenAPI(t, resp, b)
 	if strings.Contains(resp.Header.Get("Content-Type"), "json") {
 		b = dense(t, b)
 	}

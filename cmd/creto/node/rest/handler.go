@@ -84,10 +84,8 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 	h.paths.HandleFunc("/v1/", h.translated)
 	h.paths.HandleFunc("GET /v1/tenants/{tenant}/watch", h.watch)
 	h.paths.HandleFunc("POST /v1/tenants/{tenant}/usage", h.recordUsage)
-	h.paths.HandleFunc("GET /v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(cretov1.OpenAPI)
-	})
+	h.paths.HandleFunc("GET /v1/openapi.json", serveDocument(cretov1.OpenAPI))
+	h.paths.HandleFunc("GET /v1/openapi3.json", serveDocument(openAPI3))
 	h.paths.HandleFunc("POST /v1/events", h.cloudEvents)
 	h.paths.HandleFunc("POST /openmeter/api/v1/events", h.openMeter)
 	h.paths.HandleFunc("GET /openmeter/api/v1/meters/{meter}/query", h.openMeterQuery)
