@@ -87,6 +87,8 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 				down = append(down, i)
 			}
 			if len(exited) < 3 && len(down) == 2 {
+				// With slower timers the restarted node votes, and the remaining one leads.
+				c.cfg.Raft = datadir.RaftConfig{Heartbeat: 15 * time.Second, Election: 15 * time.Second, LeaderLease: time.Second}
 				if err := c.startNode(context.WithoutCancel(t.Context()), down[0], nil); err != nil {
 					t.Fatal(err)
 				}
@@ -99,8 +101,9 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 			}
 		}
 	}
-	start := func() {
+	start := func(timers datadir.RaftConfig) {
 		t.Helper()
+		c.cfg.Raft = timers
 		for i := range 3 {
 			if err := c.startNode(context.WithoutCancel(t.Context()), i, nil); err != nil {
 				t.Fatal(err)
@@ -108,7 +111,8 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 		}
 	}
 	stopped()
-	start() // which mends nothing
+	// A restart fixes nothing. Short timers speed up the three elections.
+	start(datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second})
 	stopped()
 	first, signed := c.skipStatement(0)
 	if !strings.Contains(first.Reason, ledger.ErrCommand.Error()) {
@@ -131,7 +135,7 @@ func TestSkipCommandThatStopsEveryNode(t *testing.T) {
 			t.Errorf("node %d: %v, %v is left behind", i, left, err)
 		}
 	}
-	start()
+	start(devRaft)
 	eventually(t, "a leader", func() bool { return c.Leader() >= 0 })
 	cc = c.dial(c.Leader(), c.ReadToken, false)
 	c.submit(cc, key, c.usage(service, 2))
