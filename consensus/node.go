@@ -63,6 +63,7 @@ type Node struct {
 	applied, appliedTerm atomic.Uint64
 	waiters              waiters
 	reads                reads
+	recovery             recovery // set by Open
 
 	// historyMu guards history, which only the state machine's goroutine writes.
 	historyMu sync.Mutex
@@ -286,6 +287,9 @@ func (n *Node) start() (err error) {
 		}
 		return fmt.Errorf("verify log: %w", err)
 	}
+	if n.recovery, err = n.findRecovery(applied, last); err != nil {
+		return err
+	}
 	cache, err := raft.NewLogCache(maxAppendEntries, n.store)
 	if err != nil {
 		return fmt.Errorf("create log cache: %w", err)
@@ -503,6 +507,7 @@ func (n *Node) teardown() error {
 	}
 	if done != nil {
 		errs = append(errs, done.Error())
+		n.recordShutdown()
 	}
 	if n.verified != nil {
 		n.verified.stop()
