@@ -49,9 +49,14 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 		return nil, err
 	}
 	h, err := rest.New(context.Background(), rest.Config{
-		Conn: a.conn, Token: s.liveToken, Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters},
-		Opens: func(ctx context.Context, tenant nhi.ID, token string) bool {
-			return len(token) <= maxToken && s.seen(ctx, func() bool { return s.tokenRoles(tenant, []byte(token)) != 0 })
+		Conn: a.conn, Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters},
+		Authenticate: func(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
+			valid, err := s.tokens.Authenticate(ctx, tenant, token)
+			return valid, toStatus(ctx, s.log, "authenticate", err)
+		},
+		AuthenticateAgent: func(ctx context.Context, text string) (*registry.Token, error) {
+			token, err := s.tokens.AuthenticateAgent(ctx, text)
+			return token, toStatus(ctx, s.log, "authenticate", err)
 		},
 	})
 	if err != nil {
@@ -89,46 +94,6 @@ func (s *Server) noAccount(tenant, id nhi.ID) bool {
 	}
 	_, ok := meter.LookupAccount(v, id)
 	return !ok && id != tenant
-}
-
-// seen looks a second time, with a barrier between: what this node does not know may be what it has not heard of yet.
-func (s *Server) seen(ctx context.Context, look func() bool) bool {
-	return look() || s.barrier(ctx) == nil && look()
-}
-
-// liveToken returns the token of a text if it speaks for somebody now; nil otherwise.
-func (s *Server) liveToken(ctx context.Context, text string) (token *registry.Token) {
-	tenant, id, ok := registry.ParseToken(text)
-	if !ok || !s.seen(ctx, func() bool {
-		t, err := s.lookAgentToken(tenant, id)
-		token = t
-		return err == nil && t.Live(s.now()) == nil
-	}) {
-		return nil
-	}
-	return token
-}
-
-// lookAgentToken finds a token that speaks for an agent or service, live or not.
-func (s *Server) lookAgentToken(tenant nhi.ID, id nhi.Digest) (token *registry.Token, err error) {
-	snap, err := s.ledger.Read()
-	if err != nil {
-		return nil, err
-	}
-	defer snap.Close()
-	t, err := snap.Tenant(tenant)
-	if err != nil {
-		return nil, err
-	}
-	v, err := snap.View(t)
-	if err != nil {
-		return nil, err
-	}
-	err = ledger.Guard(func() (err error) {
-		token, err = registry.ResolveToken(ledger.RegistryView(v), id, v.NextIndex())
-		return err
-	})
-	return token, err
 }
 
 // stop ends the listener and lets requests under way finish until ctx ends.

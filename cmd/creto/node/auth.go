@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -184,7 +185,7 @@ func more(req any) []roles.Action {
 }
 
 // maxToken bounds a bearer token, in bytes.
-const maxToken = 512
+const maxToken = authn.MaxTokenSize
 
 // caller is who makes a call, as far as the connection and its metadata tell.
 type caller struct {
@@ -354,7 +355,9 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 	look := func() held { return held{own: g.inCluster(c)} }
 	h := look()
 	ok := h.allow(g.engine, r.action, roles.Cluster)
-	if !ok && c.system(spiffe.RoleAdmin) {
+	// Peer calls are left out: the barrier itself makes one.
+	unknownMember := c.principal.System && h.own == 0 && r.action != roles.NodePeer
+	if !ok && (c.system(spiffe.RoleAdmin) || unknownMember) {
 		var err error
 		if h, ok, err = g.permits(ctx, r.action, roles.Cluster, look); err != nil {
 			return err

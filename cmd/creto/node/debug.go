@@ -3,12 +3,16 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"runtime/pprof"
 	"sync"
 
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
@@ -89,7 +93,12 @@ func (s *Server) debugHandlers(mux *http.ServeMux) {
 				http.Error(w, "only with mutual TLS (plain_metrics is set)", http.StatusForbidden)
 				return
 			}
-			if !s.knows(r.TLS) {
+			allowed, err := s.mayDebug(r.Context(), r.TLS)
+			if err != nil {
+				credentialsUnavailable(w)
+				return
+			}
+			if !allowed {
 				http.Error(w, "the ledger knows no active admin and no node of that certificate", http.StatusForbidden)
 				return
 			}
@@ -120,18 +129,37 @@ func (s *Server) debugHandlers(mux *http.ServeMux) {
 	})
 }
 
-// knows says whether the ledger has the admin or the node of a connection's SVID, and still counts it: a certificate outlives both. A node
-// that has not caught up does not know everybody, and is the one to be looked into: it goes by the certificate.
-func (s *Server) knows(cs *tls.ConnectionState) bool {
-	if cs == nil || !s.serving.Load() {
-		return true
+// mayDebug reports whether a connection belongs to an active admin or voter. A node that is not
+// serving is the one that needs debugging and may not know every member yet, so it also accepts a
+// certificate that its state does not mention.
+func (s *Server) mayDebug(ctx context.Context, cs *tls.ConnectionState) (bool, error) {
+	if cs == nil {
+		return true, nil
 	}
 	p, err := s.source.PeerPrincipal(*cs)
 	if err != nil {
-		return false
+		return false, nil
 	}
-	if p.Role == spiffe.RoleAdmin {
-		return s.adminRoles(p.ID) != 0
+	if err := s.awaitRecovery(ctx, caller{principal: p}, roles.ClusterStatus); err != nil {
+		return false, err
 	}
-	return s.isMember(p.ID, registry.RoleVoter)
+	active := func() bool {
+		if p.Role == spiffe.RoleAdmin {
+			return s.adminRoles(p.ID) != 0
+		}
+		return s.isMember(p.ID, registry.RoleVoter)
+	}
+	if active() {
+		return true, nil
+	}
+	if !s.serving.Load() {
+		_, _, err := s.lookIdentity(nhi.ID{}, p.ID)
+		if errors.Is(err, ledger.ErrNoLedger) || errors.Is(err, registry.CodeUnknownIdentity) {
+			return true, nil
+		}
+	}
+	if err := s.gate.Sync(ctx); err != nil {
+		return false, err
+	}
+	return active(), nil
 }

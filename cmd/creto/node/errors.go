@@ -17,6 +17,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -116,6 +117,9 @@ func classify(err error) *Error {
 			e.Hint = "an interval can begin at " + time.Unix(0, pruned.Time).UTC().Format(time.RFC3339Nano)
 		}
 		return e
+	case errors.Is(err, authn.ErrUnavailable):
+		return &Error{Kind: KindUnavailable, Message: authn.ErrUnavailable.Error(), Cause: err,
+			Hint: "retry with the same credentials and event IDs, on this node or another"}
 	case errors.Is(err, keyring.ErrUnavailable):
 		return &Error{Kind: KindUnavailable, Message: "the key-encryption key cannot be reached now", Cause: err,
 			Hint: "send again after the delay; the node's log says what is wrong with its token or service"}

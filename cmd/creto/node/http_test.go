@@ -81,7 +81,7 @@ func TestHTTPTranscripts(t *testing.T) {
 }
 
 // exchange makes one request and writes its answer down.
-func exchange(t *testing.T, url, request string) string {
+func exchange(t testing.TB, url, request string) string {
 	t.Helper()
 	lines := strings.Split(request, "\n")
 	for strings.HasPrefix(lines[0], "#") {
@@ -117,7 +117,7 @@ func exchange(t *testing.T, url, request string) string {
 }
 
 // dense is JSON without spaces: the translation puts some in at random, so that nobody relies on them.
-func dense(t *testing.T, answer []byte) []byte {
+func dense(t testing.TB, answer []byte) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	if err := json.Compact(&b, answer); err != nil {

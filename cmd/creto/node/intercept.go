@@ -53,6 +53,8 @@ type wrapper struct {
 	limiter  *admission.Limiter
 	denials  *denials
 	tokenOf  func(token []byte) nhi.ID // the tenant that last accepted a token
+	// awaitRecovery returns nil once the state is new enough for the guard to accept the caller.
+	awaitRecovery func(ctx context.Context, c caller, action roles.Action) error
 	// reserve sets a place aside for a submission, before it is read; end is to be called once when the call has ended.
 	reserve func(ctx context.Context, tenant nhi.ID) (_ context.Context, end func(), err error)
 	// record commits the leaf of an administrative act, before its handler is called.
@@ -106,6 +108,11 @@ func (w *wrapper) serve(ctx context.Context, srv any, ss grpc.ServerStream, info
 	c, err := w.guard.caller(ctx)
 	if err != nil {
 		return err
+	}
+	if r, known := methods[info.FullMethod]; known && !c.local {
+		if err := w.awaitRecovery(ctx, c, r.action); err != nil {
+			return err
+		}
 	}
 	if err := w.guard.allow(ctx, c, info.FullMethod); err != nil {
 		w.denials.of(ctx, c, info.FullMethod, nil, err)

@@ -147,7 +147,7 @@ func (s *Server) joinSVID(req *cretov1.JoinRequest, role registry.Role, key cryp
 
 // joinToken finds a token that lives and is for this role.
 func (s *Server) joinToken(ctx context.Context, token nhi.Digest, role registry.Role) (known ledger.JoinToken, err error) {
-	if err := s.barrier(ctx); err != nil {
+	if err := s.gate.Sync(ctx); err != nil {
 		return known, err
 	}
 	snap, err := s.ledger.Read()

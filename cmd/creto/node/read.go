@@ -26,7 +26,7 @@ func (c checkpoints) Tenant(tenant nhi.ID, size uint64, root nhi.Digest) ([]byte
 
 // readHandler serves tiles, checkpoints and the trust file.
 func (s *Server) readHandler() (http.Handler, error) {
-	t := tiles.New(tiles.Config{Log: s.ledger, Checkpoints: checkpoints{s}, Now: s.now, Logger: s.log})
+	t := s.gateTiles(tiles.New(tiles.Config{Log: s.ledger, Checkpoints: checkpoints{s}, Now: s.now, Logger: s.log}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.EscapedPath() == "/spine/witnessed" {
 			newest(w, typeText, s.witnessed().Note)

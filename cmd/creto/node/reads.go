@@ -97,9 +97,12 @@ func (s *Server) leaderIndex(ctx context.Context, leader nhi.ID) (uint64, error)
 	return resp.GetRaftIndex(), nil
 }
 
+// errLagging ends a barrier that timed out, so that callers retry.
+var errLagging = fmt.Errorf("%w: this node did not catch up in time", edge.ErrUnavailable)
+
 // barrier returns when this node's state reflects every write acknowledged, by any node, before the call.
 func (s *Server) barrier(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errLagging)
 	defer cancel()
 	_, err := s.raft.ReadIndex(ctx)
 	if err == nil {

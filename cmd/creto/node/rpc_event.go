@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -56,6 +57,15 @@ func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit 
 		}
 	}
 	rs, err := commit(ctx, tenant, subs)
+	if errors.Is(err, edge.ErrUnauthenticated) {
+		// A deposed leader does not know the keys that its successor has registered.
+		if err := s.gate.Sync(ctx); err != nil {
+			return nil, err
+		}
+		if !s.raft.Leading() {
+			return nil, edge.ErrUnavailable
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func (g *gatewayService) token(ctx context.Context, tenant nhi.ID) (token *regis
 	if !ok || of != tenant {
 		return nil, &Error{Kind: KindUnauthenticated, Message: "this is for callers with a token that speaks for an agent or service", Hint: "creto token create --agent makes one"}
 	}
-	token, err = g.s.lookAgentToken(tenant, id)
+	token, err = g.s.tokens.LocalAgent(tenant, id)
 	return token, missing(err)
 }
 

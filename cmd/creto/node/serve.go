@@ -71,9 +71,9 @@ func (s *Server) register() error {
 	s.health.SetServingStatus(healthService, healthpb.HealthCheckResponse_NOT_SERVING)
 	denials := &denials{log: s.log, total: s.metrics.denied}
 	build := func(local bool, creds credentials.TransportCredentials, streams int) *grpc.Server {
-		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, limiter: s.limiter, denials: denials, tokenOf: s.tokens.tenantOf, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
+		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, limiter: s.limiter, denials: denials, tokenOf: s.tokens.LastTenant, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
 			local: local, source: s.source, engine: engine, applied: s.ledger.AppliedIndex, admin: s.adminRoles, member: s.memberRoles,
-			token: s.tokenRoles, current: s.barrier, serving: s.serving.Load,
+			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load,
 			voter:   func(id nhi.ID) bool { return s.isMember(id, registry.RoleVoter) },
 			sandbox: func(id nhi.ID) bool { return s.isMember(id, registry.RoleSandbox) },
 			serves:  s.serves, exists: s.tenantExists,
@@ -83,6 +83,7 @@ func (s *Server) register() error {
 				}
 			},
 		}}
+		w.awaitRecovery = s.awaitRecovery
 		opts := []grpc.ServerOption{
 			grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connWindow),
 			grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeaderList), grpc.MaxConcurrentStreams(uint32(streams)),

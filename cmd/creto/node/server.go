@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/audit"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -113,8 +114,11 @@ type Server struct {
 	time      *timekeeper.Keeper
 	anchors   *timekeeper.Anchors
 	stripe    map[nhi.ID]billed // by tenant
-	tokens    tokenCache
 	history   keyHistory
+
+	gate         *authn.Gate
+	tokens       *authn.Tokens
+	adminsIntact func() bool // no command lost in a crash could have restricted an admin
 
 	listeners Listeners
 	addresses datadir.ListenConfig // where it listens, ports filled in
@@ -279,6 +283,7 @@ func (s *Server) open() error {
 	if err := s.openConsensus(); err != nil {
 		return err
 	}
+	s.openCredentials()
 	if err := s.openWitness(); err != nil {
 		return err
 	}

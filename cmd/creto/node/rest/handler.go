@@ -36,6 +36,10 @@ type Config struct {
 	Opens func(ctx context.Context, tenant nhi.ID, token string) bool
 	// Token returns the live token that speaks for an agent or service, or nil.
 	Token func(ctx context.Context, text string) *registry.Token
+	// Authenticate and AuthenticateAgent, if set, replace Opens and Token. They return a gRPC status
+	// error when the node cannot tell whether the token is valid; the caller gets it instead of 401.
+	Authenticate      func(ctx context.Context, tenant nhi.ID, token string) (bool, error)
+	AuthenticateAgent func(ctx context.Context, text string) (*registry.Token, error)
 	// Resolver knows what callers of the drop-in paths and of /v1/events call things. Default: Plain.
 	Resolver Resolver
 }
@@ -118,8 +122,8 @@ func (h *handler) translated(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.ContentLength != 0 {
-		if token == "" || !h.Opens(r.Context(), tenant, token) {
-			unauthorized().write(w)
+		if err := h.authenticate(r.Context(), tenant, token); err != nil {
+			refusalOf(err).write(w)
 			return
 		}
 		body, end, err := h.read(w, r)

@@ -81,8 +81,8 @@ func (h *handler) readerOf(r *http.Request) (*reader, error) {
 		}
 		text = token
 	}
-	if text == "" || !h.Opens(r.Context(), tenant, text) {
-		return nil, errUnauthorized
+	if err := h.authenticate(r.Context(), tenant, text); err != nil {
+		return nil, err
 	}
 	return &reader{metadata.AppendToOutgoingContext(r.Context(), "authorization", "Bearer "+text), tenant}, nil
 }

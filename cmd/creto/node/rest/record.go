@@ -30,8 +30,8 @@ type caller struct {
 // begin lets a caller in who records usage, and reads the body.
 func (h *handler) begin(w http.ResponseWriter, r *http.Request) (c caller, body []byte, end func(), err error) {
 	c.text = bearer(r)
-	if c.token = h.Token(r.Context(), c.text); c.token == nil {
-		return c, nil, nil, errUnauthorized
+	if c.token, err = h.authenticateAgent(r.Context(), c.text); err != nil {
+		return c, nil, nil, err
 	}
 	c.tenant, _, _ = registry.ParseToken(c.text)
 	if body, end, err = h.read(w, r); err != nil {

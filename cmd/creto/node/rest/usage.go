@@ -26,8 +26,8 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 		refusalOf(err).write(w)
 		return
 	}
-	if token == "" || !h.Opens(r.Context(), tenant, token) {
-		unauthorized().write(w)
+	if err := h.authenticate(r.Context(), tenant, token); err != nil {
+		refusalOf(err).write(w)
 		return
 	}
 	body, end, err := h.read(w, r)

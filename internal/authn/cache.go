@@ -1,14 +1,12 @@
-package node
+package authn
 
 import (
 	"crypto/sha256"
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 const (
@@ -61,52 +59,4 @@ func (c *tokenCache) tenantOf(token []byte) nhi.ID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.opened[digest]
-}
-
-// tokenRoles returns the roles that a token gives in a tenant's log now; none if it opens nothing.
-func (s *Server) tokenRoles(tenant nhi.ID, token []byte) roles.Set {
-	k := tokenKey{tenant, sha256.Sum256(token)}
-	if held := s.tokens.get(k, s.ledger.AppliedIndex(), time.Now()); held != 0 {
-		return held
-	}
-	held, applied, err := s.lookToken(tenant, token)
-	if err != nil || held == 0 {
-		return 0
-	}
-	s.tokens.add(k, held, applied, time.Now())
-	return held
-}
-
-func (s *Server) lookToken(tenant nhi.ID, token []byte) (held roles.Set, applied uint64, err error) {
-	var snap *ledger.Snapshot
-	if snap, err = s.ledger.Read(); err != nil {
-		return 0, 0, err
-	}
-	defer snap.Close()
-	// For a tenant that does not exist the same is read, of the system log, which has no read tokens: how long the answer takes
-	// does not say which of the two it was.
-	t, missing := snap.Tenant(tenant)
-	now := max(snap.Time(), s.now())
-	held, err = snap.ReadTokenRoles(t.Slot, token, now)
-	if missing != nil {
-		return 0, 0, missing
-	}
-	if _, id, ok := registry.ParseToken(string(token)); ok && held == 0 && err == nil {
-		held, err = recorder(snap, t, id, now)
-	}
-	return held, snap.Index(), err
-}
-
-// recorder is what a token gives that speaks for an agent or service.
-func recorder(snap *ledger.Snapshot, t ledger.Tenant, id nhi.Digest, now int64) (held roles.Set, err error) {
-	v, err := snap.View(t)
-	if err != nil {
-		return 0, err
-	}
-	return held, ledger.Guard(func() error {
-		if token, err := registry.ResolveToken(ledger.RegistryView(v), id, v.NextIndex()); err == nil && token.Live(now) == nil {
-			held = roles.SetOf(roles.Recorder)
-		}
-		return nil
-	})
 }

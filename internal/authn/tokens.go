@@ -1,0 +1,133 @@
+package authn
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// MaxTokenSize is the length in bytes of the longest bearer token.
+const MaxTokenSize = 512
+
+// Tokens checks read tokens and agent tokens against a node's ledger. It is safe for concurrent use.
+type Tokens struct {
+	log   *ledger.Log
+	gate  *Gate
+	now   func() int64
+	cache tokenCache
+}
+
+// NewTokens returns the token checker of a node. now is its clock in Unix nanoseconds.
+func NewTokens(log *ledger.Log, gate *Gate, now func() int64) *Tokens {
+	return &Tokens{log: log, gate: gate, now: now}
+}
+
+// Authenticate reports whether a token grants any role in a tenant. Its errors match
+// [ErrUnavailable].
+func (t *Tokens) Authenticate(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
+	if token == "" || len(token) > MaxTokenSize {
+		return false, nil
+	}
+	return t.gate.Check(ctx, func() (bool, error) {
+		held, err := t.LocalRoles(tenant, []byte(token))
+		return held != 0, err
+	})
+}
+
+// AuthenticateAgent returns the record of a valid agent token, or nil for any other text. Its
+// errors match [ErrUnavailable].
+func (t *Tokens) AuthenticateAgent(ctx context.Context, text string) (*registry.Token, error) {
+	tenant, id, ok := registry.ParseToken(text)
+	if !ok {
+		return nil, nil
+	}
+	if ok, err := t.Authenticate(ctx, tenant, text); !ok {
+		return nil, err
+	}
+	token, err := t.LocalAgent(tenant, id)
+	if errors.Is(err, registry.CodeUnknownToken) {
+		return nil, nil
+	}
+	return token, unavailable(err)
+}
+
+// LastTenant returns the tenant that last accepted a token, or zero. It is a hint for admission
+// control and authenticates nobody.
+func (t *Tokens) LastTenant(token []byte) nhi.ID { return t.cache.tenantOf(token) }
+
+// LocalRoles returns the roles that a token grants according to the local state. The caller must
+// pass the [Gate] before it acts on them.
+func (t *Tokens) LocalRoles(tenant nhi.ID, token []byte) (roles.Set, error) {
+	key := tokenKey{tenant, sha256.Sum256(token)}
+	if held := t.cache.get(key, t.log.AppliedIndex(), time.Now()); held != 0 {
+		return held, nil
+	}
+	snap, err := t.log.Read()
+	if err != nil {
+		return 0, err
+	}
+	defer snap.Close()
+	held, err := rolesOf(snap, tenant, token, max(snap.Time(), t.now()))
+	if err != nil || held == 0 {
+		return 0, err
+	}
+	t.cache.add(key, held, snap.Index(), time.Now())
+	return held, nil
+}
+
+// LocalAgent returns an agent token from the local state, even if it is expired or revoked.
+func (t *Tokens) LocalAgent(tenant nhi.ID, id nhi.Digest) (*registry.Token, error) {
+	snap, err := t.log.Read()
+	if err != nil {
+		return nil, err
+	}
+	defer snap.Close()
+	owner, err := snap.Tenant(tenant)
+	if err != nil {
+		return nil, err
+	}
+	return agentToken(snap, owner, id)
+}
+
+func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (roles.Set, error) {
+	// For an unknown tenant this reads the system log, which has no read tokens, so that the
+	// response time does not reveal whether the tenant exists.
+	owner, tenantErr := snap.Tenant(tenant)
+	held, err := snap.ReadTokenRoles(owner.Slot, token, now)
+	if errors.Is(tenantErr, ledger.ErrNotFound) {
+		return 0, nil
+	}
+	if err := errors.Join(tenantErr, err); err != nil {
+		return 0, err
+	}
+	_, id, ok := registry.ParseToken(string(token))
+	if held != 0 || !ok {
+		return held, nil
+	}
+	agent, err := agentToken(snap, owner, id)
+	if errors.Is(err, registry.CodeUnknownToken) {
+		return 0, nil
+	}
+	if err != nil || agent.Live(now) != nil {
+		return 0, err
+	}
+	return roles.SetOf(roles.Recorder), nil
+}
+
+func agentToken(snap *ledger.Snapshot, t ledger.Tenant, id nhi.Digest) (token *registry.Token, err error) {
+	v, err := snap.View(t)
+	if err != nil {
+		return nil, err
+	}
+	err = ledger.Guard(func() (err error) {
+		token, err = registry.ResolveToken(ledger.RegistryView(v), id, v.NextIndex())
+		return err
+	})
+	return token, err
+}
