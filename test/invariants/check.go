@@ -16,7 +16,7 @@ type Replica struct {
 
 // Violation says which invariant does not hold, where, and how.
 type Violation struct {
-	Invariant string // "I1" … "I12"
+	Invariant string // "I1" … "I14"
 	Where     string // replica, and log if it is about one
 	What      string
 }

@@ -20,6 +20,8 @@
 //	I12 a membership change is announced by a leaf before the Raft log has it                    replay.go
 //
 // I2 (reads), I10 (time to resume) and I11 (corruption is never served) need a running cluster and are checked in test/cluster.
+// test/sim checks I13 (a node never accepts a token whose revocation it has ever applied) and I14 (a
+// node never rejects a valid token).
 //
 // The checkers recompute instead of asking: trees by an arithmetic of their own, counters from payloads, signatures from
 // stored keys. They share the decoders of the project and the arithmetic of periods, nothing else.

@@ -17,6 +17,8 @@ var Bugs = map[string]Options{
 	"acknowledges before a quorum has stored": {Break: Break{ForgedAcks: true}, Faults: []string{"F9 isolate"}, Think: 200 * time.Millisecond},
 	"disks lose what they have synced":        {Break: Break{LyingDisks: true}, Faults: []string{"F2 power of all"}},
 	"leaders read under a lease":              {Break: Break{ReadLease: 4 * time.Second}},
+	"a crash undoes a revocation":             {Break: Break{SkipRecovery: true}, Faults: []string{"F1 kill", "F1 kill all"}},
+	"lagging nodes reject new tokens":         {Break: Break{IgnoreBarrierErrors: true}, Faults: []string{"F9 isolate"}},
 	"refusals write":                          {Break: Break{Kinds: wrapMeter(func(h ledger.Handler) ledger.Handler { return &writesOnRefusal{Handler: h} })}, Faults: []string{"F1 kill"}},
 	"expired leases give units back":          {Break: Break{Kinds: wrapMeter(func(h ledger.Handler) ledger.Handler { return refundsExpired{h} })}, Faults: []string{"F12 drift"}},
 	"decisions depend on the process":         {Break: Break{Kinds: wrapMeter(func(h ledger.Handler) ledger.Handler { return &forgetful{Handler: h} })}, Faults: []string{"F1 kill"}},

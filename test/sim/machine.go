@@ -46,7 +46,7 @@ type machine struct {
 	mu      sync.Mutex
 	proc    *process // guarded by mu; nil while the node is down
 	starts  int
-	highest atomic.Uint64 // applied index its state ever reached, for the trace
+	highest atomic.Uint64 // applied index its state reached in earlier processes
 }
 
 // clock is a node's clock: the bubble's, at another rate and with an offset.
@@ -187,7 +187,7 @@ func (m *machine) start() (err error) {
 	})
 	ctx, cancel := context.WithCancel(w.ctx)
 	p.cancel = cancel
-	tasks := []func(context.Context) error{p.raft.Run, pool.Run, p.edge.Run, p.publish, p.duties}
+	tasks := []func(context.Context) error{p.raft.Run, pool.Run, p.edge.Run, p.publish, p.duties, p.probeTokens}
 	if p.time != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return p.time.Run(ctx, p.raft) })
 	}

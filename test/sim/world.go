@@ -58,6 +58,10 @@ type Break struct {
 	LyingDisks bool
 	// ReadLease: who led a moment ago goes on to answer from its own state, for so long.
 	ReadLease time.Duration
+	// SkipRecovery lets a restarted node accept tokens from whatever state it finds.
+	SkipRecovery bool
+	// IgnoreBarrierErrors lets a node that cannot reach a leader reject the tokens it does not know.
+	IgnoreBarrierErrors bool
 }
 
 // Outcome is what became of a run.
@@ -106,6 +110,7 @@ type world struct {
 	policy  edge.Authorizer
 	record  *record
 	history *history
+	tokens  issuedTokens
 	ghosts  sync.WaitGroup
 
 	pauses    atomic.Bool
@@ -243,6 +248,7 @@ func (w *world) play() {
 	asker, watcher := w.client(w.opt.Clients), w.client(w.opt.Clients+1)
 	clients.Go(func() { asker.ask(cctx) })
 	clients.Go(func() { watcher.watch(cctx) })
+	clients.Go(func() { w.client(w.opt.Clients + 2).rotateTokens(cctx) })
 	if w.opt.Script != nil {
 		w.opt.Script(w)
 	} else {
