@@ -1,0 +1,45 @@
+//go:build unix
+
+package docs
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestGRPCGuideOutput runs the guide's commands and Go program and checks the output that it shows.
+func TestGRPCGuideOutput(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "grpcurl")
+	page, bin := read(t, "docs/guides/grpc-quota.md"), binaryDir(t)
+	source := filepath.Join(t.TempDir(), "quota.go")
+	if err := os.WriteFile(source, []byte(fencedScript(page, "go")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(bin, "guide-program"), source)
+	build.Dir = root
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	out, err := runScript(t, fencedScript(page, "sh")+"guide-program\n", bin+":"+os.Getenv("PATH"))
+	t.Log(out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fence := range []string{"json", "text"} {
+		shown := fencedScript(page, fence)
+		if shown == "" {
+			t.Errorf("the guide has no %s fence", fence)
+		}
+		for line := range strings.Lines(shown) {
+			if strings.TrimSpace(line) != "..." && !strings.Contains(out, line) {
+				t.Errorf("the output lacks the line %q", line)
+			}
+		}
+	}
+}
