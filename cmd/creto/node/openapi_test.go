@@ -71,7 +71,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 
 // registeredPatterns reads the API listener's patterns from its source, because a ServeMux cannot
 // list them.
-func registeredPatterns(t *testing.T) []string {
+func registeredPatterns(t testing.TB) []string {
 	t.Helper()
 	files, err := filepath.Glob("rest/*.go")
 	if err != nil {
@@ -107,7 +107,7 @@ func registeredPatterns(t *testing.T) []string {
 }
 
 // checkAgainstOpenAPI validates a response, and the request's JSON body if the node accepted it.
-func checkAgainstOpenAPI(t *testing.T, resp *http.Response, body []byte) {
+func checkAgainstOpenAPI(t testing.TB, resp *http.Response, body []byte) {
 	t.Helper()
 	routes, err := documentedRoutes()
 	if err != nil {
