@@ -14,8 +14,10 @@ if [[ ! $mode =~ ^(--check|--no-lint)?$ ]]; then
 fi
 
 mkdir -p bin/tools
-go -C tools mod download github.com/bufbuild/protovalidate
-validate=$(go -C tools list -m -f '{{.Dir}}' github.com/bufbuild/protovalidate)/proto/protovalidate
+# This module has no Go packages, so `go mod tidy` would remove a pin in go.mod.
+protovalidate=github.com/bufbuild/protovalidate@v1.2.2
+go -C tools mod download $protovalidate
+validate=$(go -C tools list -m -f '{{.Dir}}' $protovalidate)/proto/protovalidate
 go build -C tools -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
 go build -o bin/tools/ $(go list tool | grep /protoc-gen-)
 
