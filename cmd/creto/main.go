@@ -7,14 +7,20 @@ import (
 	"syscall"
 	_ "time/tzdata" // a machine may have no time zones
 
+	"github.com/creto-systems/creto/cmd/creto/internal/cli"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 )
+
+// levels is set by the linker (-X main.levels=1) to simulate a later release in upgrade tests.
+var levels string
 
 func main() { os.Exit(mainCode()) }
 
 // mainCode runs the program and returns its exit code. Tests run it as a command of their scripts.
 func mainCode() int {
 	node.PoolBuffers()
+	cmdenv.ExtraLevels = levels
 
 	// The first interrupt ends the command in an orderly way, the second one at once.
 	// A terminal that is closed interrupts as well, unless whoever started the program had it ignore that, as nohup does.
@@ -28,8 +34,8 @@ func mainCode() int {
 		<-ctx.Done()
 		stop()
 	}()
-	a := &app{
-		args: os.Args[1:], in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv, environ: os.Environ,
+	env := &cmdenv.Env{
+		Args: os.Args[1:], In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Environ: os.Environ,
 	}
-	return a.run(ctx)
+	return cli.Run(ctx, env)
 }

@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,10 +17,11 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/cli"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/test/clitest"
 )
-
-var update = flag.Bool("update", false, "write golden files anew")
 
 // TestMain lets scripts run this test binary as creto. A binary with the race detector takes so long to start that it would
 // be most of the test: then they run a plain one, and the detector watches the cluster, which is in this process.
@@ -66,7 +64,7 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		RequireUniqueNames: true,
-		UpdateScripts:      *update,
+		UpdateScripts:      *clitest.Update,
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			// cluster [own]: sets what `creto env` prints, and CRETO_READY for commands that want the file itself. A script that
 			// changes what others rely on has a cluster of its own.
@@ -78,10 +76,10 @@ func TestScripts(t *testing.T) {
 				}
 				r, path, err := cluster.start(t.Context())
 				ts.Check(err)
-				for _, name := range envNames {
-					for _, s := range settingTable {
-						if s.name == name {
-							ts.Setenv(s.env, readySettings(r)[name])
+				for _, name := range cli.EnvNames {
+					for _, s := range cmdenv.SettingTable {
+						if s.Name == name {
+							ts.Setenv(s.Env, cmdenv.ReadySettings(r)[name])
 						}
 					}
 				}
@@ -165,7 +163,7 @@ func TestScripts(t *testing.T) {
 				if len(args) == 2 && !signal.Ignored(syscall.SIGHUP) {
 					s = syscall.SIGHUP
 				}
-				r, err := readReady(ts.MkAbs(args[0]))
+				r, err := cmdenv.ReadReady(ts.MkAbs(args[0]))
 				ts.Check(err)
 				p, err := os.FindProcess(r.PID)
 				ts.Check(err)
@@ -179,7 +177,9 @@ func TestScripts(t *testing.T) {
 				ts.Setenv("BROKER", c.ListenAddrs()[0])
 			},
 			// vectors DIR: writes the proof files and the trust file of test/vectors/ledger.json.
-			"vectors": func(ts *testscript.TestScript, neg bool, args []string) { ts.Check(writeVectors(ts.MkAbs(args[0]))) },
+			"vectors": func(ts *testscript.TestScript, neg bool, args []string) {
+				ts.Check(clitest.WriteVectors("../..", ts.MkAbs(args[0])))
+			},
 		},
 	})
 }
@@ -216,44 +216,4 @@ func (d *devCluster) close() {
 	if d.dir != "" {
 		os.RemoveAll(d.dir)
 	}
-}
-
-// writeVectors writes each proof file of the published vectors under its name.
-func writeVectors(dir string) error {
-	raw, err := os.ReadFile("../../test/vectors/ledger.json")
-	if err != nil {
-		return err
-	}
-	var v struct {
-		Trust   string `json:"trust"`
-		Audited string `json:"audited_trust"`
-		Files   []struct {
-			Name  string `json:"name"`
-			Bytes string `json:"bytes"`
-		} `json:"files"`
-	}
-	if err := json.Unmarshal(raw, &v); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	for name, text := range map[string]string{"trust.txt": v.Trust, "audited-trust.txt": v.Audited} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			return err
-		}
-	}
-	for _, f := range v.Files {
-		b, err := hex.DecodeString(f.Bytes)
-		if err != nil {
-			if b, err = base64.StdEncoding.DecodeString(f.Bytes); err != nil {
-				return err
-			}
-		}
-		name := strings.NewReplacer(" ", "-", ",", "", ":", "").Replace(f.Name)
-		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -82,6 +82,12 @@ func TestCheckFinds(t *testing.T) {
 		{"raft in cmd", map[string]string{
 			"cmd/creto/a.go": imports("main", "github.com/hashicorp/raft"),
 		}, []string{"cmd/creto/a.go: room cmd must not import github.com/hashicorp/raft: it stays in consensus"}},
+		{"command groups import each other", map[string]string{
+			cliRoot + "/meter/a.go": imports("meter", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
+		}, []string{cliRoot + "/meter/a.go: must not import " + cliRoot + "/billing: imports run from main to cli, a command group and cmdenv"}},
+		{"a domain imports the application layer", map[string]string{
+			"meter/a.go": imports("meter", own+"internal/invoicing"),
+		}, []string{"meter/a.go: room meter must not import internal/invoicing"}},
 		{"raft-wal in the ledger", map[string]string{
 			"ledger/a_test.go": imports("ledger", "github.com/hashicorp/raft-wal/metadb"),
 		}, []string{"ledger/a_test.go: room ledger must not import github.com/hashicorp/raft-wal/metadb: it stays in consensus"}},

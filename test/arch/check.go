@@ -177,6 +177,10 @@ func (c *checker) checkOwn(name string, room *Room, dir string, isTest bool) {
 		c.add(name, "imports %s outside a test", dir)
 		return
 	}
+	if within(dir, cliRoot) && !mayImportCLI(path.Dir(name), dir) {
+		c.add(name, "must not import %s: imports run from main to cli, a command group and cmdenv", dir)
+		return
+	}
 	if !room.mayImport(to) {
 		c.add(name, "room %s must not import %s", room.Path, dir)
 		return

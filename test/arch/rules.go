@@ -89,6 +89,8 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 
 	{Path: "sdk", Own: []string{"nhi/...", "ledger/verify", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	// The application layer: above the domains and the SDK, below cmd.
+	{Path: "internal", Own: []string{"nhi/...", "ledger/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }
@@ -99,13 +101,16 @@ var Confined = map[string][]string{
 	"github.com/hashicorp/raft-wal": {"consensus"},
 	"github.com/cockroachdb/apd":    {"meter/price"},
 	"github.com/cockroachdb/pebble": {"consensus", "ledger"},
+	// Libraries return values and errors; only commands know flags.
+	"github.com/spf13/cobra": {"cmd"},
+	"github.com/spf13/pflag": {"cmd"},
 	// What is generated for HTTP, and the listener that serves it.
 	"github.com/grpc-ecosystem/grpc-gateway": {"proto", "cmd"},
 }
 
 // Folders are the only ones at the top of the tree that may hold anything of ours.
 var Folders = []string{
-	"proto", "nhi", "ledger", "consensus", "meter", "oversight", "sandbox", "cmd", "test",
+	"proto", "nhi", "ledger", "consensus", "meter", "oversight", "sandbox", "internal", "cmd", "test",
 	"docs", "deploy", "sdk", "tools", ".ci",
 }
 
@@ -150,4 +155,20 @@ func (r *Room) mayImport(to *Room) bool {
 		}
 	}
 	return false
+}
+
+// cliRoot is the package of the root command. Each folder below it is a command group, except cmdenv.
+const cliRoot = "cmd/creto/internal/cli"
+
+// mayImportCLI enforces main → cli → group → cmdenv for an import of a package within cliRoot.
+func mayImportCLI(from, to string) bool {
+	switch {
+	case from == to:
+		return true
+	case to == cliRoot:
+		return from == "cmd/creto"
+	case to == cliRoot+"/cmdenv":
+		return from == "cmd/creto" || within(from, cliRoot)
+	}
+	return from == cliRoot
 }

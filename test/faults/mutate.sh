@@ -380,8 +380,8 @@ mutation heads-need-no-quorum ./sdk/go TestHeadsAreEndorsed sdk/go/heads.go \
 	'if _, err := k.trust.Endorse(note); err != nil {' 'if _, err := k.trust.Endorse(note); false && err != nil {'
 mutation faster-process-is-overwritten ./sdk/go TestHeadStore sdk/go/headstore.go \
 	'if err != nil || string(now) != string(before) {' 'if err != nil || string(now) == "?" {'
-mutation commands-forget ./cmd/creto TestCommandsNoticeARollback cmd/creto/client.go \
-	'if err := a.checkHead(ctx, c); err != nil {' 'if err := a.checkHead(ctx, c); false && err != nil {'
+mutation commands-forget ./cmd/creto/internal/cli TestCommandsNoticeARollback cmd/creto/internal/cli/cmdenv/client.go \
+	'if err := env.checkHead(ctx, c); err != nil {' 'if err := env.checkHead(ctx, c); false && err != nil {'
 mutation withheld-is-pending ./sdk/go TestWithheldLeaf sdk/go/check.go \
 	'GetPublishedTreeSize()); late != nil {' 'GetPublishedTreeSize()); false && late != nil {'
 mutation audit-ends-before-the-export ./ledger/verify TestHostileFiles ledger/verify/audited.go \

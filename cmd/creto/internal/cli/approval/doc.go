@@ -1,0 +1,2 @@
+// Package approval implements the commands for policies, approval requests and votes.
+package approval

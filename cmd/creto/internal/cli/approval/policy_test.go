@@ -1,0 +1,53 @@
+package approval
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+)
+
+// TestPolicyPage holds the examples of docs/guides/policies.md against the check that publishing makes.
+func TestPolicyPage(t *testing.T) {
+	page, err := os.ReadFile("../../../../../docs/guides/policies.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	fences := regexp.MustCompile("(?s)```(cedar hard|cedar soft|yaml)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	args := make(map[string]string) // the soft set and its chains belong to the hard set before them
+	for i, f := range fences {
+		path := filepath.Join(dir, strconv.Itoa(i))
+		if err := os.WriteFile(path, []byte(f[2]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		args[f[1]] = path
+		if f[1] == "cedar soft" {
+			continue // its chains follow
+		}
+		p := &policyFiles{hard: args["cedar hard"], soft: args["cedar soft"], chains: args["yaml"]}
+		if _, err := p.read(new(cmdenv.Env)); err != nil {
+			t.Errorf("%s\n%v %q", f[2], err, cmdenv.Explain(err).Hints)
+		}
+	}
+	if len(args) != 3 {
+		t.Errorf("got examples of %v, want hard, soft and chains", args)
+	}
+}
+
+func FuzzParseChains(f *testing.F) {
+	f.Add([]byte("- name: payments\n  hold: 1m\n  steps:\n  - {approve: 2, timeout: 1h}\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		chains, _ := parseChains(b)
+		for _, c := range chains {
+			for _, s := range c.Steps {
+				if s.Deny == 0 {
+					t.Fatalf("chain %q has a step that is denied without a vote", c.Name)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,20 @@
+package approval
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/clitest"
+)
+
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t,
+		approvalView{},
+		chainStep{},
+		oversightChain{},
+		policyPublished{},
+		policyView{},
+		reportedView{},
+		voteView{},
+		votedView{},
+	)
+}

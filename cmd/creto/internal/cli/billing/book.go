@@ -1,0 +1,175 @@
+package billing
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// bookRow is what the ledger knows of a price book. JSON names are a contract.
+type bookRow struct {
+	ID        string         `json:"id"`
+	Currency  string         `json:"currency"`
+	Standing  string         `json:"standing"` // proposed, active
+	Effective cmdenv.Instant `json:"effective"`
+	Until     cmdenv.Instant `json:"until,omitzero"` // when the next book of this id takes its place
+	Proposed  string         `json:"proposed_by"`
+	Activated string         `json:"activated_by,omitempty"`
+	Since     cmdenv.Count   `json:"since_index"`
+	SHA256    string         `json:"sha256"`
+}
+
+func (r bookRow) QuietID() string { return r.SHA256 }
+
+func bookRowOf(b *cretov1.PriceBook) bookRow {
+	r := bookRow{
+		ID: b.GetId(), Currency: b.GetCurrency(), Standing: "proposed", Effective: cmdenv.InstantNs(b.GetEffectiveNs()), Proposed: cmdenv.IDOf(b.GetProposedBy()),
+		Since: cmdenv.Count(b.GetProposedIndex()), SHA256: cmdenv.HexOf(b.GetSha256()),
+	}
+	if b.ActivatedIndex != nil {
+		r.Standing, r.Activated, r.Since = "active", cmdenv.IDOf(b.GetActivatedBy()), cmdenv.Count(b.GetActivatedIndex())
+	}
+	if b.UntilNs != nil {
+		r.Until = cmdenv.InstantNs(b.GetUntilNs())
+	}
+	return r
+}
+
+// signBook signs an event about a price book, under no link: people answer for prices themselves.
+func signBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, body *kind.BookBody) (*creto.Result, error) {
+	b, err := body.Encode()
+	if err != nil {
+		return nil, cmdenv.LocalError(err)
+	}
+	return w.Do(ctx, name, b, creto.WithLink(nhi.LinkID{}), creto.WithAccount(w.Tenant()))
+}
+
+func newPricePublishCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "publish FILE", Short: "Propose a price book, for somebody else to approve",
+		Long: `Propose a price book. It is in force from its effective time on, once another person has approved it; a later book of the same id takes
+its place. The ledger keeps its hash: give the file itself to whoever approves it, and keep it.
+
+Signed by a human with the role billing, or by the tenant's authority (--as).`,
+		Example: "  creto price publish prices.yaml --as ada.key", Args: cmdenv.ExactArgs("FILE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			book, err := env.ReadBook(args[0])
+			if err != nil {
+				return err
+			}
+			body, err := cmdenv.BookBody(book)
+			if err != nil {
+				return err
+			}
+			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				r, err := signBook(ctx, env, w, kind.BookPropose, body)
+				if err != nil {
+					return err
+				}
+				env.Infof("proposed and not in force yet: another human with the role billing checks the file and runs `creto price approve FILE`")
+				return env.PrintObject(bookRow{
+					ID: book.ID, Currency: book.Currency, Standing: "proposed", Effective: cmdenv.Instant(book.Effective), Proposed: w.Key.ID.String(), Since: cmdenv.Count(r.Index),
+					SHA256: cmdenv.HexOf(body.SHA256[:]),
+				})
+			})
+		},
+	}
+}
+
+func newPriceApproveCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "approve HASH|FILE", Short: "Put a price book in force that somebody else has proposed",
+		Long: `Put a price book in force that somebody else has proposed. Of a file, the hash is compared with what was proposed, so you approve what you
+have read; a hash alone says nothing about prices.
+
+Signed by a human with the role billing who did not propose it (--as).`,
+		Example: "  creto price approve prices.yaml --as ben.key", Args: cmdenv.ExactArgs("HASH|FILE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			var hash nhi.Digest
+			var read *kind.BookBody // what the file says
+			if raw, err := hex.DecodeString(args[0]); err == nil && len(raw) == len(hash) {
+				hash = nhi.Digest(raw)
+			} else {
+				book, err := env.ReadBook(args[0])
+				if err != nil {
+					return err
+				}
+				if read, err = cmdenv.BookBody(book); err != nil {
+					return err
+				}
+				hash = read.SHA256
+			}
+			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				tenant := w.Tenant()
+				r, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash[:]})
+				if status.Code(err) == codes.NotFound {
+					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("nobody has proposed a price book with the hash %x", hash),
+						Hints: []string{"`creto price books` lists what was proposed; a file with another hash says something else"}}
+				}
+				if err != nil {
+					return err
+				}
+				b := r.GetBook()
+				body := read // the file's word before the server's
+				if body == nil {
+					body = &kind.BookBody{SHA256: hash, ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}
+				}
+				done, err := signBook(ctx, env, w, kind.BookActivate, body)
+				if err != nil {
+					return err
+				}
+				v := bookRowOf(b)
+				v.Standing, v.Activated, v.Since = "active", w.Key.ID.String(), cmdenv.Count(done.Index)
+				return env.PrintObject(v)
+			})
+		},
+	}
+}
+
+func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "books", Short: "List the price books that were proposed or are in force", Example: "  creto price books\n  creto price books -o json", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewBillingServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]bookRow, string, error) {
+					r, err := rpc.ListBooks(ctx, &cretov1.ListBooksRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					if err != nil {
+						return nil, "", err
+					}
+					return cmdenv.Map(r.GetBooks(), bookRowOf), r.GetNextCursor(), nil
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+// bookProblem asks the ledger why a price book cannot price a period; "" if it can.
+func bookProblem(ctx context.Context, cl *creto.Client, tenant []byte, hash nhi.Digest, from, to int64) (string, error) {
+	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant, Sha256: hash[:]})
+	if status.Code(err) == codes.NotFound {
+		return "nobody has proposed the price book: `creto price publish` does", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	b, until := r.GetBook(), int64(billing.Forever)
+	if b.UntilNs != nil {
+		until = b.GetUntilNs()
+	}
+	return (&billing.Book{Effective: b.GetEffectiveNs(), Activated: b.GetActivatedIndex()}).Problem(until, from, to), nil
+}

@@ -1,0 +1,2 @@
+// Package billing implements the commands for customers, plans, prices, invoices and Stripe.
+package billing

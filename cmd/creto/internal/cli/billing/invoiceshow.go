@@ -1,0 +1,227 @@
+package billing
+
+import (
+	"bytes"
+	"cmp"
+	_ "embed"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"html/template"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/invoice/pdf"
+	"github.com/creto-systems/creto/meter/price"
+)
+
+//go:embed invoice.html
+var invoicePage string
+
+// invoiceForms are the forms in which an invoice can be shown.
+var invoiceForms = map[string]func(w io.Writer, inv *invoice.Invoice) error{
+	"html": func(w io.Writer, inv *invoice.Invoice) error {
+		t, err := template.New("invoice").Funcs(template.FuncMap{"short": invoice.Short, "grouped": invoice.Grouped, "dates": invoice.Dates}).Parse(invoicePage)
+		if err != nil {
+			return err
+		}
+		return t.Execute(w, inv)
+	},
+	"csv":   writeShares,
+	"focus": writeFocus,
+	"pdf":   pdf.Write,
+}
+
+func newInvoiceShowCmd(env *cmdenv.Env) *cobra.Command {
+	var as, out string
+	c := &cobra.Command{
+		Use: "show INVOICE", Short: "Show an invoice, or write it as a page for people or a table for programs",
+		Long: "Show what an invoice says, or write it as pdf (to be sent and filed), html (one page, which also says who used what), csv (a line for\n" +
+			"each fee, and for each agent and chain of each item) or focus (the same and the taxes, in columns of the FinOps Open Cost and Usage Specification, 1.2).",
+		Example: "  creto invoice show november.json\n  creto invoice show november.json --out november.pdf\n  creto invoice show november.json --as focus > november.csv",
+		Args:    cmdenv.ExactArgs("INVOICE"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if as == "" && out != "" {
+				as = strings.TrimPrefix(filepath.Ext(out), ".")
+			}
+			write := invoiceForms[as]
+			if write == nil && (as != "" || out != "") {
+				return cmdenv.UsageError(fmt.Errorf("an invoice cannot be written as %q", as), "--as pdf, html, csv or focus")
+			}
+			inv, err := readInvoice(args[0])
+			if err != nil {
+				return err
+			}
+			if write == nil {
+				return env.PrintObject(paperOf(inv))
+			}
+			var b bytes.Buffer
+			if err := write(&b, inv); err != nil {
+				if _, ok := errors.AsType[*pdf.GlyphError](err); ok {
+					return cmdenv.LocalError(err, "--as html shows all letters, and a browser prints it")
+				}
+				return cmdenv.LocalError(fmt.Errorf("write invoice: %w", err))
+			}
+			return env.Output(out, b.Bytes(), as != "pdf")
+		},
+		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
+	}
+	c.Flags().StringVar(&as, "as", "", "pdf, html, csv or focus (default: as the name of --out ends)")
+	c.Flags().StringVar(&out, "out", "", "file to write to; must not exist")
+	cmdenv.OneOf(c, "as", "pdf", "html", "csv", "focus")
+	return c
+}
+
+// paperView is what people read of an invoice. JSON names are a contract.
+type paperView struct {
+	Number   string        `json:"number,omitempty"`
+	Issued   string        `json:"issued,omitempty"`
+	Due      string        `json:"due,omitempty"`
+	Seller   string        `json:"seller,omitempty"`
+	Buyer    string        `json:"buyer,omitempty"`
+	From     string        `json:"from"`
+	To       string        `json:"to"`
+	Lines    []paperLine   `json:"lines"`
+	Net      string        `json:"net"`
+	Taxes    []paperLine   `json:"taxes,omitempty"`
+	Total    string        `json:"total"`
+	Currency string        `json:"currency"`
+	Balances []balanceLine `json:"balances,omitempty"`
+	Note     string        `json:"note,omitempty"`
+}
+
+func (v paperView) QuietID() string { return v.Total }
+
+// paperLine is an amount and what it is for.
+type paperLine struct {
+	Amount string `json:"amount"`
+	Item   string `json:"item"`
+	Units  string `json:"units,omitempty"`
+	Meter  string `json:"meter,omitempty"`
+}
+
+// String is the line in a table, with amounts below each other.
+func (l paperLine) String() string {
+	text := fmt.Sprintf("%10s  %s", l.Amount, l.Item)
+	if l.Units != "" {
+		text += fmt.Sprintf(": %s of %s", l.Units, l.Meter)
+	}
+	return text
+}
+
+func paperOf(inv *invoice.Invoice) paperView {
+	d := inv.Details
+	v := paperView{
+		Number: d.Number, Issued: d.Issued, Due: d.Due, Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
+		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note,
+	}
+	for _, f := range feesOf(inv) {
+		v.Lines = append(v.Lines, paperLine{Amount: f.Amount, Item: f.Name})
+	}
+	for _, i := range inv.Items {
+		v.Lines = append(v.Lines, paperLine{i.Amount, i.Charge, i.Units, i.Meter})
+	}
+	for _, l := range inv.Lines {
+		v.Lines = append(v.Lines, paperLine{Amount: l.Amount, Item: l.Title()})
+	}
+	for _, t := range inv.Taxes {
+		v.Taxes = append(v.Taxes, paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %"})
+	}
+	return v
+}
+
+// balanceLine says how an invoice moves a wallet or a contract.
+type balanceLine struct {
+	Fund    string `json:"fund"`
+	Closing string `json:"closing"`
+	Text    string `json:"text"`
+}
+
+// String is the line in a table.
+func (l balanceLine) String() string { return l.Text }
+
+func balancesOf(inv *invoice.Invoice) (lines []balanceLine) {
+	for _, b := range inv.Balances {
+		lines = append(lines, balanceLine{b.Fund, b.Closing.Fixed(price.CurrencyPlaces(inv.Currency)), b.Text(inv.Currency)})
+	}
+	return lines
+}
+
+// plainCell keeps a spreadsheet from reading text of others as a formula.
+func plainCell(s string) string {
+	if s != "" && strings.ContainsRune("=+-@\t\r", rune(s[0])) {
+		return "'" + s
+	}
+	return s
+}
+
+func writeShares(w io.Writer, inv *invoice.Invoice) error {
+	out := csv.NewWriter(w)
+	_ = out.Write([]string{"charge", "meter", "account", "agent", "link", "units", "events", "amount", "currency"})
+	for _, f := range feesOf(inv) {
+		_ = out.Write([]string{plainCell(f.Name), "", "", "", "", "", "", f.Amount, inv.Currency})
+	}
+	for _, i := range inv.Items {
+		for _, s := range i.Shares {
+			_ = out.Write([]string{plainCell(i.Charge), i.Meter, s.Account, s.Agent, s.Link, s.Units, fmt.Sprint(s.Events), s.Amount, inv.Currency})
+		}
+	}
+	for _, l := range inv.Lines {
+		_ = out.Write([]string{plainCell(l.Title()), "", "", "", "", "", "", l.Amount, inv.Currency})
+	}
+	out.Flush()
+	return out.Error()
+}
+
+// feesOf are the lines of an invoice that are no usage.
+func feesOf(inv *invoice.Invoice) []invoice.Fee {
+	if inv.Terms == nil {
+		return nil
+	}
+	return inv.Terms.Fees
+}
+
+// focusCategories are the values of ChargeCategory, by the kind of a line.
+var focusCategories = map[string]string{
+	invoice.LineDiscount: "Credit", invoice.LineCredit: "Credit", invoice.LinePurchase: "Purchase", invoice.LineTrueUp: "Purchase", invoice.LineOverage: "Adjustment",
+}
+
+func writeFocus(w io.Writer, inv *invoice.Invoice) error {
+	out := csv.NewWriter(w)
+	_ = out.Write([]string{
+		"BilledCost", "EffectiveCost", "ListCost", "ContractedCost", "BillingCurrency", "BillingPeriodStart", "BillingPeriodEnd", "ChargePeriodStart", "ChargePeriodEnd",
+		"ChargeCategory", "ChargeDescription", "InvoiceId", "InvoiceIssuerName", "ServiceName", "SkuId", "SubAccountId", "ConsumedQuantity", "ConsumedUnit", "PricingQuantity",
+		"PricingUnit", "x_Agent", "x_DelegationLink", "x_PriceBook",
+	})
+	line := func(amount, from, to, category, what, service string, s invoice.Share, unit string) {
+		_ = out.Write([]string{
+			amount, amount, amount, amount, inv.Currency, inv.From, inv.To, from, to, category, plainCell(what), plainCell(inv.Details.Number), plainCell(inv.Details.Seller),
+			plainCell(service), plainCell(what), s.Account, s.Units, unit, s.Units, unit, s.Agent, s.Link, inv.Book.SHA256,
+		})
+	}
+	for _, f := range feesOf(inv) {
+		category := "Purchase"
+		if f.Adjusts != nil {
+			category = "Adjustment"
+		}
+		line(f.Amount, cmp.Or(f.From, inv.From), cmp.Or(f.To, inv.To), category, f.Name, cmp.Or(f.Plan, f.Name), invoice.Share{}, "")
+	}
+	for _, i := range inv.Items {
+		for _, s := range i.Shares {
+			line(s.Amount, inv.From, inv.To, "Usage", i.Charge, i.Meter, s, plainCell(cmp.Or(i.Unit, i.Meter)))
+		}
+	}
+	for _, l := range inv.Lines {
+		line(l.Amount, inv.From, inv.To, focusCategories[l.Kind], l.Title(), l.Name, invoice.Share{}, "")
+	}
+	for _, t := range inv.Taxes {
+		line(t.Amount, inv.From, inv.To, "Tax", t.Name, t.Name, invoice.Share{}, "")
+	}
+	out.Flush()
+	return out.Error()
+}

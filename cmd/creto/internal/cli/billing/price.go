@@ -1,0 +1,285 @@
+package billing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+)
+
+// bookView is a price book that was read.
+type bookView struct {
+	ID        string         `json:"id"`
+	Currency  string         `json:"currency"`
+	Effective cmdenv.Instant `json:"effective"`
+	Charges   int            `json:"charges"`
+	SHA256    string         `json:"sha256"`
+}
+
+func (v bookView) QuietID() string { return v.SHA256 }
+
+// costView is what usage costs by a book.
+type costView struct {
+	Book     string          `json:"book_sha256"`
+	Currency string          `json:"currency"`
+	Amount   string          `json:"amount"`
+	Items    []costItem      `json:"items"`
+	Unpriced []unpricedUsage `json:"unpriced"`
+}
+
+func (v costView) QuietID() string { return v.Amount }
+
+// costItem is the part of one charge.
+type costItem struct {
+	Charge string     `json:"charge"`
+	Units  string     `json:"units"`
+	Amount string     `json:"amount"`
+	Steps  []costStep `json:"steps"`
+}
+
+// costStep is one line of an explanation.
+type costStep struct {
+	Part   string `json:"part,omitempty"`
+	Step   string `json:"step"`
+	Tier   int    `json:"tier,omitempty"`
+	Units  string `json:"units,omitempty"`
+	Amount string `json:"amount"`
+}
+
+// costRow is a row of the table for people.
+type costRow struct {
+	Charge string `json:"charge"`
+	Units  string `json:"units,omitempty"`
+	Amount string `json:"amount"`
+	Share  string `json:"share,omitempty"`
+}
+
+func (r costRow) QuietID() string { return r.Amount }
+
+type unpricedUsage struct {
+	Meter string            `json:"meter"`
+	Of    map[string]string `json:"of,omitempty"`
+}
+
+func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
+	check := &cobra.Command{
+		Use: "check FILE", Short: "Check a price book, and print the hash that names it",
+		Example: "  creto price check prices.yaml\n  creto price check prices.yaml -q",
+		Args:    cmdenv.ExactArgs("FILE"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			b, err := env.ReadBook(args[0])
+			if err != nil {
+				return err
+			}
+			sum := b.Hash()
+			return env.PrintObject(bookView{b.ID, b.Currency, cmdenv.Instant(b.Effective), len(b.Charges), cmdenv.HexOf(sum[:])})
+		},
+	}
+	return cmdenv.Group("price", "Price books: what usage costs", priceHelp, check, newPriceSimulateCmd(env), newPriceImportCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env))
+}
+
+const priceHelp = `Two people put a price book in force, with publish and approve; the other commands work on files alone. A price book is YAML or JSON:
+
+  id: models-2026
+  currency: USD
+  effective: 2026-01-01T00:00:00Z
+  charges:
+    - id: small model, input
+      meter: llm_tokens_input
+      where: {model: [small]}
+      tiers: [{price: 0.50, per: 1000000}]
+    - id: any other model
+      meter: llm_tokens_input
+      ceiling: true                  # prices what no other charge covers
+      tiers: [{price: 20, per: 1000000}]
+
+Besides price, a tier has up_to, flat, percent and packages; a charge has unit, mode (graduated or volume), free, convert, event, discount,
+commitment, minimum and maximum. Usage that nothing covers is listed, never free.`
+
+func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
+	var book, usage, trace, log string
+	var dims []string
+	c := &cobra.Command{
+		Use: "simulate", Short: "Say what usage would cost by a price book",
+		Long: "Say what usage would cost by a price book, charge by charge. --usage is a list of {meter: NAME, of: {NAME: VALUE}, units: N}, YAML or JSON.\n" +
+			"--log is what was really used, from creto ledger export --payloads; its meters count by their definitions.\n" +
+			"--trace is recorded LLM traffic, TIMESTAMP,ContextTokens,GeneratedTokens: usage of " + kind.TokensInput + " and " + kind.TokensOutput + ".",
+		Example: "  creto price simulate --book prices.yaml --usage june.yaml\n  creto price simulate --book next-year.yaml --log june.creto-complete\n  creto price simulate --book prices.yaml --trace trace.csv --dim model=small -o json",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if given := slices.DeleteFunc([]string{usage, trace, log}, func(s string) bool { return s == "" }); book == "" || len(given) != 1 {
+				return cmdenv.UsageError(errors.New("give --book, and one of --usage, --trace and --log"))
+			}
+			of, err := parseOf(dims)
+			if err != nil {
+				return err
+			}
+			b, err := env.ReadBook(book)
+			if err != nil {
+				return err
+			}
+			if log != "" {
+				return simulateLog(c.Context(), env, b, log)
+			}
+			var use []price.Usage
+			if trace != "" {
+				use, err = readTraceUsage(trace, of)
+			} else {
+				use, err = readUsage(env, usage)
+			}
+			if err != nil {
+				return err
+			}
+			invoice, err := b.Rate(use, price.Ended)
+			if err != nil {
+				return cmdenv.LocalError(err)
+			}
+			return showCost(env, b, invoice)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&book, "book", "", "price book, YAML or JSON")
+	f.StringVar(&usage, "usage", "", "what was used, YAML or JSON")
+	f.StringVar(&log, "log", "", "completeness `file` of past usage instead, with payloads")
+	f.StringVar(&trace, "trace", "", "recorded traffic instead: TIMESTAMP,ContextTokens,GeneratedTokens")
+	f.StringArrayVar(&dims, "dim", nil, "NAME=VALUE of all traffic of --trace, such as model=small; repeat it")
+	return c
+}
+
+// simulateLog prices a tenant's past usage as its invoice would.
+func simulateLog(ctx context.Context, env *cmdenv.Env, b *price.Book, log string) error {
+	meters, err := metersOf(ctx, env, log, b, nil)
+	if err != nil {
+		return err
+	}
+	inv, _, err := computeInvoice(env, log, b, meters, nil, nil)
+	if err != nil {
+		return err
+	}
+	rated, err := inv.Rated(b)
+	if err != nil {
+		return cmdenv.LocalError(err)
+	}
+	return showCost(env, b, rated)
+}
+
+// showCost prints an invoice: for people a table with bars, for programs every step.
+func showCost(env *cmdenv.Env, b *price.Book, invoice price.Invoice) error {
+	sum := b.Hash()
+	places := price.CurrencyPlaces(b.Currency)
+	if b.Places != nil {
+		places = *b.Places
+	}
+	v := costView{
+		Book: cmdenv.HexOf(sum[:]), Currency: b.Currency, Amount: invoice.Amount.Fixed(places), Items: []costItem{}, Unpriced: []unpricedUsage{},
+	}
+	for _, i := range invoice.Items {
+		item := costItem{Charge: i.Charge, Amount: i.Exact.String()}
+		var units price.Decimal
+		for _, l := range i.Lines {
+			step := costStep{Part: l.Part, Step: string(l.Step), Tier: l.Tier, Amount: l.Amount.String()}
+			if l.Step == price.StepUnits {
+				units, step.Units = units.Add(l.Units), l.Units.String()
+			}
+			item.Steps = append(item.Steps, step)
+		}
+		item.Units = units.String()
+		v.Items = append(v.Items, item)
+	}
+	for _, u := range invoice.Unpriced {
+		v.Unpriced = append(v.Unpriced, unpricedUsage{u.Meter, u.Of})
+	}
+	if env.Settings.Output != "table" || env.Settings.Quiet {
+		return env.PrintObject(v)
+	}
+	s := cmdenv.NewStream[costRow](env)
+	for n, i := range invoice.Items {
+		row := costRow{i.Charge, v.Items[n].Units, i.Exact.Fixed(max(places, 4)), bar(i.Exact, invoice.Exact)}
+		if err := s.Add(row); err != nil {
+			return err
+		}
+	}
+	if err := s.Add(costRow{Charge: "total", Amount: v.Amount + " " + b.Currency}); err != nil {
+		return err
+	}
+	for _, u := range invoice.Unpriced {
+		env.Infof("not in the total: %v", u)
+	}
+	if len(invoice.Unpriced) > 0 {
+		env.Infof("  hint: %s", invoice.Unpriced[0].Hint())
+	}
+	return s.Close()
+}
+
+// bar draws an amount's share of a sum, a sign for each twentieth that it reaches.
+func bar(part, whole price.Decimal) string {
+	if whole.Sign() <= 0 || part.Sign() <= 0 {
+		return ""
+	}
+	percent := part.Mul(price.Int(100)).QuoRound(whole, 0, price.HalfUp)
+	signs := 0
+	for n := price.Int(5); !percent.Less(n); n = n.Add(price.Int(5)) {
+		signs++
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s%% %s", percent, strings.Repeat("#", signs)))
+}
+
+func newPriceImportCmd(env *cmdenv.Env) *cobra.Command {
+	var from, id, currency, effective string
+	c := &cobra.Command{
+		Use: "import FILE", Short: "Make a price book of somebody else's list",
+		Long: "Make a price book of somebody else's list and print it, as YAML unless -o json. What is not taken over is said.\n\n" +
+			"litellm is LiteLLM's map of models, JSON; its prices are for the standard meters (creto meter list).\n" +
+			"csv has a header with meter and price, perhaps per, and dimensions such as model.\n" +
+			"For each meter the dearest price becomes its ceiling, for what the list does not know.",
+		Example: "  creto price import model_prices.json --from litellm > prices.yaml\n  creto price import list.csv --from csv --currency EUR --effective 2026-07-01",
+		Args:    cmdenv.ExactArgs("FILE"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			read := priceLists[from]
+			if read == nil {
+				return cmdenv.UsageError(fmt.Errorf("--from %q is not one of litellm, csv", from))
+			}
+			at := time.Now().UTC().Truncate(24 * time.Hour)
+			if effective != "" {
+				var err error
+				if at, err = cmdenv.ParseTime("--effective", effective, time.Now()); err != nil {
+					return err
+				}
+			}
+			b, err := env.ReadText(args[0], maxPriceList)
+			if err != nil {
+				return cmdenv.LocalError(err)
+			}
+			list, left, err := read(b)
+			if err != nil {
+				return cmdenv.LocalError(fmt.Errorf("read %s: %w", args[0], err))
+			}
+			book := &price.Book{ID: id, Currency: currency, Effective: at.UTC().Truncate(time.Second), Charges: withCeilings(list)}
+			if err := book.Check(); err != nil {
+				return cmdenv.LocalError(err)
+			}
+			for _, l := range left {
+				env.Infof("not taken over: %s", l)
+			}
+			if env.Settings.Output == "json" || env.Settings.Output == "jsonl" {
+				return cmdenv.WriteJSON(env.Stdout(), book, "  ")
+			}
+			return cmdenv.WriteYAML(env.Stdout(), book)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&from, "from", "litellm", "what the list is: litellm or csv")
+	f.StringVar(&id, "id", "imported", "id of the book")
+	f.StringVar(&currency, "currency", "USD", "currency of its prices")
+	f.StringVar(&effective, "effective", "", "from when the book holds (default: today)")
+	cmdenv.OneOf(c, "from", "litellm", "csv")
+	return c
+}

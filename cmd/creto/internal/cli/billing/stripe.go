@@ -1,0 +1,352 @@
+package billing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+func NewStripeCmd(env *cmdenv.Env) *cobra.Command {
+	return cmdenv.Group("stripe", "Bill usage through Stripe",
+		`Usage of customers that are linked goes to Billing Meters at Stripe, each event once, and their entitlements there are limits here. Keys are in the
+configuration of the nodes, never in the log: docs/stripe.md begins at the beginning.`,
+		newStripeSetCmd(env), newStripeShowCmd(env), newStripeLinkCmd(env), newStripeUnlinkCmd(env), newStripeCustomersCmd(env), newStripeSentCmd(env), newStripeCancelCmd(env),
+		newStripeProblemsCmd(env), newStripeResolveCmd(env))
+}
+
+// stripeDo signs an event of the tenant's account at Stripe.
+func stripeDo(ctx context.Context, env *cmdenv.Env, name string, b interface{ Encode() ([]byte, error) }) error {
+	body, err := b.Encode()
+	if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+		r, err := w.Do(ctx, name, body, creto.WithAccount(w.Tenant()))
+		if err != nil {
+			return err
+		}
+		return env.PrintObject(cmdenv.SubmittedOf(r))
+	})
+}
+
+func newStripeSetCmd(env *cmdenv.Env) *cobra.Command {
+	var meters, features []string
+	c := &cobra.Command{
+		Use: "set", Short: "Say which usage goes to Stripe, and what its entitlements are worth",
+		Long: `Say which usage goes to Stripe: --meter METER=EVENT names the event of a Billing Meter there that sums up. --feature KEY=METER/PERIOD/LIMIT says what
+customers may use who are entitled to the feature with that lookup key; of several for one meter and period the highest counts, and who has none
+may use nothing. A limit is a number, or unlimited.
+
+What is not named any more is not sent any more; limits that were set stay. Signed by the tenant's authority (--as), or under a link that allows
+stripe.set on the tenant's root account.`,
+		Example: "  creto stripe set --meter llm.input_tokens=input_tokens --feature pro=llm.input_tokens/month/5000000",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var b kind.StripeSetBody
+			for _, m := range meters {
+				meter, event, ok := strings.Cut(m, "=")
+				if !ok {
+					return cmdenv.UsageError(fmt.Errorf("--meter %q is not METER=EVENT", m))
+				}
+				b.Meters = append(b.Meters, kind.StripeMeter{Meter: meter, Event: event})
+			}
+			for _, s := range features {
+				f, err := parseFeature(s)
+				if err != nil {
+					return err
+				}
+				b.Features = append(b.Features, f)
+			}
+			b.Sort()
+			return stripeDo(c.Context(), env, kind.StripeSet, b)
+		},
+	}
+	c.Flags().StringArrayVar(&meters, "meter", nil, "METER=EVENT; repeat it")
+	c.Flags().StringArrayVar(&features, "feature", nil, "KEY=METER/PERIOD/LIMIT; repeat it")
+	return c
+}
+
+func parseFeature(s string) (f kind.StripeFeature, err error) {
+	key, rest, _ := strings.Cut(s, "=")
+	words := strings.Split(rest, "/")
+	if len(words) != 3 {
+		return f, cmdenv.UsageError(fmt.Errorf("--feature %q is not KEY=METER/PERIOD/LIMIT", s))
+	}
+	f = kind.StripeFeature{Key: key, Meter: words[0], Limit: kind.MaxAmount}
+	p, last, ok := kind.ParseSpan(words[1])
+	if !ok || last != 0 {
+		return f, cmdenv.UsageError(fmt.Errorf("period %q of --feature is not hour, day, week, month or total", words[1]))
+	}
+	if f.Period = p; words[2] != "unlimited" {
+		f.Limit, err = cmdenv.ParseAmount("limit", words[2])
+	}
+	return f, err
+}
+
+type stripeView struct {
+	Since    cmdenv.Count      `json:"since_index"`
+	Meters   map[string]string `json:"meters,omitempty"`
+	Features []featureView     `json:"features,omitempty"`
+	Next     cmdenv.Count      `json:"next_index"`
+	Batch    cmdenv.Count      `json:"batch_index,omitempty"`
+	Begun    cmdenv.Instant    `json:"batch_time,omitzero"`
+	Problems cmdenv.Count      `json:"problems"`
+	Read     *cmdenv.ReadView  `json:"read,omitempty" table:"-"`
+}
+
+func (v stripeView) QuietID() string { return strconv.FormatUint(uint64(v.Since), 10) }
+
+type featureView struct {
+	Key    string       `json:"lookup_key"`
+	Meter  string       `json:"meter"`
+	Period string       `json:"period"`
+	Limit  cmdenv.Count `json:"limit"`
+}
+
+func newStripeShowCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Short: "Show what goes to Stripe, and how far it has come",
+		Long: `Show what goes to Stripe. Usage below next_index was sent, or is in the batch that is being sent; a batch that is older than some minutes means that
+Stripe does not answer, or refuses the key: the log of the leader says which.`,
+		Example: "  creto stripe show\n  creto stripe show -o json", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				r, err := cretov1.NewStripeServiceClient(cl).GetStripe(ctx, &cretov1.GetStripeRequest{Tenant: tenant})
+				if err != nil {
+					return err
+				}
+				v := stripeView{
+					Since: cmdenv.Count(r.GetSinceIndex()), Next: cmdenv.Count(r.GetNextIndex()), Batch: cmdenv.Count(r.GetBatchIndex()), Begun: cmdenv.InstantNs(r.GetBatchTimeNs()),
+					Problems: cmdenv.Count(r.GetProblems()), Read: cmdenv.ReadOf(r.GetRead()),
+					Features: cmdenv.Map(r.GetFeatures(), func(f *cretov1.StripeFeature) featureView {
+						return featureView{f.GetLookupKey(), f.GetMeter(), f.GetPeriod(), cmdenv.Count(f.GetLimit())}
+					}),
+				}
+				for _, m := range r.GetMeters() {
+					if v.Meters == nil {
+						v.Meters = make(map[string]string)
+					}
+					v.Meters[m.GetMeter()] = m.GetEventName()
+				}
+				if v.Since == 0 {
+					env.Infof("the tenant is not connected to Stripe: begin with creto stripe set")
+				}
+				env.SayRead(r.GetRead())
+				return env.PrintObject(v)
+			})
+		},
+	}
+}
+
+func newStripeLinkCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "link CUSTOMER STRIPE-ID", Short: "Say who a customer is at Stripe",
+		Long: `Say who a customer is at Stripe. What it uses from now on is billed there, and its entitlements count as soon as Stripe has said which there are.`,
+		Args: cmdenv.ExactArgs("CUSTOMER", "STRIPE-ID"), Example: "  creto stripe link CUSTOMER cus_NffrFeUfNV2Hib",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("customer", args[0])
+			if err != nil {
+				return err
+			}
+			return stripeDo(c.Context(), env, kind.StripeCustomer, kind.StripeCustomerBody{Customer: id, Stripe: args[1]})
+		},
+	}
+}
+
+func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "unlink CUSTOMER", Short: "Bill a customer at Stripe no more",
+		Long: "Bill a customer at Stripe no more. What it has used before is still sent, and its limits stay as they are.",
+		Args: cmdenv.ExactArgs("CUSTOMER"), Example: "  creto stripe unlink CUSTOMER",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("customer", args[0])
+			if err != nil {
+				return err
+			}
+			return stripeDo(c.Context(), env, kind.StripeCustomer, kind.StripeCustomerBody{Customer: id})
+		},
+	}
+}
+
+type stripeCustomerView struct {
+	Customer string   `json:"customer"`
+	Stripe   string   `json:"stripe_id"`
+	Features []string `json:"features,omitempty"`
+	Waiting  bool     `json:"waiting,omitempty"`
+	Problem  string   `json:"problem,omitempty"`
+}
+
+func (v stripeCustomerView) QuietID() string { return v.Customer }
+
+func newStripeCustomersCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "customers", Short: "List the customers that are billed at Stripe, and what they are entitled to", Args: cmdenv.NoArgs,
+		Long:    "List the customers that are billed at Stripe. Of their features those are shown that a limit here depends on; waiting means that Stripe is yet to be asked.",
+		Example: "  creto stripe customers",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewStripeServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]stripeCustomerView, string, error) {
+					r, err := rpc.ListStripeCustomers(ctx, &cretov1.ListStripeCustomersRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					return cmdenv.Map(r.GetCustomers(), func(c *cretov1.StripeCustomer) stripeCustomerView {
+						return stripeCustomerView{cmdenv.IDOf(c.GetCustomer()), c.GetStripeId(), c.GetFeatures(), c.GetWaiting(), c.GetProblem()}
+					}), r.GetNextCursor(), err
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+// lineView is a meter event for Stripe. What is taken back is below zero.
+type lineView struct {
+	Line     string         `json:"line,omitempty"` // INDEX.PLACE
+	Customer string         `json:"customer,omitempty"`
+	Stripe   string         `json:"stripe_id,omitempty"`
+	Event    string         `json:"event_name,omitempty"`
+	Value    int64          `json:"value"`
+	Time     cmdenv.Instant `json:"time,omitzero"`
+	Cancels  string         `json:"cancels,omitempty"`
+}
+
+func (v lineView) QuietID() string { return v.Line }
+
+func placeOf(index, place uint64) string { return fmt.Sprintf("%d.%d", index, place) }
+
+// parsePlace reads INDEX.PLACE.
+func parsePlace(what, s string) (index, place uint64, err error) {
+	i, p, _ := strings.Cut(s, ".")
+	if index, err = cmdenv.ParseIndex(what, i); err == nil {
+		place, err = strconv.ParseUint(p, 10, 8)
+	}
+	if err != nil {
+		return 0, 0, cmdenv.UsageError(fmt.Errorf("%s %q is not INDEX.PLACE, such as 1204.0", what, s))
+	}
+	return index, place, nil
+}
+
+func newStripeSentCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "sent", Short: "List the meter events for Stripe, the newest batch first", Args: cmdenv.NoArgs, Example: "  creto stripe sent --limit 20\n  creto stripe sent -o jsonl",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewEventServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(_ uint32, cursor string) (lines []lineView, next string, err error) {
+					r, err := rpc.ListEvents(ctx, &cretov1.ListEventsRequest{
+						Tenant: tenant, Filter: &cretov1.EventFilter{Kind: kind.StripeBatch, Outcome: "accepted"}, NewestFirst: true, WithPayload: true, PageSize: 100, Cursor: cursor,
+					})
+					for _, e := range r.GetEvents() {
+						ev, err := nhi.DecodeEvent(e.GetPayload())
+						if err != nil {
+							return nil, "", fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
+						}
+						b, err := kind.DecodeStripeBatchBody(ev.Body)
+						if err != nil {
+							return nil, "", fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
+						}
+						for i, l := range b.Lines {
+							lines = append(lines, lineView{
+								placeOf(e.GetIndex(), uint64(i)), l.Customer.String(), l.Stripe, l.Event, l.Value, cmdenv.InstantNs(l.Time * int64(time.Second)), l.Cancels,
+							})
+						}
+					}
+					return lines, r.GetNextCursor(), err
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+func newStripeCancelCmd(env *cmdenv.Env) *cobra.Command {
+	var b kind.StripeCancelBody
+	c := &cobra.Command{
+		Use: "cancel LINE", Short: "Take back a meter event that should not have been sent so",
+		Long: `Have Stripe cancel a meter event, by its line in creto stripe sent. Stripe does so within a day; later, give the customer a credit note there.
+With --again the usage goes to whoever the customer is linked to now.`,
+		Args: cmdenv.ExactArgs("LINE"), Example: "  creto stripe link CUSTOMER cus_right\n  creto stripe cancel 1204.0 --again --reason 'wrong customer'",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if b.Reason == "" {
+				return cmdenv.UsageError(errors.New("give a --reason: it stands in the log"))
+			}
+			if b.Batch, b.Line, err = parsePlace("line", args[0]); err != nil {
+				return err
+			}
+			return stripeDo(c.Context(), env, kind.StripeCancel, b)
+		},
+	}
+	c.Flags().BoolVar(&b.Again, "again", false, "send the usage anew")
+	c.Flags().StringVar(&b.Reason, "reason", "", "why; it stands in the log")
+	return c
+}
+
+type problemView struct {
+	Problem    string       `json:"problem"` // INDEX.PLACE
+	Reason     string       `json:"reason"`
+	Events     cmdenv.Count `json:"events,omitempty"`
+	Identifier string       `json:"identifier,omitempty" table:"-"`
+	lineView
+}
+
+func (v problemView) QuietID() string { return v.Problem }
+
+func newStripeProblemsCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "problems", Short: "List usage that Stripe has not counted, or may not have",
+		Long:    "List usage that Stripe has not counted, or of which nobody knows whether it has. It stays in the list until somebody resolves it.",
+		Example: "  creto stripe problems\n  creto stripe resolve 1204.0 --again", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewStripeServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]problemView, string, error) {
+					r, err := rpc.ListStripeProblems(ctx, &cretov1.ListStripeProblemsRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					return cmdenv.Map(r.GetProblems(), problemOf), r.GetNextCursor(), err
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+func problemOf(p *cretov1.StripeProblem) problemView {
+	return problemView{
+		Problem: placeOf(p.GetIndex(), uint64(p.GetPlace())), Reason: p.GetReason(), Events: cmdenv.Count(p.GetEvents()), Identifier: p.GetIdentifier(),
+		lineView: lineView{"", cmdenv.IDOf(p.GetCustomer()), p.GetStripeId(), p.GetEventName(), p.GetValue(), cmdenv.InstantNs(p.GetTimeNs()), p.GetCancels()},
+	}
+}
+
+func newStripeResolveCmd(env *cmdenv.Env) *cobra.Command {
+	var b kind.StripeResolveBody
+	c := &cobra.Command{
+		Use: "resolve PROBLEM", Short: "Take a problem off the list, and send its usage once more if it has to be",
+		Long: `Take a problem off the list. With --again its usage is sent once more, as a new event of now, to whoever the customer is linked to: do so after the reason
+is gone, and only if Stripe has not counted it.`,
+		Args: cmdenv.ExactArgs("PROBLEM"), Example: "  creto stripe resolve 1204.0 --again\n  creto stripe resolve 1204.1 --reason 'it was counted'",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if b.Leaf, b.Place, err = parsePlace("problem", args[0]); err != nil {
+				return err
+			}
+			return stripeDo(c.Context(), env, kind.StripeResolve, b)
+		},
+	}
+	c.Flags().BoolVar(&b.Again, "again", false, "send its usage once more")
+	c.Flags().StringVar(&b.Reason, "reason", "", "what was done about it; it stands in the log")
+	return c
+}

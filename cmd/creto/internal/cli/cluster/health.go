@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+)
+
+// problems are what an operator should look into, the worst first, each with the page of docs/runbooks that goes on from there.
+type problems []string
+
+// String is how it is, in a table.
+func (p problems) String() string {
+	if len(p) == 0 {
+		return "none that this node sees"
+	}
+	return strings.Join(p, "\n")
+}
+
+// size is a number of bytes: exact in JSON, and for people in a table.
+type size uint64
+
+// MarshalJSON writes it as every other number.
+func (s size) MarshalJSON() ([]byte, error) { return cmdenv.Count(s).MarshalJSON() }
+
+func (s size) String() string {
+	const units = "KMGTPE"
+	if s < 1<<10 {
+		return fmt.Sprintf("%d B", uint64(s))
+	}
+	f, i := float64(s)/1024, 0
+	for ; f >= 1024 && i < len(units)-1; i++ {
+		f /= 1024
+	}
+	return fmt.Sprintf("%.1f %ciB", f, units[i])
+}
+
+// Beyond these something is wrong, and not only under way. The alerts have the same.
+const (
+	lateEpochs      = 10
+	certificateSoon = 7 * 24 * time.Hour
+	witnessFailing  = 5
+)
+
+// findProblems reads a status as whoever knows the runbooks would.
+func findProblems(v *statusView, now time.Time) problems {
+	out := problems{}
+	say := func(page, format string, args ...any) {
+		out = append(out, fmt.Sprintf(format, args...)+" (runbook "+page+")")
+	}
+	voters := 0
+	for _, m := range v.Members {
+		if m.Voter {
+			voters++
+		}
+	}
+	switch {
+	case v.Leader == "":
+		say("no-leader", "no leader is known here: nothing is recorded through this node")
+	case v.Tolerates == 0 && voters > 2:
+		say("no-node-to-spare", "no node to spare: if one more fails, nothing is recorded")
+	case v.Tolerates == 0 && !v.Test:
+		say("no-node-to-spare", "%d voters tolerate no failure; three tolerate one", voters)
+	}
+	for _, m := range v.Members {
+		switch {
+		case v.Leader == "" || !m.Known || m.Leader || m.Healthy:
+		case m.NeedsState:
+			say("node-behind", "%s is too far behind for the Raft log", m.Node)
+		default:
+			say("node-down", "%s does not answer or is far behind", m.Node)
+		}
+	}
+	switch code, _, _ := strings.Cut(v.TimeQuality, " "); code {
+	case "STALE":
+		say("time-not-certified", "time is STALE: votes and claims are refused")
+	case "TAINTED":
+		say("time-tainted", "time is TAINTED: votes and claims are refused")
+	}
+	if v.TimeStatus != nil {
+		for _, c := range v.TimeStatus.Clocks {
+			if c.State != "agrees" {
+				say("clock-disagrees", "the clock of %s is %s", c.Node, c.State)
+			}
+		}
+	}
+	if v.Epoch > v.PublishedEpoch+lateEpochs {
+		say("publishing-stalled", "%d epochs are sealed and not published", v.Epoch-v.PublishedEpoch)
+	}
+	if v.Audit.Bad > 0 {
+		say("bad-signature", "%s leaves have signatures that do not hold", v.Audit.Bad)
+	}
+	for _, w := range v.Witnesses {
+		switch {
+		case w.Failures >= witnessFailing:
+			say("witness-fails", "witness %s has failed %d times in a row", w.Name, w.Failures)
+		case w.Failures == 0 && w.Problem != "": // it has answered, and knows more than the ledger
+			say("publishing-held", "nothing is published: %s", w.Problem)
+		}
+	}
+	if at := time.Time(v.CertExpires); !at.IsZero() && at.Sub(now) < certificateSoon {
+		say("certificate-expires", "this node's certificate ends in %v", at.Sub(now).Round(time.Hour))
+	}
+	if v.Unproven {
+		say("state-unproven", "this node has taken over state that no quorum has confirmed yet")
+	}
+	return out
+}

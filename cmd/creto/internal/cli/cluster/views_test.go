@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/clitest"
+)
+
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t,
+		bundleView{},
+		kekCreated{},
+		kekView{},
+		joinToken{},
+		joinView{},
+		leaderView{},
+		memberChange{},
+		memberView{},
+		renewView{},
+		statusView{},
+		backupView{},
+		statementView{},
+		signedView{},
+		restoreView{},
+		finalizeView{},
+		voterLevelView{},
+		clockStateView{},
+		timeStatusView{},
+		taintView{},
+		untaintedView{},
+	)
+}

@@ -1,0 +1,113 @@
+package cmdenv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// maxShownScopes is how many scopes of a link a hint spells out.
+const maxShownScopes = 6
+
+// held is an event that did not have the authority it needed, and what became of it.
+type held struct {
+	event *nhi.Event
+	flag  *creto.Flag // nil = refused
+	rule  string      // that it broke; may be empty
+}
+
+// ruleOf names the rule that a refusal of the registry says was broken; "" if it is no such refusal.
+func ruleOf(detail []byte) string {
+	var why registry.Refusal
+	if len(detail) == 0 || canon.Unmarshal(detail, &why) != nil {
+		return ""
+	}
+	return why.Name
+}
+
+// FlagText is the outcome that a flagged fact would have had as an ask, and the rule; "" without a flag.
+func FlagText(f *creto.Flag) string {
+	if f == nil {
+		return ""
+	}
+	s := f.Outcome.String()
+	if rule := ruleOf(f.Refusal); rule != "" {
+		s += ": " + strings.ReplaceAll(rule, "_", " ")
+	}
+	return s
+}
+
+// ExplainAuthority says that a fact was flagged, and adds to a refusal what the chain would have allowed.
+func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error {
+	if w.last == nil {
+		return err
+	}
+	hint := ""
+	if w.last.rule == registry.CodeDenied.String() {
+		hint = scopeHint(ctx, w)
+	}
+	if w.last.flag != nil {
+		env.Infof("creto: it took effect, because it states what has happened, but it is flagged: %s", FlagText(w.last.flag))
+		if hint != "" {
+			env.Infof("  hint: %s", hint)
+		}
+		return err
+	}
+	if _, ok := errors.AsType[*creto.RefusedError](err); !ok || hint == "" {
+		return err
+	}
+	f := Explain(err)
+	return &Failure{Code: f.Code, Err: err, Hints: append(f.Hints, hint)}
+}
+
+// scopeHint holds what an event is about against what the chain allows; "" if that cannot be found out.
+func scopeHint(ctx context.Context, w *Actor) string {
+	ev, tenant := w.last.event, w.Tenant()
+	if ev.Link.IsZero() {
+		return ""
+	}
+	r, err := cretov1.NewIdentityServiceClient(w.Client).GetChain(ctx, &cretov1.GetChainRequest{Tenant: tenant[:], LinkId: ev.Link[:]})
+	if err != nil || len(r.GetLinks()) == 0 {
+		return ""
+	}
+	l, err := registry.DecodeLink(r.GetLinks()[len(r.GetLinks())-1].GetBody())
+	if err != nil {
+		return ""
+	}
+	return scopeText(ev, l.Scopes)
+}
+
+func scopeText(ev *nhi.Event, scopes []registry.Scope) string {
+	var allowed []string
+	for i, s := range scopes {
+		if i == maxShownScopes {
+			allowed = append(allowed, fmt.Sprintf("%d more", len(scopes)-i))
+			break
+		}
+		on := " on " + s.Resource
+		if s.Resource == "*" {
+			on = " on anything"
+		}
+		allowed = append(allowed, strings.Join(s.Actions, ", ")+on)
+	}
+	about := ev.Kind
+	if ev.Kind == oversight.Request {
+		if b, err := oversight.DecodeRequestBody(ev.Body); err == nil {
+			about += " of " + b.Action.Operation + " on " + b.Action.Resource
+		}
+	}
+	if ev.Account.IsZero() {
+		about += ", about no account: --account or CRETO_ACCOUNT names one"
+	} else {
+		about += ", about account:" + ev.Account.String()
+	}
+	return fmt.Sprintf("link %s… allows %s; this event is %s", ev.Link.String()[:12], strings.Join(allowed, "; "), about)
+}

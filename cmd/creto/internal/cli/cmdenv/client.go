@@ -1,0 +1,168 @@
+package cmdenv
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// dial connects to the cluster that the settings name.
+func (env *Env) dial(ctx context.Context) (*creto.Client, error) {
+	return env.DialNodes(ctx, env.Settings.Addrs, creto.DefaultAttempts)
+}
+
+// DialNodes is dial for nodes in another order, with calls that are tried so often.
+func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*creto.Client, error) {
+	s := &env.Settings
+	if len(addrs) == 0 {
+		return nil, UsageError(errors.New("no address"), "give --addr HOST:PORT, set CRETO_ADDR, or name a ready file with --ready",
+			"`creto dev` starts a cluster on this machine")
+	}
+	if s.CA == "" {
+		return nil, UsageError(errors.New("no trust bundle"), "give --ca FILE or set CRETO_CA: whom to believe is not asked of the server")
+	}
+	token := s.token
+	if s.tokenFile != "" && (token == "" || s.From["token_file"] == "--token-file") {
+		b, err := ReadBounded(s.tokenFile, 4096)
+		if err != nil {
+			return nil, LocalError(fmt.Errorf("read token: %w", err))
+		}
+		token = strings.TrimSpace(string(b))
+	}
+	c, err := creto.Dial(ctx, creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Token: token, Attempts: attempts})
+	if errors.Is(err, creto.ErrTokenText) {
+		return nil, UsageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take what `creto token create` writes, not a key or a certificate")
+	}
+	if err != nil {
+		return nil, LocalError(err)
+	}
+	return c, nil
+}
+
+// Call runs fn with a connection, within --timeout.
+func (env *Env) Call(ctx context.Context, fn func(ctx context.Context, c *creto.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+	defer cancel()
+	err := env.CallUnbounded(ctx, fn)
+	if _, explained := errors.AsType[*Failure](err); !explained && (errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded) {
+		return fmt.Errorf("no answer within %s from %s: %w", env.Settings.Timeout, strings.Join(env.Settings.Addrs, ", "), err)
+	}
+	return err
+}
+
+// CallUnbounded is call without a bound on time: for what waits for people, or for an interrupt.
+func (env *Env) CallUnbounded(ctx context.Context, fn func(ctx context.Context, c *creto.Client) error) error {
+	c, err := env.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := env.checkHead(ctx, c); err != nil {
+		return err
+	}
+	return fn(ctx, c)
+}
+
+// Tenant returns the tenant that the settings name.
+func (env *Env) Tenant() (nhi.ID, error) {
+	if env.Settings.Tenant.IsZero() {
+		if source := env.Settings.From["tenant"]; source != "" {
+			return nhi.ID{}, UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
+		}
+		return nhi.ID{}, UsageError(errors.New("no tenant"), "give --tenant ID or set CRETO_TENANT")
+	}
+	return env.Settings.Tenant, nil
+}
+
+// TenantCall is call for what is about one tenant.
+func (env *Env) TenantCall(ctx context.Context, fn func(ctx context.Context, c *creto.Client, tenant []byte) error) error {
+	t, err := env.Tenant()
+	if err != nil {
+		return err
+	}
+	return env.Call(ctx, func(ctx context.Context, c *creto.Client) error { return fn(ctx, c, t[:]) })
+}
+
+// ReadView is as of when something was read. JSON names are a contract.
+type ReadView struct {
+	Linearizable bool    `json:"linearizable"`
+	TreeSize     Count   `json:"tree_size"`
+	Time         Instant `json:"time"`
+	Quality      string  `json:"time_quality"`
+	Node         string  `json:"node_id"`
+}
+
+func ReadOf(r *cretov1.ReadInfo) *ReadView {
+	if r == nil {
+		return nil
+	}
+	return &ReadView{r.GetLinearizable(), Count(r.GetTreeSize()), InstantNs(r.GetTimeNs()), r.GetTimeQuality(), r.GetNodeId()}
+}
+
+// SayRead says beside sums and balances, which are lists in every format, as of when they hold.
+func (env *Env) SayRead(r *cretov1.ReadInfo) {
+	if r == nil || env.Settings.Quiet {
+		return
+	}
+	how := "stale"
+	if r.GetLinearizable() {
+		how = "linearizable"
+	}
+	env.Infof("%s, as of size %d of the log and %s (%s)", how, r.GetTreeSize(), InstantNs(r.GetTimeNs()), r.GetTimeQuality())
+}
+
+func Consistency(stale bool) cretov1.Consistency {
+	if stale {
+		return cretov1.Consistency_CONSISTENCY_STALE
+	}
+	return cretov1.Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func NewID() (nhi.ID, error) { return nhi.NewID(rand.Reader) }
+
+func Random16() (b [16]byte, err error) {
+	_, err = io.ReadFull(rand.Reader, b[:])
+	return b, err
+}
+
+// RetryStream takes up a stream again whenever it breaks, through whatever node answers, until ctx ends or it fails for good. at is where it goes on.
+func (env *Env) RetryStream(ctx context.Context, at func() uint64, stream func() error) error {
+	var alone time.Time // since when no node has answered; zero = one did
+	said := false
+	for {
+		from := at()
+		err := stream()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !errors.Is(err, io.EOF) && !creto.Unavailable(err) {
+			return err
+		}
+		switch {
+		case alone.IsZero() || at() != from:
+			alone, said = time.Now(), false
+		case !said && time.Since(alone) > quietOutage:
+			said = true
+			env.Infof("no node answers since %s, trying again until one does; Ctrl-C ends it", Instant(alone.Truncate(time.Second)))
+		}
+		select { // a node went away: another one goes on from the next index
+		case <-ctx.Done():
+			return nil
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+// quietOutage is how long nodes may be away before anybody is told: a change of leaders takes less.
+const quietOutage = 2 * time.Second

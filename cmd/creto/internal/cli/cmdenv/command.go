@@ -1,0 +1,73 @@
+package cmdenv
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Group is a command that only groups its verbs.
+func Group(name, short, long string, verbs ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{
+		Use: name + " COMMAND", Short: short, Long: long, Args: NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
+	c.AddCommand(verbs...)
+	return c
+}
+
+func NoArgs(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if !c.HasSubCommands() {
+		return UsageError(fmt.Errorf("%q is too much: the command takes no arguments, only flags", args[0]))
+	}
+	err := fmt.Errorf("unknown command %q", args[0])
+	c.SuggestionsMinimumDistance = 2
+	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
+		return UsageError(err, "did you mean "+strings.Join(near, " or ")+"?")
+	}
+	return UsageError(err)
+}
+
+// ExactArgs checks the number of arguments and names those that are missing.
+func ExactArgs(names ...string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) < len(names) {
+			return UsageError(fmt.Errorf("missing argument: %s", strings.Join(names[len(args):], " ")))
+		}
+		if len(args) > len(names) {
+			return UsageError(fmt.Errorf("one argument too many: %q", args[len(names)]))
+		}
+		return nil
+	}
+}
+
+// MinOneArg checks that there is at least one argument of a name.
+func MinOneArg(name string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return UsageError(errors.New("missing argument: " + name))
+		}
+		return nil
+	}
+}
+
+func StaleFlag(c *cobra.Command, stale *bool) {
+	c.Flags().BoolVar(stale, "stale", false, "answer from what the node has, without asking the leader")
+}
+
+func OptionalArg(_ *cobra.Command, args []string) error {
+	if len(args) > 1 {
+		return UsageError(fmt.Errorf("one argument too many: %q", args[1]))
+	}
+	return nil
+}
+
+// ReasonFlag lets a command say why a limit changes.
+func ReasonFlag(c *cobra.Command, reason *string) {
+	c.Flags().StringVar(reason, "reason", "", "why, for whoever reads the log: a ticket, for example; no names of people")
+}

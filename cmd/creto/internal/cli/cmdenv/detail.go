@@ -1,0 +1,210 @@
+package cmdenv
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// HintOfLink says which link an event was refused under because another identity holds it, and where it came from.
+func (s *Settings) HintOfLink(err error) string {
+	r, ok := errors.AsType[*creto.RefusedError](err)
+	why := new(registry.Refusal)
+	if !ok || s.Link.IsZero() || canon.Unmarshal(r.Result.Detail, why) != nil || why.Code != registry.CodeNotHolder {
+		return ""
+	}
+	source := s.From["link"]
+	if source == "" {
+		source = "--parent"
+	}
+	h := fmt.Sprintf("link %s, from %s, is held by another identity than the one that signs", s.Link, source)
+	if source == "CRETO_LINK" {
+		h += ": unset CRETO_LINK, or name the signer's own with --link"
+	}
+	return h
+}
+
+// errorView is an error for programs. JSON names are a contract.
+type errorView struct {
+	Code    int           `json:"exit_code"`
+	Name    string        `json:"name,omitempty"` // of the exit code
+	Message string        `json:"message"`
+	Hints   []string      `json:"hints,omitempty"`
+	Kind    string        `json:"kind,omitempty"`    // of the event that was refused
+	State   string        `json:"state,omitempty"`   // what became of it
+	Outcome string        `json:"outcome,omitempty"` // if it has a leaf
+	Index   Count         `json:"index,omitempty"`
+	Retry   int64         `json:"retry_after_ms,omitempty"`
+	Details *errorDetails `json:"details,omitempty"`
+}
+
+// errorDetails are why an event was refused, as far as its kind says: the level of a quota, the policies, or the rule.
+type errorDetails struct {
+	Account   string   `json:"account,omitempty"`
+	Link      string   `json:"link_id,omitempty"`
+	Meter     string   `json:"meter,omitempty"`
+	Period    string   `json:"period,omitempty"`
+	Limit     Count    `json:"limit,omitempty"`
+	Remaining *Count   `json:"remaining,omitempty"`
+	Wanted    Count    `json:"wanted,omitempty"`
+	ResetsAt  Instant  `json:"resets_at,omitzero"`
+	Policies  []string `json:"policies,omitempty"`
+	Chains    []string `json:"chains,omitempty"`
+	Rule      string   `json:"rule,omitempty"`
+}
+
+func ViewError(f *Failure) errorView {
+	v := errorView{Code: f.Code, Message: f.Text(), Hints: f.Hints, Retry: f.retry.Milliseconds()}
+	for _, e := range exitCodes {
+		if e.code == f.Code {
+			v.Name = e.name
+		}
+	}
+	r, ok := errors.AsType[*creto.RefusedError](f.Err)
+	if !ok {
+		return v
+	}
+	v.Kind, v.State = r.Kind, string(r.Result.State)
+	if r.Result.State != creto.StateSequenced && r.Result.State != creto.StateDuplicate {
+		return v
+	}
+	v.Outcome, v.Index = r.Result.Outcome.String(), Count(r.Result.Index)
+	why := new(registry.Refusal)
+	if q, err := meter.DecodeRefusal(r.Result.Detail); err == nil && q.Meter != "" {
+		left := Count(q.Remaining)
+		v.Details = &errorDetails{
+			Account: IDOf(q.Account[:]), Link: HashOf(q.Link[:]), Meter: q.Meter, Period: q.Period.String(), Limit: Count(q.Limit), Remaining: &left,
+			Wanted: Count(q.Want), ResetsAt: InstantNs(q.ResetsAt),
+		}
+	} else if p := policiesOf(r); p != nil {
+		v.Details = &errorDetails{Policies: p.Policies, Chains: p.Chains}
+	} else if o, err := oversight.DecodeRefusal(r.Result.Detail); err == nil && o.Reason != "" {
+		v.Details = &errorDetails{Rule: string(o.Reason)}
+	} else if canon.Unmarshal(r.Result.Detail, why) == nil && why.Name != "" {
+		v.Details = &errorDetails{Rule: why.Name}
+	}
+	return v
+}
+
+// policiesOf returns the policies that refused an event, nil if none is named.
+func policiesOf(r *creto.RefusedError) *ledger.PolicyRefusal {
+	p := new(ledger.PolicyRefusal)
+	if o := r.Result.Outcome; o != verify.OutcomeDenied && o != verify.OutcomeNeedsApproval || canon.Unmarshal(r.Result.Detail, p) != nil || len(p.Policies) == 0 {
+		return nil
+	}
+	return p
+}
+
+// describeDetail puts the detail of a refusal into words. What it cannot read it leaves out: the outcome has been said.
+func describeDetail(r *creto.RefusedError) []string {
+	d := r.Result.Detail
+	if len(d) == 0 {
+		return nil
+	}
+	if q, err := meter.DecodeRefusal(d); err == nil && q.Meter != "" {
+		return describeQuota(q)
+	}
+	if p := policiesOf(r); p != nil && r.Result.Outcome == verify.OutcomeDenied {
+		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; `creto policy show` has the text"}
+	}
+	switch {
+	case strings.HasPrefix(r.Kind, "admin."), r.Kind == registry.KindErase:
+		if text := describeRetention(d); text != nil {
+			return text
+		}
+	case strings.HasPrefix(r.Kind, "approval."), strings.HasPrefix(r.Kind, "policy."):
+		if o, err := oversight.DecodeRefusal(d); err == nil {
+			return describeOversight(o)
+		}
+	case strings.HasPrefix(r.Kind, "sandbox."), strings.HasPrefix(r.Kind, "attestation."):
+		if s, err := sandbox.DecodeRefusal(d); err == nil {
+			return []string{s.Hint}
+		}
+	case strings.HasPrefix(r.Kind, "quota."), strings.HasPrefix(r.Kind, "meter."), strings.HasPrefix(r.Kind, "usage"),
+		strings.HasPrefix(r.Kind, "book."), strings.HasPrefix(r.Kind, "invoice."), strings.HasPrefix(r.Kind, "customer."), strings.HasPrefix(r.Kind, "plan."), strings.HasPrefix(r.Kind, "subscription."):
+		if q, err := meter.DecodeRefusal(d); err == nil && q.Hint != "" {
+			return []string{q.Hint}
+		}
+	}
+	why := new(registry.Refusal)
+	if canon.Unmarshal(d, why) == nil && why.Name != "" {
+		s := "rule: " + strings.ReplaceAll(why.Name, "_", " ")
+		if why.Hop != nil {
+			s += fmt.Sprintf(" (at link %d of the chain, the root being 0)", *why.Hop)
+		}
+		return []string{s}
+	}
+	return nil
+}
+
+// describeRetention reads what legal holds and floors refuse; nil for anything else.
+func describeRetention(d []byte) []string {
+	var h ledger.HoldRefusal
+	if canon.Unmarshal(d, &h) == nil && !h.Hold.IsZero() {
+		where := "the tenant's log"
+		if h.System {
+			where = "the system log"
+		}
+		return []string{fmt.Sprintf("legal hold %s forbids it (leaf %d of %s); see creto retention show", h.Hold, h.Index, where)}
+	}
+	var f ledger.FloorRefusal
+	if canon.Unmarshal(d, &f) == nil && f.Floor != 0 {
+		return []string{fmt.Sprintf("leaves of class %s are kept for %d days at least", f.Class, f.Floor)}
+	}
+	return nil
+}
+
+func describeQuota(q *meter.Refusal) []string {
+	level := "account " + q.Account.String()
+	if !q.Link.IsZero() {
+		level = "the budget of link " + q.Link.String()
+	}
+	span := "this " + q.Period.String()
+	if q.Period.Rolling() {
+		span = "the last " + q.Period.Span(q.Last)
+	}
+	s := fmt.Sprintf("%s has %d of %d %s left for %s (%d charged, %d reserved)", level, q.Remaining, q.Limit, q.Meter, span, q.Charged, q.Open)
+	if q.Want != 0 {
+		s += fmt.Sprintf("; asked for %d", q.Want)
+	}
+	out := []string{s}
+	if q.ResetsAt != 0 {
+		what := "it begins anew at "
+		if q.Mode == meter.Throttle || q.Period.Rolling() {
+			what = "there is room for it at "
+		}
+		out = append(out, what+time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339))
+	}
+	if q.Hint != "" {
+		out = append(out, q.Hint)
+	}
+	return out
+}
+
+func describeOversight(o *oversight.Refusal) []string {
+	s := "reason: " + strings.ReplaceAll(string(o.Reason), "_", " ")
+	if o.State != 0 {
+		s += ", the request is " + o.State.String()
+	}
+	if o.Index != 0 {
+		s += fmt.Sprintf(", see leaf %d", o.Index)
+	}
+	if o.Time != 0 {
+		s += ", " + time.Unix(0, o.Time).UTC().Format(time.RFC3339)
+	}
+	out := []string{s}
+	if o.Hint != "" {
+		out = append(out, o.Hint)
+	}
+	return out
+}

@@ -1,0 +1,3 @@
+// Package cmdenv provides what every command needs: settings, the cluster connection, the signer,
+// output formats and exit codes.
+package cmdenv

@@ -1,0 +1,64 @@
+package cmdenv
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+)
+
+// ReadText reads a text file, or stdin for "-", of at most max bytes.
+func (env *Env) ReadText(path string, max int64) ([]byte, error) {
+	if path != "-" {
+		return ReadBounded(path, max)
+	}
+	b, err := io.ReadAll(io.LimitReader(bufio.NewReader(env.In), max+1))
+	if err == nil && int64(len(b)) > max {
+		err = fmt.Errorf("stdin has more than %d bytes", max)
+	}
+	return b, err
+}
+
+// CreateFile writes a file that must not exist, readable by its owner only.
+func CreateFile(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// Output writes data to a file that must not exist, or to stdout where none is named and that is no terminal.
+func (env *Env) Output(path string, data []byte, text bool) error {
+	if path == "" || path == "-" {
+		if !text && IsTerminal(env.Out) {
+			return UsageError(errors.New("this is a binary file, and stdout is a terminal"), "name a file with --out")
+		}
+		_, err := env.Out.Write(data)
+		return err
+	}
+	if err := CreateFile(path, data); err != nil {
+		return LocalError(fmt.Errorf("write file: %w", err))
+	}
+	env.Infof("written to %s", path)
+	return nil
+}
+
+// ReadBounded reads a file of at most max bytes.
+func ReadBounded(path string, max int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, max+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(b)) > max {
+		return nil, fmt.Errorf("%s is larger than %d bytes", path, max)
+	}
+	return b, nil
+}

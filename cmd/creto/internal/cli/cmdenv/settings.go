@@ -1,0 +1,302 @@
+package cmdenv
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// Settings are what all client commands are told: by the configuration file, the environment and flags, the later one winning.
+type Settings struct {
+	Addrs          []string
+	CA, Cert, key  string
+	token          string // never a flag: a token on a command line is in the process list
+	tokenFile      string
+	Tenant         nhi.ID
+	Trust          string
+	as             string
+	Authority      string
+	admin          string
+	Link           nhi.LinkID
+	Account        nhi.ID
+	passphraseFile string
+	heads          string // folder, "off", or "" for the user's configuration folder
+	Output         string
+	Timeout        time.Duration
+	Quiet          bool
+
+	ConfigFile string
+	ReadyFile  string
+	Ready      *node.ReadyFile
+	Bad        error             // values that are not valid, of commands with showsBad
+	From       map[string]string // setting → where its value came from
+	Values     map[string]string
+}
+
+// Setting is one row of the table of settings.
+type Setting struct {
+	Name   string // in the configuration file, and with dashes as flag
+	Env    string
+	short  string
+	usage  string
+	def    string
+	noFlag bool // environment and file only
+	Secret bool // environment only, and never shown
+	set    func(*Settings, string) error
+}
+
+// SettingTable is the one list of client settings: flags, environment, configuration file and `creto config print` follow it.
+var SettingTable = []Setting{
+	{Name: "addr", Env: "CRETO_ADDR", usage: "gRPC addresses of the nodes, host:port, separated by commas", set: func(s *Settings, v string) error {
+		s.Addrs = nil
+		for a := range strings.SplitSeq(v, ",") {
+			if a = strings.TrimSpace(a); a == "" {
+				continue
+			}
+			if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
+				return fmt.Errorf("%q is not HOST:PORT", a)
+			}
+			s.Addrs = append(s.Addrs, a)
+		}
+		return nil
+	}},
+	{Name: "ca", Env: "CRETO_CA", usage: "file with the cluster's trust bundle, PEM", set: func(s *Settings, v string) error { s.CA = v; return nil }},
+	{Name: "cert", Env: "CRETO_CERT", usage: "file with the caller's SVID, PEM (operators)", set: func(s *Settings, v string) error { s.Cert = v; return nil }},
+	{Name: "key", Env: "CRETO_KEY", usage: "file with the SVID's private key, PEM", set: func(s *Settings, v string) error { s.key = v; return nil }},
+	{Name: "token", Env: "CRETO_TOKEN", noFlag: true, Secret: true, usage: "the tenant's read token (environment only)", set: func(s *Settings, v string) error { s.token = v; return nil }},
+	{Name: "token_file", Env: "CRETO_TOKEN_FILE", usage: "file with the tenant's read token", set: func(s *Settings, v string) error { s.tokenFile = v; return nil }},
+	{Name: "tenant", Env: "CRETO_TENANT", usage: "tenant id", set: func(s *Settings, v string) (err error) { s.Tenant, err = nhi.ParseID(v); return err }},
+	{Name: "trust", Env: "CRETO_TRUST", usage: "trust file that proofs are checked against", set: func(s *Settings, v string) error { s.Trust = v; return nil }},
+	{Name: "as", Env: "CRETO_AS", usage: "key file of the identity that signs, whatever the command", set: func(s *Settings, v string) error { s.as = v; return nil }},
+	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, usage: "key file of the tenant's authority, which signs its commands unless as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
+	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, usage: "key file of an admin, who signs an admin's commands unless as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
+	{Name: "link", Env: "CRETO_LINK", usage: "delegation chain to act under, by its last link's id", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
+	{Name: "account", Env: "CRETO_ACCOUNT", usage: "account that events are charged to", set: func(s *Settings, v string) (err error) { s.Account, err = nhi.ParseID(v); return err }},
+	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
+	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, usage: "folder where the newest head of each cluster is remembered between commands, or off (default creto/heads in the user's configuration folder)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
+	{Name: "output", Env: "CRETO_OUTPUT", short: "o", usage: "form of the output: " + strings.Join(formats, ", "), def: "table", set: func(s *Settings, v string) error {
+		if !slices.Contains(formats, v) {
+			return fmt.Errorf("%q is not one of %s", v, strings.Join(formats, ", "))
+		}
+		s.Output = v
+		return nil
+	}},
+	{Name: "timeout", Env: "CRETO_TIMEOUT", usage: "how long to go on trying", def: "30s", set: func(s *Settings, v string) (err error) {
+		s.Timeout, err = time.ParseDuration(v)
+		if err == nil && s.Timeout <= 0 {
+			err = errors.New("is not positive")
+		}
+		return err
+	}},
+}
+
+func (t Setting) flag() string { return strings.ReplaceAll(t.Name, "_", "-") }
+
+// LocalOnly marks commands that talk to no server: their help does not list the connection's flags.
+const LocalOnly = "creto.local"
+
+// ShowsBad marks the command that shows settings whose values are not valid, instead of failing at the first.
+const ShowsBad = "creto.shows-bad"
+
+func (s *Settings) Flags(root *cobra.Command) {
+	f := root.PersistentFlags()
+	for _, t := range SettingTable {
+		if t.noFlag {
+			continue
+		}
+		// Values are read in resolve, where environment and file are known too.
+		f.StringP(t.flag(), t.short, "", t.usage+" ["+t.Env+"]"+defaultOf(t))
+	}
+	OneOf(root, "output", formats...)
+	f.BoolVarP(&s.Quiet, "quiet", "q", false, "print ids only")
+	f.StringVar(&s.ConfigFile, "config", "", "configuration file [CRETO_CONFIG] (default creto/config.yaml in the user's configuration folder)")
+	f.StringVar(&s.ReadyFile, "ready", "", "ready file of a development cluster, which has addresses, token and certificates [CRETO_READY]")
+}
+
+func defaultOf(t Setting) string {
+	if t.def == "" {
+		return ""
+	}
+	return " (default " + t.def + ")"
+}
+
+// Resolve finds the value of each setting and remembers where it came from.
+func (s *Settings) Resolve(c *cobra.Command, getenv func(string) string) error {
+	s.From, s.Values = make(map[string]string), make(map[string]string)
+	file, path, err := s.readConfig(c, getenv)
+	if err != nil {
+		return err
+	}
+	readySource := "--ready"
+	if s.ReadyFile == "" && c.Annotations[LocalOnly] == "" {
+		s.ReadyFile, readySource = getenv("CRETO_READY"), "CRETO_READY"
+	}
+	var ready map[string]string
+	if s.ReadyFile != "" && c.Annotations[LocalOnly] == "" {
+		if s.Ready, err = ReadReady(s.ReadyFile); err != nil {
+			return LocalError(err)
+		}
+		ready = ReadySettings(s.Ready)
+	}
+	for _, t := range SettingTable {
+		value, source := t.def, "default"
+		if v, ok := file[t.Name]; ok {
+			value, source = v, path
+		}
+		if v, ok := ready[t.Name]; ok && readySource == "CRETO_READY" {
+			value, source = v, "CRETO_READY ("+s.ReadyFile+")"
+		}
+		if v := getenv(t.Env); v != "" {
+			value, source = v, t.Env
+		}
+		if v, ok := ready[t.Name]; ok && readySource == "--ready" {
+			value, source = v, "--ready "+s.ReadyFile
+		}
+		if f := lookup(c, t.flag()); f != nil && f.Changed {
+			value, source = f.Value.String(), "--"+t.flag()
+		}
+		if value == "" {
+			continue
+		}
+		if err := t.set(s, value); err != nil {
+			err = fmt.Errorf("%s: %w", source, err)
+			if c.Annotations[ShowsBad] != "" && t.Name != "output" {
+				s.From[t.Name], s.Values[t.Name] = source+" (not valid)", value
+				s.Bad = errors.Join(s.Bad, err)
+				continue
+			}
+			if strings.HasPrefix(source, "--") {
+				return UsageError(err)
+			}
+			return LocalError(err, "`creto config print` shows where each value comes from")
+		}
+		s.From[t.Name], s.Values[t.Name] = source, value
+	}
+	return nil
+}
+
+// lookup finds a flag of the root, unless the command has one of its own with that name.
+func lookup(c *cobra.Command, name string) *pflag.Flag {
+	if c.LocalNonPersistentFlags().Lookup(name) != nil {
+		return nil
+	}
+	return c.Root().PersistentFlags().Lookup(name)
+}
+
+const MaxConfig = 64 << 10
+
+// readConfig reads the configuration file: the one that was named, or the user's if there is one.
+func (s *Settings) readConfig(c *cobra.Command, getenv func(string) string) (values map[string]string, path string, err error) {
+	named := true
+	if path = s.ConfigFile; path == "" {
+		path = getenv("CRETO_CONFIG")
+	}
+	if path == "" {
+		named = false
+		dir, err := os.UserConfigDir()
+		if err != nil {
+			return nil, "", nil // no home, no configuration
+		}
+		path = filepath.Join(dir, "creto", "config.yaml")
+	}
+	if c.Annotations[OwnConfig] != "" {
+		return nil, "", nil
+	}
+	b, err := ReadBounded(path, MaxConfig)
+	if errors.Is(err, os.ErrNotExist) && !named {
+		return nil, "", nil
+	}
+	if err != nil {
+		return nil, "", LocalError(fmt.Errorf("read configuration: %w", err))
+	}
+	values, err = parseClientConfig(b)
+	if err != nil {
+		return nil, "", LocalError(fmt.Errorf("read configuration %s: %w", path, err))
+	}
+	s.ConfigFile = path
+	return values, path, nil
+}
+
+// OwnConfig marks commands whose --config is the file of a node, not of the client.
+const OwnConfig = "creto.own-config"
+
+// parseClientConfig parses a client's configuration strictly: every key is a setting.
+func parseClientConfig(b []byte) (map[string]string, error) {
+	var raw map[string]yaml.Node
+	d := yaml.NewDecoder(bytes.NewReader(b))
+	if err := d.Decode(&raw); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	values := make(map[string]string, len(raw))
+	var unknown []string
+	for name, n := range raw {
+		known := slices.ContainsFunc(SettingTable, func(t Setting) bool { return t.Name == name && !t.Secret })
+		switch {
+		case !known:
+			unknown = append(unknown, name)
+		case n.Kind == yaml.SequenceNode && name == "addr":
+			var list []string
+			if err := n.Decode(&list); err != nil {
+				return nil, err
+			}
+			values[name] = strings.Join(list, ",")
+		case n.Kind == yaml.ScalarNode:
+			values[name] = n.Value
+		default:
+			return nil, fmt.Errorf("%s is not a single value", name)
+		}
+	}
+	if len(unknown) > 0 {
+		slices.Sort(unknown)
+		return nil, fmt.Errorf("unknown key %s", strings.Join(unknown, ", "))
+	}
+	return values, nil
+}
+
+func ReadReady(path string) (*node.ReadyFile, error) {
+	b, err := ReadBounded(path, MaxConfig)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, LocalError(fmt.Errorf("read ready file: %w", err), "a cluster writes it once it is ready, and removes it when it ends: is `creto dev --ready "+ShellQuote(path)+"` running?")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read ready file: %w", err)
+	}
+	r := new(node.ReadyFile)
+	if err := json.Unmarshal(b, r); err != nil {
+		return nil, fmt.Errorf("read ready file %s: %w", path, err)
+	}
+	if len(r.GRPC) == 0 {
+		return nil, fmt.Errorf("read ready file %s: it names no node", path)
+	}
+	return r, nil
+}
+
+// ReadySettings returns what a ready file says about the settings.
+func ReadySettings(r *node.ReadyFile) map[string]string {
+	m := map[string]string{
+		"addr": strings.Join(r.GRPC, ","), "ca": r.CA, "cert": r.AdminCert, "key": r.AdminKey, "token": r.ReadToken,
+		"tenant": r.Tenant, "trust": r.Trust, "authority": r.AuthorityKey, "admin": r.AdminSigner,
+	}
+	for k, v := range m {
+		if v == "" {
+			delete(m, k)
+		}
+	}
+	return m
+}

@@ -1,0 +1,253 @@
+package cmdenv
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// observe keeps what the registry held against an event. Facts take effect nevertheless, which their result alone hides.
+func (w *Actor) observe(payload []byte, r *creto.Result) {
+	if r.State == creto.StateConflict { // its detail is of the event that had the id first
+		return
+	}
+	detail := r.Detail
+	if r.Flag != nil {
+		detail = r.Flag.Refusal
+	} else if r.Err() == nil {
+		return
+	}
+	rule := ruleOf(detail)
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil || r.Flag == nil && rule == "" {
+		return
+	}
+	w.last = &held{ev, r.Flag, rule}
+}
+
+// Role says who signs what a command sends, unless --as or CRETO_AS names somebody.
+type Role int
+
+const (
+	ByActor     Role = iota // whoever acts: nobody else is asked
+	ByAuthority             // the tenant's authority: CRETO_AUTHORITY
+	ByAdmin                 // an admin: CRETO_ADMIN
+)
+
+// signerFile returns the key file of the identity that signs, and the setting that names it. Who was named signs, whatever the
+// command: what an agent may not do must not happen by a stronger key that lies beside its own.
+func (s *Settings) signerFile(by Role) (path, setting string) {
+	switch {
+	case s.as != "":
+		return s.as, "as"
+	case by == ByAuthority:
+		return s.Authority, "authority"
+	case by == ByAdmin:
+		return s.admin, "admin"
+	}
+	return "", "as"
+}
+
+// Signer reads the key file of the identity that signs.
+func (env *Env) Signer(ctx context.Context, by Role) (keyfile.Key, *nhi.PrivateKey, error) {
+	path, setting := env.Settings.signerFile(by)
+	if path == "" {
+		return keyfile.Key{}, nil, UsageError(errors.New("nobody to sign"), "give --as KEYFILE or set CRETO_"+strings.ToUpper(setting))
+	}
+	return env.ReadKey(ctx, path)
+}
+
+// hintOfSigner says whom CRETO_AS kept from signing, where the usual signer of a command might have had the authority.
+func (s *Settings) hintOfSigner(by Role, err error) string {
+	usual := map[Role]string{ByAuthority: s.Authority, ByAdmin: s.admin}[by]
+	if _, refused := errors.AsType[*creto.RefusedError](err); !refused || usual == "" || usual == s.as || s.as == "" || s.From["as"] == "--as" {
+		return ""
+	}
+	return fmt.Sprintf("signed with %s, as %s says; --as %s signs as whoever usually does this", s.as, s.From["as"], ShellQuote(usual))
+}
+
+// ReadKey reads a key file, asking for its passphrase if it has one.
+func (env *Env) ReadKey(ctx context.Context, path string) (keyfile.Key, *nhi.PrivateKey, error) {
+	k, _, err := keyfile.Read(path, func() (string, error) { return env.Passphrase(ctx, "passphrase of "+path, false) })
+	if err != nil {
+		return k, nil, LocalError(fmt.Errorf("read key %s: %w", path, err))
+	}
+	key, err := k.Private()
+	if err != nil {
+		return k, nil, LocalError(fmt.Errorf("read key %s: %w", path, err))
+	}
+	return k, key, nil
+}
+
+// WriteKey writes a new key file: under a passphrase, unless it shall lie in the open.
+func (env *Env) WriteKey(ctx context.Context, path string, k keyfile.Key, plain bool) error {
+	if _, err := os.Lstat(path); err == nil { // before anybody types a passphrase
+		return LocalError(fmt.Errorf("write key %s: %w", path, fs.ErrExist))
+	}
+	if plain {
+		if err := keyfile.WritePlain(path, k); err != nil {
+			return LocalError(fmt.Errorf("write key: %w", err))
+		}
+		return nil
+	}
+	pass, err := env.Passphrase(ctx, "new passphrase for "+path, true)
+	if err != nil {
+		return LocalError(err)
+	}
+	if err := keyfile.Write(path, pass, k); err != nil {
+		return LocalError(fmt.Errorf("write key: %w", err))
+	}
+	return nil
+}
+
+// Passphrase comes from the file that the settings name, or from whoever sits at the terminal. A new one is asked for twice.
+func (env *Env) Passphrase(ctx context.Context, what string, twice bool) (string, error) {
+	if f := env.Settings.passphraseFile; f != "" {
+		b, err := ReadBounded(f, 4096)
+		if err != nil {
+			return "", fmt.Errorf("read passphrase: %w", err)
+		}
+		line, _, _ := strings.Cut(string(b), "\n")
+		return strings.TrimSuffix(line, "\r"), nil
+	}
+	in, ok := env.In.(*os.File)
+	if !ok || !term.IsTerminal(int(in.Fd())) {
+		return "", &Failure{Code: ExitLocal, Err: fmt.Errorf("%s is needed, and there is no terminal to ask at", what),
+			Hints: []string{"put it into a file and name that with --passphrase-file or CRETO_PASSPHRASE_FILE"}}
+	}
+	p, err := env.Ask(ctx, in, what+": ", true)
+	if err != nil || !twice {
+		return p, err
+	}
+	again, err := env.Ask(ctx, in, "again: ", true)
+	if err == nil && again != p {
+		err = errors.New("the two passphrases differ")
+	}
+	return p, err
+}
+
+// Actor says who acts in one command.
+type Actor struct {
+	*creto.Agent
+	Key    keyfile.Key
+	Signer *nhi.PrivateKey
+	Client *creto.Client
+	last   *held // the last event that its authority held back or flagged
+}
+
+// Act connects as the identity that signs, in the tenant of its key file, or else of the settings.
+func (env *Env) Act(ctx context.Context, by Role, fn func(ctx context.Context, w *Actor) error) error {
+	k, signer, err := env.Signer(ctx, by)
+	if err != nil {
+		return err
+	}
+	return env.Call(ctx, func(ctx context.Context, c *creto.Client) error {
+		w, err := env.ActAs(ctx, c, k, signer)
+		if err != nil {
+			return err
+		}
+		err = env.ExplainAuthority(ctx, w, fn(ctx, w))
+		if h := env.Settings.hintOfSigner(by, err); h != "" {
+			f := Explain(err)
+			return &Failure{Code: f.Code, Err: err, Hints: append(f.Hints, h)}
+		}
+		return err
+	})
+}
+
+func (env *Env) ActAs(ctx context.Context, c *creto.Client, k keyfile.Key, signer *nhi.PrivateKey) (*Actor, error) {
+	tenant := k.Tenant
+	if tenant.IsZero() && k.Role != "admin" && k.Role != "node" {
+		tenant = env.Settings.Tenant
+	}
+	// A key that --as names says which tenant is meant, unless --tenant does; one from the environment does not outweigh CRETO_TENANT.
+	source := env.Settings.From["tenant"]
+	if !tenant.IsZero() && !env.Settings.Tenant.IsZero() && env.Settings.Tenant != tenant && (source == "--tenant" || env.Settings.From["as"] != "--as") {
+		return nil, UsageError(fmt.Errorf("the key belongs to tenant %s, not to %s, which %s names", tenant, env.Settings.Tenant, source),
+			"name a key of that tenant with --as, or its authority's with CRETO_AUTHORITY")
+	}
+	if k.Role == "agent" && env.Settings.Link.IsZero() {
+		return nil, UsageError(errors.New("an agent acts only under a delegation chain"), "name its last link with --link or CRETO_LINK; `creto delegation create` makes one")
+	}
+	link := env.Settings.Link
+	if k.Role == "admin" || k.Role == "authority" {
+		link = nhi.LinkID{}
+	}
+	w := &Actor{Key: k, Signer: signer, Client: c}
+	agent, err := creto.Connect(ctx, creto.AgentConfig{
+		Client: c, Signer: signer, ID: k.ID, Link: link, Account: env.Settings.Account, Tenant: tenant, Observe: w.observe,
+	})
+	if status.Code(err) == codes.NotFound && !k.Tenant.IsZero() && k.Tenant != env.Settings.Tenant {
+		return nil, &Failure{Code: ExitNotFound, Err: fmt.Errorf("this key belongs to another ledger: its tenant %s is not known here", k.Tenant),
+			Hints: []string{"make a new key with `creto identity create`; if the tenant is of this ledger, the read token is another tenant's"}}
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.Agent = agent
+	return w, nil
+}
+
+// submitted is what became of one event. JSON names are a contract.
+type submitted struct {
+	State    string  `json:"state"`
+	Index    Count   `json:"index"`
+	Outcome  string  `json:"outcome"`
+	Flagged  string  `json:"flagged,omitempty"` // with accepted_flagged: what an ask would have got
+	Time     Instant `json:"time"`
+	Quality  string  `json:"time_quality"`
+	Height   string  `json:"height"`
+	LeafHash string  `json:"leaf_hash"`
+	Reason   string  `json:"reason,omitempty"`
+}
+
+func (s submitted) QuietID() string { return s.Index.String() }
+
+func SubmittedOf(r *creto.Result) submitted {
+	return submitted{
+		State: string(r.State), Index: Count(r.Index), Outcome: r.Outcome.String(), Flagged: FlagText(r.Flag), Time: Instant(r.Time),
+		Quality: r.Quality, Height: r.Height, LeafHash: hex.EncodeToString(r.LeafHash[:]), Reason: r.Reason,
+	}
+}
+
+// Do submits one event and prints what became of it.
+func (env *Env) Do(ctx context.Context, by Role, kind string, body []byte, opts ...creto.EventOption) error {
+	return env.Act(ctx, by, func(ctx context.Context, w *Actor) error {
+		r, err := w.Do(ctx, kind, body, opts...)
+		if err != nil {
+			return err
+		}
+		return env.PrintObject(SubmittedOf(r))
+	})
+}
+
+// DoBody submits one event and shows what became of it.
+func (env *Env) DoBody(ctx context.Context, by Role, kind string, body func(w *Actor) (interface{ Encode() ([]byte, error) }, error)) error {
+	return env.Act(ctx, by, func(ctx context.Context, w *Actor) error {
+		b, err := body(w)
+		if err != nil {
+			return err
+		}
+		raw, err := b.Encode()
+		if err != nil {
+			return UsageError(err)
+		}
+		r, err := w.Do(ctx, kind, raw)
+		if err != nil {
+			return err
+		}
+		return env.PrintObject(SubmittedOf(r))
+	})
+}

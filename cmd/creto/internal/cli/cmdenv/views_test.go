@@ -1,0 +1,21 @@
+package cmdenv
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/clitest"
+)
+
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t,
+		claimedView{},
+		exportView{},
+		errorView{},
+		errorDetails{},
+		Personal{},
+		OpenedView{},
+		ReadView{},
+		submitted{},
+		versionInfo{},
+	)
+}

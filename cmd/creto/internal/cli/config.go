@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+)
+
+// valueView is one setting and where its value came from.
+type valueView struct {
+	Name   string `json:"name"`
+	Value  string `json:"value"`
+	Source string `json:"source"`
+	Env    string `json:"env"`
+}
+
+func (v valueView) QuietID() string { return v.Name }
+
+func newConfigCmd(env *cmdenv.Env) *cobra.Command {
+	const which = `Without FILE it is about the client's configuration (--config, or creto/config.yaml in the user's configuration folder); with
+FILE about a node's (node.yaml). Environment and flags are taken into account.`
+	check := &cobra.Command{
+		Use: "check [FILE]", Short: "Check a configuration, reporting everything that is wrong",
+		Long:        "Check a configuration, reporting everything that is wrong. Unknown keys are errors.\n\n" + which,
+		Example:     "  creto config check\n  creto config check /var/lib/creto/node.yaml",
+		Args:        cmdenv.OptionalArg,
+		Annotations: map[string]string{},
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				if _, _, err := env.NodeConfig(c, args[0]); err != nil {
+					return err
+				}
+				env.Infof("%s is in order", args[0])
+				return nil
+			}
+			if env.Settings.ConfigFile == "" {
+				env.Infof("there is no configuration file; environment and flags are in order")
+				return nil
+			}
+			env.Infof("%s is in order", env.Settings.ConfigFile) // resolve has read it
+			return nil
+		},
+	}
+	show := &cobra.Command{
+		Use: "print [FILE]", Short: "Print every setting, and where its value came from",
+		Long:    "Print every setting, and where its value came from.\n\n" + which,
+		Example: "  creto config print\n  creto config print /var/lib/creto/node.yaml -o json",
+		Args:    cmdenv.OptionalArg,
+		RunE: func(c *cobra.Command, args []string) error {
+			var rows []valueView
+			if len(args) == 1 {
+				cfg, sources, err := env.NodeConfig(c, args[0])
+				if cfg == nil {
+					return err
+				}
+				for _, s := range cmdenv.NodeSettings {
+					rows = append(rows, valueView{s.Name, s.Get(cfg), sources[s.Name], s.Env})
+				}
+				return errors.Join(cmdenv.PrintList(env, rows), err)
+			}
+			for _, t := range cmdenv.SettingTable {
+				v := valueView{t.Name, env.Settings.Values[t.Name], env.Settings.From[t.Name], t.Env}
+				if v.Source == "" {
+					v.Source = "unset"
+				}
+				if t.Secret && v.Value != "" {
+					v.Value = "(set, not shown)"
+				}
+				rows = append(rows, v)
+			}
+			return errors.Join(cmdenv.PrintList(env, rows), env.Settings.Bad)
+		},
+	}
+	show.Annotations = map[string]string{cmdenv.ShowsBad: "1"}
+	return cmdenv.Group("config", "Check and print the configuration", "", check, show)
+}
+
+// EnvNames are the variables that `creto env` prints, in order.
+var EnvNames = []string{"addr", "ca", "cert", "key", "token", "tenant", "trust", "authority", "admin"}
+
+// envView is what `creto env` prints, for programs: variables with their values.
+type envView map[string]string
+
+func (e envView) QuietID() string { return e["CRETO_TENANT"] }
+
+func newEnvCmd(env *cmdenv.Env) *cobra.Command {
+	var shell string
+	c := &cobra.Command{
+		Use: "env", Short: "Print what a shell needs to reach a development cluster",
+		Long: `Print the export lines of a development cluster's ready file: addresses, certificates, the tenant and its read token, the trust
+file, and the key files of its authority and admin.`,
+		Example: `  eval "$(creto env --ready dev.json)"
+  creto env --ready dev.json --shell fish | source`,
+		Args: cmdenv.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if env.Settings.Ready == nil {
+				return cmdenv.UsageError(errors.New("no ready file"), "name it with --ready FILE: the one that `creto dev` has printed")
+			}
+			values := cmdenv.ReadySettings(env.Settings.Ready)
+			// Only for -o itself: what a shell evaluates must not depend on CRETO_OUTPUT.
+			if env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
+				vars := make(envView)
+				for _, t := range cmdenv.SettingTable {
+					if slices.Contains(EnvNames, t.Name) && values[t.Name] != "" {
+						vars[t.Env] = values[t.Name]
+					}
+				}
+				return env.PrintObject(vars)
+			}
+			var format func(name, value string) string
+			switch shell {
+			case "sh":
+				format = func(n, v string) string { return "export " + n + "=" + cmdenv.ShellQuote(v) }
+			case "fish":
+				format = func(n, v string) string { return "set -gx " + n + " " + cmdenv.ShellQuote(v) }
+			case "powershell":
+				format = func(n, v string) string { return "$env:" + n + " = '" + strings.ReplaceAll(v, "'", "''") + "'" }
+			default:
+				return cmdenv.UsageError(fmt.Errorf("--shell %q is not sh, fish or powershell", shell))
+			}
+			for _, name := range EnvNames {
+				for _, t := range cmdenv.SettingTable {
+					if t.Name == name && values[name] != "" {
+						fmt.Fprintln(env.Out, format(t.Env, values[name]))
+					}
+				}
+			}
+			return nil
+		},
+	}
+	c.Flags().StringVar(&shell, "shell", "sh", "sh, fish or powershell")
+	cmdenv.OneOf(c, "shell", "sh", "fish", "powershell")
+	return c
+}

@@ -1,0 +1,2 @@
+// Package demo implements the demo and load commands.
+package demo

@@ -1,0 +1,23 @@
+package identity
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+)
+
+func TestParseScopes(t *testing.T) {
+	for _, text := range []string{"usage", ":", "usage:", ":x", "usage:account:x:tokens=", "usage:*:tokens=-1"} {
+		if got, err := parseScopes([]string{text}); err == nil {
+			t.Errorf("scope %q: got %v, want an error", text, got)
+		}
+	}
+	s, err := parseScopes([]string{"usage,quota.*:account:abc:tokens=5:calls=2"})
+	if err != nil || s[0].Resource != "account:abc" || !slices.Equal(s[0].Actions, []string{"quota.*", "usage"}) || s[0].Caps["tokens"] != 5 || s[0].Caps["calls"] != 2 {
+		t.Errorf("scope: got %+v, %v", s, err)
+	}
+	if _, err := cmdenv.ParseQuantities([]string{"a=1", "a=2"}); err == nil {
+		t.Error("a meter that comes twice: want an error")
+	}
+}

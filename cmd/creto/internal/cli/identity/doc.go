@@ -1,0 +1,2 @@
+// Package identity implements the commands for tenants, identities, delegations, tokens and roles.
+package identity

@@ -1,0 +1,421 @@
+package identity
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type identityCreated struct {
+	ID      string       `json:"id"`
+	Type    string       `json:"type"`
+	KeyID   string       `json:"key_id"`
+	KeyFile string       `json:"key_file,omitempty"`
+	Index   cmdenv.Count `json:"index"`
+}
+
+func (i identityCreated) QuietID() string { return i.ID }
+
+type identityView struct {
+	ID               string           `json:"id"`
+	Name             string           `json:"name,omitempty"`
+	Type             string           `json:"type"`
+	Status           string           `json:"status"`
+	KeyID            string           `json:"key_id"`
+	Suite            string           `json:"suite" table:"-"`
+	SinceIndex       cmdenv.Count     `json:"since_index"`
+	Registered       cmdenv.Count     `json:"registered_index" table:"-"`
+	CompromisedSince cmdenv.Instant   `json:"compromised_since,omitzero"`
+	Roles            []string         `json:"roles"`
+	Read             *cmdenv.ReadView `json:"read,omitempty" table:"-"`
+}
+
+func (i identityView) QuietID() string { return i.ID }
+
+func identityOf(p *cretov1.Identity) identityView {
+	return identityView{
+		ID: cmdenv.IDOf(p.GetId()), Type: p.GetType(), Status: p.GetStatus(), KeyID: cmdenv.HashOf(p.GetKeyId()), Suite: p.GetSuite(),
+		SinceIndex: cmdenv.Count(p.GetSinceIndex()), Registered: cmdenv.Count(p.GetRegisteredIndex()), CompromisedSince: cmdenv.InstantNs(p.GetCompromisedSinceNs()), Roles: append([]string{}, p.GetRoles()...),
+	}
+}
+
+// registeredAs says where an identity's name stands, if anywhere.
+func registeredAs(v *identityView) (cmdenv.Count, *string) { return v.Registered, &v.Name }
+
+func NewIdentityCmd(env *cmdenv.Env) *cobra.Command {
+	ids := func(c *cobra.Command) *cobra.Command { return env.CompleteFirst(c, cmdenv.CompleteIdentities) }
+	return cmdenv.Group("identity", "Humans, agents, services and their keys",
+		`Identities are random ids with keys. What somebody is called stands beside the log and can be erased.`,
+		newIdentityCreateCmd(env), newIdentityRegisterCmd(env), ids(newIdentityRotateCmd(env)),
+		ids(newIdentityStatusCmd(env, "suspend", registry.KindSuspend, "Suspend an identity until it is resumed")),
+		ids(newIdentityStatusCmd(env, "resume", registry.KindResume, "Let a suspended identity act again")),
+		ids(newIdentityStatusCmd(env, "revoke", registry.KindRevoke, "Revoke an identity for ever")),
+		ids(newIdentityShowCmd(env)), newIdentityListCmd(env), ids(newIdentitySVIDCmd(env)), env.IdentityEraseCmd(),
+	)
+}
+
+// registrable are the types that a tenant registers from the command line.
+func parseRegistrable(name string) (registry.Type, error) {
+	t, ok := registry.ParseType(name)
+	if !ok || t != registry.Human && t != registry.Agent && t != registry.Service {
+		return 0, cmdenv.UsageError(fmt.Errorf("--type %q is not human, agent or service", name))
+	}
+	return t, nil
+}
+
+func newIdentityCreateCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		typ, name, out string
+		plain          bool
+	}
+	c := &cobra.Command{
+		Use: "create", Short: "Make a key and register an identity with it",
+		Long: `Make a new id and a composite key (ML-DSA-65 and Ed25519), keep the key in a file under a passphrase, and register both.
+
+Signed by the tenant's authority (--as). The passphrase is asked for, or read from --passphrase-file. The name is shown by
+creto event get INDEX --addenda, INDEX being the leaf that this prints, until creto identity erase INDEX.`,
+		Example: `  creto identity create --as acme/authority.key --type human --name 'Ada' --out ada.key
+  creto identity create --as acme/authority.key --type agent --out agent.key --plain`,
+		Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			t, err := parseRegistrable(o.typ)
+			if err != nil {
+				return err
+			}
+			if o.out == "" {
+				return cmdenv.UsageError(errors.New("no file for the key"), "name it with --out FILE")
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(_ context.Context, w *cmdenv.Actor) error {
+				id, err := cmdenv.NewID()
+				if err != nil {
+					return err
+				}
+				key, err := nhi.GenerateKey(rand.Reader)
+				if err != nil {
+					return err
+				}
+				file := keyfile.Key{Role: t.String(), Tenant: w.Tenant(), ID: id, Suite: key.Public().Suite(), Seed: key.Seed()}
+				if err := env.WriteKey(c.Context(), o.out, file, o.plain); err != nil {
+					return err
+				}
+				// The time at the prompt does not count against --timeout.
+				ctx, cancel := context.WithTimeout(c.Context(), env.Settings.Timeout)
+				defer cancel()
+				return dropRefused(register(ctx, env, w, key, id, t, o.name, o.out), o.out,
+					"whether the key is registered is not known, and its file stays: `creto identity register "+cmdenv.ShellQuote(o.out)+"` finishes it")
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.typ, "type", "agent", "human, agent or service")
+	cmdenv.OneOf(c, "type", "human", "agent", "service")
+	f.StringVar(&o.name, "name", "", "what it is called; kept erasable, beside the log")
+	f.StringVar(&o.out, "out", "", "file to write the key to")
+	f.BoolVar(&o.plain, "plain", false, "leave the key without a passphrase")
+	return c
+}
+
+// dropRefused removes the file of a new key that was refused: the command can then be repeated under the same name. After any
+// other error the key may be registered, and the file stays; next is what to do with it then.
+func dropRefused(err error, path, next string) error {
+	_, refused := errors.AsType[*creto.RefusedError](err)
+	switch status.Code(err) {
+	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.NotFound:
+		refused = true
+	}
+	if err == nil {
+		return nil
+	}
+	if !refused {
+		f := cmdenv.Explain(err)
+		f.Hints = append(f.Hints, next)
+		return f
+	}
+	if rm := os.Remove(path); rm != nil {
+		return errors.Join(err, fmt.Errorf("remove the refused key: %w", rm))
+	}
+	return err
+}
+
+func register(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, key *nhi.PrivateKey, id nhi.ID, t registry.Type, name, file string) error {
+	reg, err := registry.NewRegistration(key, w.LedgerID(), w.Tenant(), id, t)
+	if err != nil {
+		return err
+	}
+	body, err := reg.Encode()
+	if err != nil {
+		return err
+	}
+	r, err := w.Do(ctx, registry.KindRegister, body, cmdenv.NameAddendum(name)...)
+	if err != nil {
+		return err
+	}
+	return env.PrintObject(identityCreated{ID: id.String(), Type: t.String(), KeyID: key.Public().ID().String(), KeyFile: file, Index: cmdenv.Count(r.Index)})
+}
+
+func newIdentityRegisterCmd(env *cmdenv.Env) *cobra.Command {
+	var typ, name string
+	c := &cobra.Command{
+		Use: "register KEYFILE", Short: "Register the identity of a key file",
+		Long: `Register an identity whose key file exists already, for example because registering it was interrupted.
+
+Signed by the tenant's authority (--as).`,
+		Example: "  creto identity register ada.key --as acme/authority.key",
+		Args:    cmdenv.ExactArgs("KEYFILE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			k, key, err := env.ReadKey(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if typ == "" {
+				typ = k.Role
+			}
+			t, err := parseRegistrable(typ)
+			if err != nil {
+				return err
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				return register(ctx, env, w, key, k.ID, t, name, args[0])
+			})
+		},
+	}
+	c.Flags().StringVar(&typ, "type", "", "human, agent or service (default: what the key file says)")
+	c.Flags().StringVar(&name, "name", "", "what it is called; kept erasable, beside the log")
+	return c
+}
+
+func newIdentityRotateCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		out     string
+		overlap time.Duration
+		plain   bool
+	}
+	c := &cobra.Command{
+		Use: "rotate ID", Short: "Give an identity a new key",
+		Long: `Give an identity a new key. The old one signs until the overlap has passed; without an overlap it ends at once.
+
+Signed by the identity's current key, or by the tenant's authority (--as). An agent names its chain as well (--link).`,
+		Example: "  creto identity rotate ID --as ada.key --out ada-2.key --overlap 1h",
+		Args:    cmdenv.ExactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("identity", args[0])
+			if err != nil {
+				return err
+			}
+			if o.out == "" {
+				return cmdenv.UsageError(errors.New("no file for the new key"), "name it with --out FILE")
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				tenant := w.Tenant()
+				r, err := cretov1.NewIdentityServiceClient(w.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: id[:]})
+				if err != nil {
+					return err
+				}
+				t, ok := registry.ParseType(r.GetIdentity().GetType())
+				if !ok {
+					return fmt.Errorf("read answer: unknown type %q", r.GetIdentity().GetType())
+				}
+				key, err := nhi.GenerateKey(rand.Reader)
+				if err != nil {
+					return err
+				}
+				file := keyfile.Key{Role: t.String(), Tenant: tenant, ID: id, Suite: key.Public().Suite(), Seed: key.Seed()}
+				if err := env.WriteKey(c.Context(), o.out, file, o.plain); err != nil {
+					return err
+				}
+				// The time at the prompt does not count against --timeout.
+				ctx, cancel := context.WithTimeout(c.Context(), env.Settings.Timeout)
+				defer cancel()
+				var until int64
+				if o.overlap > 0 {
+					until = time.Unix(0, r.GetRead().GetTimeNs()).Add(o.overlap).UnixNano()
+				}
+				rot, err := registry.NewRotation(key, w.LedgerID(), tenant, id, t, until)
+				if err != nil {
+					return err
+				}
+				body, err := rot.Encode()
+				if err != nil {
+					return cmdenv.UsageError(err)
+				}
+				res, err := w.Do(ctx, registry.KindRotate, body)
+				if err != nil {
+					return dropRefused(err, o.out, "whether the new key is in force is not known, and its file stays: see `creto identity show "+id.String()+"`")
+				}
+				return env.PrintObject(identityCreated{ID: id.String(), Type: t.String(), KeyID: key.Public().ID().String(), KeyFile: o.out, Index: cmdenv.Count(res.Index)})
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.out, "out", "", "file to write the new key to")
+	f.DurationVar(&o.overlap, "overlap", 0, "how long the old key still signs")
+	f.BoolVar(&o.plain, "plain", false, "leave the key without a passphrase")
+	return c
+}
+
+func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Command {
+	var reason, since, key string
+	c := &cobra.Command{
+		Use: verb + " ID", Short: short,
+		Long:    short + ".\n\nSigned by the tenant's authority, or by the identity itself (--as). An agent names its chain as well (--link).",
+		Example: "  creto identity " + verb + " ID --as acme/authority.key --reason left",
+		Args:    cmdenv.ExactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("identity", args[0])
+			if err != nil {
+				return err
+			}
+			b := &registry.StatusBody{ID: id, Reason: reason}
+			if since != "" {
+				at, err := cmdenv.ParseTime("--compromised-since", since, time.Now())
+				if err != nil {
+					return err
+				}
+				b.CompromisedSince = at.UnixNano()
+			}
+			if key != "" {
+				k, err := nhi.ParseKeyID(key)
+				if err != nil {
+					return cmdenv.UsageError(fmt.Errorf("--key-id %q is not a key id", key))
+				}
+				b.Key = nhi.Digest(k)
+			}
+			body, err := b.Encode()
+			if err != nil {
+				return cmdenv.UsageError(err, "--reason is up to 32 plain characters, never personal data")
+			}
+			return env.Do(c.Context(), cmdenv.ByAuthority, kind, body)
+		},
+	}
+	c.Flags().StringVar(&reason, "reason", "unspecified", "why, in up to 32 plain characters; never personal data")
+	if verb != "resume" {
+		c.Flags().StringVar(&since, "compromised-since", "", "from when on nothing signed is to be believed (RFC 3339, or how long ago)")
+	}
+	if verb == "revoke" {
+		c.Flags().StringVar(&key, "key-id", "", "revoke only this key of the identity")
+	}
+	return c
+}
+
+func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
+	var asOf uint64
+	var stale bool
+	c := &cobra.Command{
+		Use: "show ID", Short: "Show an identity, now or as of a leaf",
+		Example: "  creto identity show ID\n  creto identity show ID --as-of 120 -o json",
+		Args:    cmdenv.ExactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("identity", args[0])
+			if err != nil {
+				return err
+			}
+			req := &cretov1.GetIdentityRequest{Id: id[:], Consistency: cmdenv.Consistency(stale)}
+			if c.Flag("as-of").Changed {
+				req.AsOfIndex = &asOf
+			}
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				req.Tenant = tenant
+				r, err := cretov1.NewIdentityServiceClient(cl).GetIdentity(ctx, req)
+				if err != nil {
+					return err
+				}
+				v := []identityView{identityOf(r.GetIdentity())}
+				if err := cmdenv.WithNames(ctx, env, cl, tenant, v, registeredAs); err != nil {
+					return err
+				}
+				v[0].Read = cmdenv.ReadOf(r.GetRead())
+				return env.PrintObject(v[0])
+			})
+		},
+	}
+	c.Flags().Uint64Var(&asOf, "as-of", 0, "as of this index of the tenant's log")
+	cmdenv.StaleFlag(c, &stale)
+	return c
+}
+
+func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
+	var typ string
+	var limit uint32
+	c := &cobra.Command{
+		Use: "list", Short: "List the tenant's identities", Args: cmdenv.NoArgs,
+		Example: "  creto identity list\n  creto identity list --type agent -q",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewIdentityServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]identityView, string, error) {
+					r, err := rpc.ListIdentities(ctx, &cretov1.ListIdentitiesRequest{Tenant: tenant, Type: typ, PageSize: size, Cursor: cursor})
+					if err != nil {
+						return nil, "", err
+					}
+					rows := cmdenv.Map(r.GetIdentities(), identityOf)
+					return rows, r.GetNextCursor(), cmdenv.WithNames(ctx, env, cl, tenant, rows, registeredAs)
+				})
+			})
+		},
+	}
+	c.Flags().StringVar(&typ, "type", "", "only human, agent, service or authority")
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+type linkView struct {
+	ID         string         `json:"link_id"`
+	Depth      uint32         `json:"depth"`
+	Issuer     string         `json:"issuer"`
+	Subject    string         `json:"subject"`
+	Parent     string         `json:"parent,omitempty" table:"-"`
+	NotBefore  cmdenv.Instant `json:"not_before"`
+	Expires    cmdenv.Instant `json:"expires"`
+	Scopes     []string       `json:"scopes"`
+	Budgets    []string       `json:"budgets,omitempty"`
+	Oversight  []string       `json:"oversight,omitempty"`
+	Redelegate bool           `json:"redelegate"`
+	MaxDepth   cmdenv.Count   `json:"max_depth" table:"-"`
+	Purpose    string         `json:"purpose,omitempty"`
+	Index      cmdenv.Count   `json:"index"`
+	Revoked    cmdenv.Count   `json:"revoked_index,omitempty"`
+}
+
+func (l linkView) QuietID() string { return l.ID }
+
+func linkOf(p *cretov1.Link) (linkView, error) {
+	v := linkView{
+		ID: cmdenv.HashOf(p.GetLinkId()), Depth: p.GetDepth(), Issuer: cmdenv.IDOf(p.GetIssuer()), Subject: cmdenv.IDOf(p.GetSubject()), Parent: cmdenv.HashOf(p.GetParent()),
+		NotBefore: cmdenv.InstantNs(p.GetNotBeforeMs() * 1e6), Expires: cmdenv.InstantNs(p.GetExpiresMs() * 1e6), Index: cmdenv.Count(p.GetRegisteredIndex()),
+		Revoked: cmdenv.Count(p.GetRevokedIndex()),
+	}
+	l, err := registry.DecodeLink(p.GetBody())
+	if err != nil {
+		return v, fmt.Errorf("read link: %w", err)
+	}
+	if id := registry.LinkIDOf(p.GetBody()); id.String() != v.ID {
+		return v, fmt.Errorf("read link: its body is not that of link %s", v.ID)
+	}
+	for _, s := range l.Scopes {
+		text := strings.Join(s.Actions, ",") + " on " + s.Resource
+		for _, m := range cmdenv.SortedKeys(s.Caps) {
+			text += fmt.Sprintf(" ≤%d %s", s.Caps[m], m)
+		}
+		v.Scopes = append(v.Scopes, text)
+	}
+	for _, b := range l.Budgets {
+		v.Budgets = append(v.Budgets, fmt.Sprintf("%d %s per %s", b.Limit, b.Meter, windowName(b.Window)))
+	}
+	v.Oversight, v.Redelegate, v.MaxDepth, v.Purpose = l.Oversight, l.Redelegate, cmdenv.Count(l.MaxDepth), l.Purpose.Label
+	return v, nil
+}

@@ -1,0 +1,144 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// parseRoles returns roles as events hold them: ascending, each once.
+func parseRoles(names []string) ([]roles.Role, error) {
+	var out []roles.Role
+	for _, n := range names {
+		r, err := roles.Parse(n)
+		if err != nil {
+			return nil, cmdenv.UsageError(err)
+		}
+		out = append(out, r)
+	}
+	slices.Sort(out)
+	return slices.Compact(out), nil
+}
+
+// roleRow is one method of the API, or one flag of requests. JSON names are a contract.
+type roleRow struct {
+	Method  string   `json:"method"`
+	Action  string   `json:"action"`
+	Cluster []string `json:"cluster"`
+	System  []string `json:"system_log"`
+	Tenant  []string `json:"tenant"`
+}
+
+func (r roleRow) QuietID() string { return r.Method }
+
+func NewRoleCmd(env *cmdenv.Env) *cobra.Command {
+	var cluster, none bool
+	set := &cobra.Command{
+		Use: "set ID ROLE...", Short: "Say which roles an identity holds",
+		Long: `Say which roles an identity holds: those named, and no others. What nothing was said about holds the roles of its type.
+
+In a tenant: tenant-admin, security, billing, developer, approver, auditor; signed by the tenant's authority or a tenant-admin
+(--as). With --cluster, of an admin: operator, security, auditor; signed by an admin with the role security, who keeps it. The act is
+on the log before it counts.`,
+		Example: "  creto role set ID billing auditor --as acme/authority.key\n  creto role set ID auditor --cluster --as admin.key\n  creto role set ID --none",
+		Args:    cmdenv.MinOneArg("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseID("identity", args[0])
+			if err != nil {
+				return err
+			}
+			list, err := parseRoles(args[1:])
+			if err != nil {
+				return err
+			}
+			if none != (len(list) == 0) {
+				return cmdenv.UsageError(errors.New("name the roles, or --none"), "creto role show lists them")
+			}
+			if _, err := roles.Check(list, cluster); err != nil {
+				return cmdenv.UsageError(err, "operator, security and auditor are of the cluster (--cluster), all but operator of a tenant")
+			}
+			body, err := (&ledger.RoleSetBody{ID: id, Roles: append([]roles.Role{}, list...)}).Encode()
+			if err != nil {
+				return cmdenv.UsageError(err)
+			}
+			by := cmdenv.ByAuthority
+			if cluster {
+				by = cmdenv.ByAdmin
+			}
+			return env.Act(c.Context(), by, func(ctx context.Context, w *cmdenv.Actor) error {
+				tenant := w.Tenant()
+				// Only for what is said below: whoever may not read the roles may set them all the same.
+				before, _ := cretov1.NewIdentityServiceClient(w.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: id[:]})
+				r, err := w.Do(ctx, ledger.KindRoleSet, body)
+				if err != nil {
+					return err
+				}
+				if lost := without(before.GetIdentity().GetRoles(), args[1:]); len(lost) > 0 {
+					env.Infof("it no longer holds %s: to give a role and keep others, name them all", strings.Join(lost, ", "))
+				}
+				return env.PrintObject(cmdenv.SubmittedOf(r))
+			})
+		},
+	}
+	set.Flags().BoolVar(&cluster, "cluster", false, "about an admin, in the system log")
+	set.Flags().BoolVar(&none, "none", false, "no role at all")
+	var text bool
+	show := &cobra.Command{
+		Use: "show", Short: "Show which role may call what",
+		Long: `Show which role may call what: every method of the API, the action that it is, and the roles that permit it on the cluster, in the
+system log and in a tenant. With --cedar, the policies themselves. Both are this program's; nothing is asked of a cluster.`,
+		Example:     "  creto role show\n  creto role show -o json\n  creto role show --cedar",
+		Args:        cmdenv.NoArgs,
+		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
+		RunE: func(*cobra.Command, []string) error {
+			if text {
+				_, err := fmt.Fprint(env.Stdout(), roles.Text())
+				return err
+			}
+			rules, err := node.Rules()
+			if err != nil {
+				return err
+			}
+			var rows []roleRow
+			for _, r := range rules {
+				rows = append(rows, roleRowOf(r))
+			}
+			return cmdenv.PrintList(env, rows)
+		},
+	}
+	show.Flags().BoolVar(&text, "cedar", false, "print the policies in Cedar")
+	return cmdenv.Group("role", "What callers of the API may do", "", set, show)
+}
+
+// without returns the names of a list that are not in another one.
+func without(list, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(others, name) })
+}
+
+func roleRowOf(r node.Rule) roleRow {
+	row := roleRow{Method: strings.TrimPrefix(r.Method, "/creto.v1."), Action: string(r.Action)}
+	for _, x := range []struct {
+		on roles.Resource
+		to *[]string
+	}{{roles.Cluster, &row.Cluster}, {roles.System, &row.System}, {roles.Tenant, &row.Tenant}} {
+		*x.to = []string{}
+		if r.Open[x.on] {
+			*x.to = []string{"anybody"}
+			continue
+		}
+		for _, role := range r.Roles[x.on] {
+			*x.to = append(*x.to, role.String())
+		}
+	}
+	return row
+}

@@ -1,0 +1,76 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// zoneFolders are where systems keep the IANA time zone database. The copy within this program can be used, but not read.
+var zoneFolders = []string{"/usr/share/zoneinfo", "/usr/share/lib/zoneinfo", "/usr/lib/locale/TZ", "/etc/zoneinfo"}
+
+// setZone puts the rules of a time zone into the system log, unless it has some: the periods of other tenants are counted by
+// them, and must not change because this machine has another edition.
+func setZone(ctx context.Context, w *cmdenv.Actor, zone string) error {
+	if zone == "UTC" {
+		return nil
+	}
+	known, err := hasZone(ctx, w, zone)
+	if err != nil || known {
+		return err
+	}
+	rules, err := zoneRules(zone)
+	if err != nil {
+		return err
+	}
+	body, err := kind.ZoneBody{Zone: zone, Rules: rules}.Encode()
+	if err != nil {
+		return err
+	}
+	_, err = w.Do(ctx, kind.Zone, body)
+	return err
+}
+
+// hasZone looks for a zone among those that admins have put into the system log.
+func hasZone(ctx context.Context, w *cmdenv.Actor, zone string) (bool, error) {
+	rpc := cretov1.NewEventServiceClient(w.Client)
+	system := nhi.ID{}
+	req := &cretov1.ListEventsRequest{Tenant: system[:], Filter: &cretov1.EventFilter{Kind: kind.Zone, Outcome: "accepted"}, PageSize: 100, WithPayload: true}
+	for {
+		r, err := rpc.ListEvents(ctx, req)
+		if err != nil {
+			return false, fmt.Errorf("read the zones of the system log: %w", err)
+		}
+		for _, e := range r.GetEvents() {
+			ev, err := nhi.DecodeEvent(e.GetPayload())
+			if err != nil {
+				return false, fmt.Errorf("read leaf %d of the system log: %w", e.GetIndex(), err)
+			}
+			if b, err := kind.DecodeZoneBody(ev.Body); err == nil && b.Zone == zone {
+				return true, nil
+			}
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			return false, nil
+		}
+	}
+}
+
+// zoneRules reads the rules of a zone, whose name has been checked, from this machine's database.
+func zoneRules(zone string) ([]byte, error) {
+	for _, dir := range zoneFolders {
+		b, err := cmdenv.ReadBounded(filepath.Join(dir, filepath.FromSlash(zone)), kind.MaxZoneRules)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return b, err
+		}
+	}
+	return nil, cmdenv.LocalError(fmt.Errorf("this machine has no rules for time zone %s", zone),
+		"install its time zone database (tzdata), then repeat the command with --resume")
+}

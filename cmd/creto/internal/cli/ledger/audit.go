@@ -1,0 +1,92 @@
+package ledger
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+func newLedgerAuditCmd(env *cmdenv.Env) *cobra.Command {
+	var out, export string
+	c := &cobra.Command{
+		Use: "audit", Short: "Fetch what a node says about the signatures in the log",
+		Long: `Fetch the audit statement of the node that answers: that it has verified again, itself, every signature that some epochs have sealed.
+Each node has its own; name one with --addr. creto verify checks who signed it; creto cluster status says how far a node has come.
+
+With --for EXPORT, the statement is tied to the checkpoint of that completeness file, so that creto verify EXPORT --audit FILE can
+hold them against one another; a node that has not come as far as the export is refused.`,
+		Example: "  creto ledger audit --out node1.creto-proof && creto verify node1.creto-proof\n  creto ledger audit --for november.creto-complete --out node1.creto-proof && creto verify november.creto-complete --audit node1.creto-proof",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
+				r, err := cretov1.NewLedgerServiceClient(cl).GetHeads(ctx, &cretov1.GetHeadsRequest{})
+				if err != nil {
+					return err
+				}
+				if len(r.GetAudit()) == 0 {
+					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("the node has audited nothing yet"),
+						Hints: []string{"a node that leads leaves it to the others: ask another one with --addr"}}
+				}
+				file := r.GetAudit()
+				if export != "" {
+					if file, err = tieAudit(ctx, cl, file, export); err != nil {
+						return err
+					}
+				}
+				return env.Output(out, file, false)
+			})
+		},
+	}
+	c.Flags().StringVar(&export, "for", "", "completeness file whose checkpoint the statement is tied to")
+	c.Flags().StringVar(&out, "out", "", "file to write to (default: stdout)")
+	return c
+}
+
+// tieAudit adds the path between the spine that a node has audited and that of an export's checkpoint.
+func tieAudit(ctx context.Context, cl *creto.Client, file []byte, export string) ([]byte, error) {
+	f, err := os.Open(export)
+	if err != nil {
+		return nil, cmdenv.LocalError(fmt.Errorf("open export: %w", err))
+	}
+	defer f.Close()
+	h, err := verify.ReadCompletenessHeader(bufio.NewReader(f))
+	if err != nil {
+		return nil, cmdenv.LocalError(err)
+	}
+	size, epoch, err := h.SpineSize()
+	if err != nil {
+		return nil, cmdenv.LocalError(err)
+	}
+	p, s, err := verify.DecodeAuditFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read answer: %w", err)
+	}
+	if s.To < epoch {
+		return nil, &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("node %s has audited up to epoch %d, and the export ends with epoch %d", s.Node, s.To, epoch),
+			Hints: []string{"try again when it has come that far, or ask another node with --addr"}}
+	}
+	if s.To == size {
+		return file, nil
+	}
+	r, err := cretov1.NewLedgerServiceClient(cl).GetConsistency(ctx, &cretov1.GetConsistencyRequest{FromSize: min(s.To, size), ToSize: max(s.To, size)})
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range r.GetHashes() {
+		if len(b) != len(nhi.Digest{}) {
+			return nil, errors.New("read answer: a hash of the wrong length")
+		}
+		p.Path = append(p.Path, nhi.Digest(b))
+	}
+	return p.Encode()
+}

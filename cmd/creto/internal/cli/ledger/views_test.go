@@ -1,0 +1,27 @@
+package ledger
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/clitest"
+)
+
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t,
+		causeView{},
+		consistencyView{},
+		erasingView{},
+		erasureView{},
+		heldView{},
+		holdView{},
+		retentionClassView{},
+		retentionView{},
+		eventDetail{},
+		eventView{},
+		headsView{},
+		noteView{},
+		ReportFile{},
+		trustView{},
+		verified{},
+	)
+}

@@ -1,0 +1,327 @@
+package meter
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type meterView struct {
+	Name        string           `json:"name"`
+	Unit        string           `json:"unit"`
+	Scale       uint32           `json:"scale"`
+	Aggregation string           `json:"aggregation"`
+	Kind        string           `json:"kind,omitempty"`
+	Property    string           `json:"property,omitempty" table:"-"`
+	Filters     []meterFilter    `json:"filters,omitempty" table:"-"`
+	GroupBy     []string         `json:"group_by,omitempty"`
+	Version     uint32           `json:"version"`
+	Since       cmdenv.Count     `json:"since_index,omitempty" table:"-"`
+	Standard    bool             `json:"standard"`
+	Retired     bool             `json:"retired"`
+	Description string           `json:"description,omitempty"`
+	Read        *cmdenv.ReadView `json:"read,omitempty" table:"-"`
+}
+
+func (v meterView) QuietID() string { return v.Name }
+
+type meterFilter struct {
+	Dimension string   `json:"dimension"`
+	Values    []string `json:"values"`
+}
+
+func meterOf(p *cretov1.Meter) meterView {
+	return meterView{
+		Name: p.GetName(), Unit: p.GetUnit(), Scale: p.GetScale(), Aggregation: p.GetAggregation(), Kind: p.GetKind(), Property: p.GetProperty(),
+		Filters: cmdenv.Map(p.GetFilters(), func(f *cretov1.MeterFilter) meterFilter { return meterFilter{f.GetDimension(), f.GetValues()} }),
+		GroupBy: p.GetGroupBy(), Version: p.GetVersion(), Since: cmdenv.Count(p.GetSinceIndex()), Standard: p.GetStandard(), Retired: p.GetRetired(),
+		Description: p.GetDescription(),
+	}
+}
+
+func NewMeterCmd(env *cmdenv.Env) *cobra.Command {
+	return cmdenv.Group("meter", "What the names of meters mean",
+		`The catalogue of meters: their unit, scale and aggregation. Names that are not in it can be used all the same; a definition adds
+meaning from its own leaf on. Standard meters are there without one.`,
+		newMeterListCmd(env), newMeterShowCmd(env), newMeterQueryCmd(env), newMeterDefineCmd(env), newMeterRetireCmd(env))
+}
+
+func newMeterListCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "list", Short: "List the standard meters and the tenant's own", Args: cmdenv.NoArgs, Example: "  creto meter list\n  creto meter list -o json",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewCatalogServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]meterView, string, error) {
+					r, err := rpc.ListMeters(ctx, &cretov1.ListMetersRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					if err != nil {
+						return nil, "", err
+					}
+					return cmdenv.Map(r.GetMeters(), meterOf), r.GetNextCursor(), nil
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	return c
+}
+
+func newMeterShowCmd(env *cmdenv.Env) *cobra.Command {
+	var at string
+	c := &cobra.Command{
+		Use: "show NAME", Short: "Show what a name means, or meant at a leaf", Args: cmdenv.ExactArgs("NAME"),
+		Example: "  creto meter show llm_tokens_input\n  creto meter show gpu_hours --at 1200",
+		RunE: func(c *cobra.Command, args []string) error {
+			req := &cretov1.GetMeterRequest{Name: args[0]}
+			if at != "" {
+				i, err := cmdenv.ParseIndex("--at", at)
+				if err != nil {
+					return err
+				}
+				req.Index = &i
+			}
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				req.Tenant = tenant
+				r, err := cretov1.NewCatalogServiceClient(cl).GetMeter(ctx, req)
+				if err != nil {
+					return err
+				}
+				v := meterOf(r.GetMeter())
+				v.Read = cmdenv.ReadOf(r.GetRead())
+				env.SayRead(r.GetRead())
+				return env.PrintObject(v)
+			})
+		},
+	}
+	c.Flags().StringVar(&at, "at", "", "as of the leaf of this index (default: now)")
+	return c
+}
+
+func newMeterDefineCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		aggregation string
+		filters     []string
+	}
+	var b kind.MeterBody
+	c := &cobra.Command{
+		Use: "define NAME", Short: "Say what a meter's name means from now on",
+		Long: `Say what a meter's name means. What was recorded before keeps the meaning it had; a definition of the same name as a standard meter's
+stands in its place. Quantities are whole numbers at the scale: with --scale 3, 1500 are 1.5 units.
+
+A meter is made of the events of --kind that pass every --filter. --property names the quantity of those events that counts (default:
+the meter's own name), or for unique_count the dimension whose values are counted. A --kind that the ledger does not know is the type of events that
+programs send over HTTP, and --property one of theirs.
+
+Signed by the tenant's authority (--as), or under a link that allows meter.define on the tenant's root account.`,
+		Example: "  creto meter define gpu_hours --unit h --scale 2 --group-by model\n  creto meter define users --unit user --aggregation unique_count --property user\n  creto meter define prompt_tokens --unit token --kind prompt --property tokens",
+		Args:    cmdenv.ExactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			b.Name, b.Version = args[0], 1
+			var ok bool
+			if b.Aggregation, ok = kind.ParseAggregation(o.aggregation); !ok {
+				return cmdenv.UsageError(fmt.Errorf("--aggregation %q is none of %s", o.aggregation, strings.Join(aggregations(), ", ")))
+			}
+			slices.Sort(b.GroupBy)
+			var err error
+			if b.Filters, err = parseFilters(o.filters); err != nil {
+				return err
+			}
+			if err := b.Check(); err != nil {
+				return cmdenv.UsageError(err)
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				v, err := meterVersion(ctx, w, b.Name)
+				if err != nil {
+					return err
+				}
+				b.Version = v + 1
+				body, err := b.Encode()
+				if err != nil {
+					return cmdenv.UsageError(err)
+				}
+				r, err := w.Do(ctx, kind.MeterDefine, body, creto.WithAccount(w.Tenant()))
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(cmdenv.SubmittedOf(r))
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&b.Unit, "unit", "", "what one unit is: token, s, GiB.s, …")
+	f.Uint8Var(&b.Scale, "scale", 0, "decimal places of a quantity")
+	f.StringVar(&o.aggregation, "aggregation", "sum", "what the quantities of a period come to: "+strings.Join(aggregations(), ", "))
+	f.StringVar(&b.Kind, "kind", "", "kind of the events that it is made of (default: all that report usage)")
+	f.StringVar(&b.Property, "property", "", "quantity, or for unique_count dimension, of those events (default: the meter's name)")
+	f.StringArrayVar(&o.filters, "filter", nil, "DIMENSION=VALUE,…: only events that have one of these values; repeat it")
+	f.StringArrayVar(&b.GroupBy, "group-by", nil, "dimension that prices and queries may tell apart; repeat it")
+	f.StringVar(&b.Description, "description", "", "what it is, in the log for everybody who reads it")
+	cmdenv.OneOf(c, "aggregation", aggregations()...)
+	return c
+}
+
+func aggregations() []string {
+	return cmdenv.Map(kind.Aggregations(), kind.Aggregation.String)
+}
+
+// meterVersion returns the version of the tenant's last definition of a meter, 0 if there is none.
+func meterVersion(ctx context.Context, w *cmdenv.Actor, name string) (uint32, error) {
+	tenant := w.Tenant()
+	r, err := cretov1.NewCatalogServiceClient(w.Client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: name})
+	if status.Code(err) == codes.NotFound {
+		return 0, nil
+	}
+	return r.GetMeter().GetVersion(), err
+}
+
+func newMeterRetireCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "retire NAME", Short: "End the tenant's definition of a meter",
+		Long:    "End the tenant's definition of a meter. Nothing that was recorded changes, and the name can still be used.",
+		Example: "  creto meter retire gpu_hours",
+		Args:    cmdenv.ExactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := kind.CheckMeter(args[0]); err != nil {
+				return cmdenv.UsageError(err)
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				v, err := meterVersion(ctx, w, args[0])
+				if err != nil {
+					return err
+				}
+				if v == 0 {
+					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the tenant has not defined a meter %s", args[0]), Hints: []string{"see: creto meter list"}}
+				}
+				body, err := kind.RetireBody{Name: args[0], Version: v}.Encode()
+				if err != nil {
+					return cmdenv.UsageError(err)
+				}
+				r, err := w.Do(ctx, kind.MeterRetire, body, creto.WithAccount(w.Tenant()))
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(cmdenv.SubmittedOf(r))
+			})
+		},
+	}
+}
+
+// parseFilters reads --filter DIMENSION=VALUE,…, in the order that definitions have.
+func parseFilters(texts []string) ([]kind.Filter, error) {
+	var out []kind.Filter
+	for _, f := range texts {
+		dim, values, ok := strings.Cut(f, "=")
+		if !ok {
+			return nil, cmdenv.UsageError(fmt.Errorf("--filter %q is not DIMENSION=VALUE,…", f))
+		}
+		list := strings.Split(values, ",")
+		slices.Sort(list)
+		out = append(out, kind.Filter{Dimension: dim, Values: list})
+	}
+	slices.SortFunc(out, func(x, y kind.Filter) int { return strings.Compare(x.Dimension, y.Dimension) })
+	return out, nil
+}
+
+type meterRow struct {
+	From  cmdenv.Instant    `json:"from,omitzero"`
+	To    cmdenv.Instant    `json:"to,omitzero"`
+	Group map[string]string `json:"group,omitempty"`
+	Value string            `json:"value"`
+	Unit  string            `json:"unit,omitempty"`
+	Exact bool              `json:"exact"`
+	Count cmdenv.Count      `json:"count"`
+	AsOf  asOf              `json:"as_of" table:"-"`
+}
+
+func (v meterRow) QuietID() string { return v.Value }
+
+func newMeterQueryCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		from, to, window, zone, agent string
+		groupBy, filters              []string
+		stale                         bool
+	}
+	c := &cobra.Command{
+		Use: "query NAME", Short: "Add up what a meter comes to, by the dimensions of its events",
+		Long: `Add up what a meter comes to, as its definition says, at --account and below it (default: the whole tenant). It reads the events themselves,
+however many: "creto usage query" is faster where sums by account and agent are enough.`,
+		Example: "  creto meter query llm_tokens_input --from 24h --group-by model\n  creto meter query gpu_seconds --from 2026-11-01 --window day --filter model=a,b",
+		Args:    cmdenv.ExactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := kind.CheckMeter(args[0]); err != nil {
+				return cmdenv.UsageError(err)
+			}
+			from, to, err := cmdenv.TimeRange(o.from, o.to)
+			if err != nil {
+				return err
+			}
+			filters, err := parseFilters(o.filters)
+			if err != nil {
+				return err
+			}
+			req := &cretov1.QueryMeterRequest{
+				Name: args[0], FromTimeNs: from, ToTimeNs: to, Window: o.window, Zone: o.zone, GroupBy: o.groupBy, Consistency: cmdenv.Consistency(o.stale),
+				Filters: cmdenv.Map(filters, func(f kind.Filter) *cretov1.MeterFilter {
+					return &cretov1.MeterFilter{Dimension: f.Dimension, Values: f.Values}
+				}),
+			}
+			if o.agent != "" {
+				id, err := cmdenv.ParseID("--agent", o.agent)
+				if err != nil {
+					return err
+				}
+				req.Agent = id[:]
+			}
+			if !env.Settings.Account.IsZero() {
+				req.Account = [][]byte{env.Settings.Account[:]}
+			}
+			var r *cretov1.QueryMeterResponse
+			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				req.Tenant = tenant
+				r, err = creto.Answer(ctx, cl, cretov1.NewCatalogServiceClient(cl).StreamMeter, req, progress)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if !r.GetWhole() {
+				env.Infof("events of this time have been pruned: their usage is missing here, and stands in creto usage query")
+			}
+			env.SayRead(r.GetRead())
+			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.MeterRow) meterRow {
+				v := meterRow{cmdenv.InstantNs(p.GetFromTimeNs()), cmdenv.InstantNs(p.GetToTimeNs()), nil, p.GetValue(), r.GetMeter().GetUnit(), p.GetExact() && r.GetWhole(), cmdenv.Count(p.GetCount()), asOfRead(r.GetRead())}
+				for i, name := range o.groupBy {
+					if v.Group == nil {
+						v.Group = make(map[string]string)
+					}
+					if i < len(p.GetGroup()) {
+						v.Group[name] = p.GetGroup()[i]
+					}
+				}
+				return v
+			}))
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
+	f.StringVar(&o.to, "to", "", "before this commit time")
+	f.StringVar(&o.window, "window", "", "a row for each minute, hour, day, week or month")
+	f.StringVar(&o.agent, "agent", "", "only what this agent reported")
+	f.StringVar(&o.zone, "zone", "", "time zone by whose clocks these begin (default: the tenant's)")
+	f.StringArrayVar(&o.groupBy, "group-by", nil, "dimension of the events, such as model; repeat it")
+	f.StringArrayVar(&o.filters, "filter", nil, "DIMENSION=VALUE,…: only events that have one of these values; repeat it")
+	cmdenv.StaleFlag(c, &o.stale)
+	cmdenv.OneOf(c, "window", "minute", "hour", "day", "week", "month")
+	return c
+}

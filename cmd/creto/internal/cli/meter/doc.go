@@ -1,0 +1,2 @@
+// Package meter implements the commands for accounts, meters, quotas and usage.
+package meter

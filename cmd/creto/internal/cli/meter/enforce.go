@@ -1,0 +1,161 @@
+package meter
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/meter/enforce"
+	"github.com/creto-systems/creto/meter/enforce/sidecar"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// enforceOptions are the flags of `creto enforce`.
+type enforceOptions struct {
+	dir    string
+	listen string
+	lease  time.Duration
+	spool  int64 // MiB
+	log    datadir.LogConfig
+}
+
+func NewEnforceCmd(env *cmdenv.Env) *cobra.Command {
+	var o enforceOptions
+	c := &cobra.Command{
+		Use: "enforce", Short: "Decide and spend beside a program, at memory speed",
+		Long: `Serve the programs on this machine that act as one agent (--as, --link, --account): may this be done, and is there budget for it? Answers come
+from leases and policies that are kept here, so they take microseconds, hold when the cluster is away for a moment, and never go above a
+limit. What was spent is signed and sent to the ledger.
+
+Programs speak JSON over HTTP to DIR/enforcer.sock; --listen 127.0.0.1:PORT serves those that cannot use a unix socket, with the token in
+DIR/token. DIR keeps the journal: start the enforcer with it again after a crash. SIGTERM ends it in order. ` + "`creto enforce status`" + ` says how
+much waits for the cluster.`,
+		Example: `  creto enforce --dir enforcer --as bot.key --link LINK --account ACCOUNT &
+  curl --unix-socket enforcer/enforcer.sock http://creto/v1/spend -d '{"meter":"tokens","n":1200}'
+  curl --unix-socket enforcer/enforcer.sock http://creto/v1/allow -d '{"operation":"pay","context":{"amount":30},"charges":{"eur":30}}'`,
+		Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return runEnforce(c.Context(), env, o) },
+	}
+	f := c.Flags()
+	f.StringVar(&o.dir, "dir", "creto-enforcer", "directory of journal, socket and token; made if it is missing")
+	f.StringVar(&o.listen, "listen", "", "also serve HTTP on this address of this machine, such as 127.0.0.1:8787; port 0 is any")
+	f.DurationVar(&o.lease, "lease", enforce.DefaultTTL, "how long to go on without the cluster, and at most after authority has gone")
+	f.Int64Var(&o.spool, "spool", enforce.DefaultSpool>>20, "how many MiB of reports may wait for the cluster")
+	f.StringVar(&o.log.Level, "log-level", "info", "debug, info, warn or error")
+	f.StringVar(&o.log.Format, "log-format", "text", "text or json")
+	c.AddCommand(newEnforceStatusCmd(env))
+	return c
+}
+
+func runEnforce(ctx context.Context, env *cmdenv.Env, o enforceOptions) error {
+	if o.spool < 1 || o.spool > 1<<20 {
+		return cmdenv.UsageError(errors.New("--spool is not between 1 and 1048576 MiB"))
+	}
+	if err := os.MkdirAll(o.dir, 0o700); err != nil {
+		return cmdenv.LocalError(fmt.Errorf("make directory: %w", err))
+	}
+	k, signer, err := env.Signer(ctx, cmdenv.ByActor)
+	if err != nil {
+		return err
+	}
+	sup, err := cmdenv.FindSupervisor(os.Getenv, os.Getpid())
+	if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
+		w, err := env.ActAs(ctx, c, k, signer)
+		if err != nil {
+			return err
+		}
+		log := (&datadir.Config{Log: o.log}).NewLogger(env.Err)
+		e, err := w.Enforcer(enforce.Config{Journal: filepath.Join(o.dir, "journal"), Spool: o.spool << 20, TTL: o.lease, Logger: log})
+		if err != nil {
+			return cmdenv.UsageError(err)
+		}
+		g, gctx := errgroup.WithContext(ctx)
+		stop := errors.New("ended")
+		g.Go(func() error {
+			if err := e.Run(gctx); err != nil {
+				return cmdenv.LocalError(err)
+			}
+			return stop
+		})
+		cfg := sidecar.Config{Enforcer: e, Account: env.Settings.Account}
+		servers, err := o.serve(cfg)
+		if err != nil {
+			return cmdenv.LocalError(err)
+		}
+		for _, s := range servers {
+			log.Info("listening", "address", s.url)
+			g.Go(func() error {
+				if err := s.Serve(s.l); !errors.Is(err, http.ErrServerClosed) {
+					return cmdenv.LocalError(err)
+				}
+				return nil
+			})
+			g.Go(func() error {
+				<-gctx.Done()
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(gctx), time.Second)
+				defer cancel()
+				return s.Shutdown(ctx)
+			})
+		}
+		sup.Tell("READY=1")
+		if err := g.Wait(); !errors.Is(err, stop) && ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+}
+
+type enforceServer struct {
+	*http.Server
+	l   net.Listener
+	url string
+}
+
+// serve opens the socket, and the port if one is wanted.
+func (o *enforceOptions) serve(cfg sidecar.Config) ([]*enforceServer, error) {
+	server := func(l net.Listener, url string, cfg sidecar.Config) *enforceServer {
+		return &enforceServer{&http.Server{
+			Handler: sidecar.New(cfg), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 2 * sidecar.MaxWait,
+			IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
+		}, l, url}
+	}
+	path := filepath.Join(o.dir, "enforcer.sock")
+	l, err := node.ListenSocket(path)
+	if err != nil {
+		return nil, err
+	}
+	out := []*enforceServer{server(l, "unix:"+path, cfg)}
+	if o.listen == "" {
+		return out, nil
+	}
+	host, _, err := net.SplitHostPort(o.listen)
+	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return nil, errors.Join(fmt.Errorf("--listen %q is not an address of this machine alone, such as 127.0.0.1:8787", o.listen), l.Close())
+	}
+	if l, err = net.Listen("tcp", o.listen); err != nil {
+		return nil, errors.Join(err, out[0].l.Close())
+	}
+	cfg.Token = rand.Text()
+	url := "http://" + l.Addr().String()
+	for name, text := range map[string]string{"token": cfg.Token, "url": url} {
+		if err := os.WriteFile(filepath.Join(o.dir, name), []byte(text+"\n"), 0o600); err != nil {
+			return nil, errors.Join(fmt.Errorf("write %s: %w", name, err), l.Close(), out[0].l.Close())
+		}
+	}
+	return append(out, server(l, url, cfg)), nil
+}

@@ -1,0 +1,67 @@
+package meter
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// shareView is a part of a limit that is kept for one account.
+type shareView struct {
+	Account string       `json:"account"`
+	Amount  cmdenv.Count `json:"amount"`
+	Used    cmdenv.Count `json:"used"`
+}
+
+func newQuotaShareCmd(env *cmdenv.Env) *cobra.Command {
+	var reason string
+	c := &cobra.Command{
+		Use: "share QUOTA ACCOUNT N", Short: "Keep a part of a limit for one account",
+		Long: `Keep a part of a limit, in each period, for one of the accounts right below that of the quota: others cannot use it up. The account can still use
+more, from what all share. 0 ends it.
+
+QUOTA is ACCOUNT/METER/PERIOD; ACCOUNT alone is enough if it has one quota. Signed by the tenant's authority (--as), or under a link that allows quota.set or
+quota.share on the account.`,
+		Example: "  creto quota share ORGANISATION/tokens/month TEAM 200_000", Args: cmdenv.ExactArgs("QUOTA", "ACCOUNT", "N"),
+		RunE: func(c *cobra.Command, args []string) error {
+			q, err := parseQuotaPath(args[0])
+			if err != nil {
+				return err
+			}
+			b := kind.ShareBody{Reason: reason}
+			if b.For, err = cmdenv.ParseID("account", args[1]); err != nil {
+				return err
+			}
+			if b.Amount, err = cmdenv.ParseAmount("amount", args[2]); err != nil {
+				return err
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				if err := q.find(ctx, w.Client, w.Tenant()); err != nil {
+					return err
+				}
+				b.Account, b.Meter, b.Period = q.account, q.meter, q.period
+				body, err := b.Encode()
+				if err != nil {
+					return cmdenv.UsageError(err)
+				}
+				r, err := w.Do(ctx, kind.Share, body, creto.WithAccount(q.account))
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(sharedView{cmdenv.Count(r.Index)})
+			})
+		},
+	}
+	cmdenv.ReasonFlag(c, &reason)
+	return c
+}
+
+type sharedView struct {
+	Index cmdenv.Count `json:"index"`
+}
+
+func (v sharedView) QuietID() string { return v.Index.String() }

@@ -1,0 +1,232 @@
+package meter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/meter/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type usageRow struct {
+	From    cmdenv.Instant `json:"from,omitzero"`
+	To      cmdenv.Instant `json:"to,omitzero"`
+	Account string         `json:"account,omitempty"`
+	Agent   string         `json:"agent,omitempty"`
+	Link    string         `json:"link_id,omitempty"`
+	Meter   string         `json:"meter,omitempty"`
+	Sum     cmdenv.Count   `json:"sum"`
+	Count   cmdenv.Count   `json:"count"`
+	Exact   bool           `json:"exact" table:"-"`
+	AsOf    asOf           `json:"as_of" table:"-"`
+}
+
+func (u usageRow) QuietID() string { return u.Sum.String() }
+
+func NewUsageCmd(env *cmdenv.Env) *cobra.Command {
+	return cmdenv.Group("usage", "Report and query what was used", "", newUsageAddCmd(env), newUsageReverseCmd(env), newUsageQueryCmd(env), newUsageTreeCmd(env), newUsageCostCmd(env), newUsageProveCmd(env), newUsageWatchCmd(env))
+}
+
+func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		dims     []string
+		lease    uint64
+		from, to uint64
+
+		subscription, customer string // as another system names them
+		answer                 string
+	}
+	c := &cobra.Command{
+		Use: "add METER=N…", Short: "Report what was used",
+		Long:    "Report what was used, charged to --account and every level above it. With --lease the lease pays; without one, a quota that blocks may refuse (exit code 4).\n\nWith --external-subscription or --external-customer it is charged to whoever that is; what an unknown id uses is kept until somebody says whose it is. Such usage may concern anybody, so the chain must cover the tenant's root account.",
+		Example: "  creto usage add input_tokens=1200 output_tokens=80 --as agent.key --link LINK --account ACCOUNT --dim model=small",
+		Args: func(c *cobra.Command, args []string) error {
+			if o.answer != "" {
+				return nil
+			}
+			return cmdenv.MinOneArg("METER=N")(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			q, err := cmdenv.ParseQuantities(args)
+			if err != nil {
+				return err
+			}
+			b := kind.UsageBody{Quantities: q, Lease: o.lease, From: o.from, To: o.to}
+			if o.answer != "" {
+				if err := addCall(env, &b, o.answer); err != nil {
+					return err
+				}
+			}
+			for _, d := range o.dims {
+				name, value, ok := strings.Cut(d, "=")
+				if !ok {
+					return cmdenv.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE", d))
+				}
+				b.Dims = append(b.Dims, kind.Dim{Name: name, Value: value})
+			}
+			if o.lease == 0 && (o.from != 0 || o.to != 0) {
+				return cmdenv.UsageError(errors.New("--from-seq and --to-seq are a lease's"), "name the lease with --lease")
+			}
+			if o.subscription != "" || o.customer != "" {
+				if o.lease != 0 || o.subscription != "" && o.customer != "" {
+					return cmdenv.UsageError(errors.New("usage is of a lease, of an external subscription, or of an external customer"))
+				}
+				return externalUsage(c.Context(), env, &b, o.subscription, o.customer)
+			}
+			body, err := b.Encode()
+			if err != nil {
+				return cmdenv.UsageError(err)
+			}
+			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				r, err := w.Do(ctx, kind.Usage, body)
+				if err != nil {
+					return err
+				}
+				if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
+					return err
+				}
+				sayUnknown(ctx, env, w, b.Quantities)
+				return nil
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringArrayVar(&o.dims, "dim", nil, "NAME=VALUE, recorded and not interpreted; repeat it")
+	f.Uint64Var(&o.lease, "lease", 0, "lease that pays")
+	f.Uint64Var(&o.from, "from-seq", 0, "first of the lease's spends")
+	f.Uint64Var(&o.to, "to-seq", 0, "one past the last of the lease's spends")
+	f.StringVar(&o.answer, "answer", "", "file with a model's answer as its provider sent it, or the gen_ai attributes of its span, - for stdin: its tokens and its model are added")
+	f.StringVar(&o.subscription, "external-subscription", "", "charge the subscription that another system knows by this id")
+	f.StringVar(&o.customer, "external-customer", "", "charge the customer that another system knows by this id, or as this subject")
+	return c
+}
+
+// maxAnswer bounds a model's answer, in bytes.
+const maxAnswer = 16 << 20
+
+// addCall adds what a model's answer says that it used.
+func addCall(env *cmdenv.Env, b *kind.UsageBody, file string) error {
+	text, err := env.ReadText(file, maxAnswer)
+	if err != nil {
+		return cmdenv.LocalError(fmt.Errorf("read answer: %w", err))
+	}
+	c, err := genai.ParseResponse(text)
+	if err != nil {
+		return cmdenv.UsageError(err, "it has to be the JSON that the provider sent, with its usage")
+	}
+	b.Quantities, b.Dims = append(b.Quantities, c.Tokens.Quantities()...), append(b.Dims, c.Dims()...)
+	return nil
+}
+
+// fullHours takes a time that was given as how long ago back to the hour that it lies in, of which usage has a sum. Any other
+// stays what it is.
+func fullHours(text string, ns int64) int64 {
+	if _, err := time.ParseDuration(text); err != nil {
+		return ns
+	}
+	return ns - ns%int64(time.Hour)
+}
+
+// inexact says why sums are not those of the period that was asked for.
+func inexact(rows []*cretov1.UsageRow) string {
+	if slices.ContainsFunc(rows, func(r *cretov1.UsageRow) bool { return r.GetSum() == math.MaxUint64 }) {
+		return "one has reached 2^64-1, and is at least that much"
+	}
+	s := "usage is kept by the hour, and all of the hours is counted that the period begins and ends in"
+	if len(rows) > 0 {
+		from, to := rows[0].GetFromTimeNs(), rows[0].GetToTimeNs()
+		for _, r := range rows {
+			from, to = min(from, r.GetFromTimeNs()), max(to, r.GetToTimeNs())
+		}
+		s += fmt.Sprintf(": %s to %s", cmdenv.InstantNs(from), cmdenv.InstantNs(to))
+	}
+	return s
+}
+
+func newUsageQueryCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		meter, agent, from, to, window string
+		groupBy                        []string
+		stale                          bool
+	}
+	c := &cobra.Command{
+		Use: "query", Short: "Sum what was used",
+		Long: `Sums and counts of what was used at --account and below it (default: the whole tenant), under --link if one is given, by
+consensus time. They are kept by the hour: a period that begins or ends within an hour is answered with all of that hour, and the
+answer then says that it is not exact. How long ago (90m, 24h) is taken back to the full hour.`,
+		Example: "  creto usage query --meter tokens --from 2026-11-01 --window day\n  creto usage query --group-by agent --group-by meter -o json",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			from, to, err := cmdenv.TimeRange(o.from, o.to)
+			if err != nil {
+				return err
+			}
+			if from, to = fullHours(o.from, from), fullHours(o.to, to); to != 0 && to <= from {
+				to = from + int64(time.Hour)
+			}
+			req := &cretov1.QueryUsageRequest{Meter: o.meter, FromTimeNs: from, ToTimeNs: to, Window: o.window, GroupBy: o.groupBy}
+			if o.agent != "" {
+				id, err := cmdenv.ParseID("--agent", o.agent)
+				if err != nil {
+					return err
+				}
+				req.Agent = id[:]
+			}
+			if !env.Settings.Account.IsZero() {
+				req.Account = env.Settings.Account[:]
+			}
+			if !env.Settings.Link.IsZero() {
+				req.LinkId = env.Settings.Link[:]
+			}
+			req.Consistency = cmdenv.Consistency(o.stale)
+			var r *cretov1.QueryUsageResponse
+			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				req.Tenant = tenant
+				if req.ToTimeNs == 0 { // up to now, by consensus time
+					h, err := cretov1.NewLedgerServiceClient(cl).GetHeads(ctx, &cretov1.GetHeadsRequest{Tenant: tenant})
+					if err != nil {
+						return err
+					}
+					now := time.Unix(0, h.GetRead().GetTimeNs())
+					req.ToTimeNs = now.Truncate(time.Hour).Add(time.Hour).UnixNano()
+				}
+				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamUsage, req, progress)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if !r.GetExact() {
+				env.Infof("these sums are not exact: %s", inexact(r.GetRows()))
+			}
+			env.SayRead(r.GetRead())
+			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.UsageRow) usageRow {
+				return usageRow{
+					cmdenv.InstantNs(p.GetFromTimeNs()), cmdenv.InstantNs(p.GetToTimeNs()), cmdenv.IDOf(p.GetAccount()), cmdenv.IDOf(p.GetAgent()), cmdenv.HashOf(p.GetLinkId()),
+					p.GetMeter(), cmdenv.Count(p.GetSum()), cmdenv.Count(p.GetCount()), r.GetExact(), asOfRead(r.GetRead()),
+				}
+			}))
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.meter, "meter", "", "only this meter")
+	f.StringVar(&o.agent, "agent", "", "only what this agent used")
+	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
+	f.StringVar(&o.to, "to", "", "before this commit time")
+	f.StringVar(&o.window, "window", "", "a row for each hour or day")
+	f.StringArrayVar(&o.groupBy, "group-by", nil, "account, agent, meter or link; repeat it")
+	cmdenv.StaleFlag(c, &o.stale)
+	cmdenv.OneOf(c, "window", "hour", "day")
+	cmdenv.OneOf(c, "group-by", "account", "agent", "meter", "link")
+	return c
+}

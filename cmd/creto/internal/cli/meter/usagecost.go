@@ -1,0 +1,279 @@
+package meter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// spentView is what was spent. Amounts are exact in JSON; tables show six places.
+type spentView struct {
+	Amount   string        `json:"amount"`
+	Rounded  string        `json:"rounded"`
+	Currency string        `json:"currency"`
+	Exact    bool          `json:"exact"`
+	Why      string        `json:"why,omitempty"`
+	Book     string        `json:"book_sha256"`
+	Problem  string        `json:"book_problem,omitempty"`
+	Reversed cmdenv.Count  `json:"reversed_later,omitempty"`
+	AsOf     asOf          `json:"as_of"`
+	Products []chargeCost  `json:"products"`
+	Accounts []accountCost `json:"accounts"`
+	Links    []linkCost    `json:"links"`
+}
+
+func (v spentView) QuietID() string { return v.Rounded }
+
+// asOf says which state an answer is of.
+type asOf struct {
+	Index cmdenv.Count   `json:"index"` // leaves that there were
+	Time  cmdenv.Instant `json:"time"`
+}
+
+func asOfRead(r *cretov1.ReadInfo) asOf {
+	return asOf{cmdenv.Count(r.GetTreeSize()), cmdenv.InstantNs(r.GetTimeNs())}
+}
+
+type chargeCost struct {
+	Product string       `json:"product"`
+	Meter   string       `json:"meter"`
+	Charge  string       `json:"charge"`
+	Units   string       `json:"units"`
+	Events  cmdenv.Count `json:"events"`
+	Amount  string       `json:"amount"`
+}
+
+func (r chargeCost) QuietID() string { return r.Charge }
+
+type accountCost struct {
+	Account string `json:"account"` // drawn as a tree in tables
+	Direct  string `json:"direct"`
+	Total   string `json:"total"`
+	Depth   uint32 `json:"depth" table:"-"`
+	Parent  string `json:"parent,omitempty" table:"-"`
+}
+
+func (r accountCost) QuietID() string { return r.Account }
+
+type linkCost struct {
+	Who    string `json:"who"` // drawn as a tree in tables, the subject's id otherwise
+	Direct string `json:"direct"`
+	Total  string `json:"total"`
+	Depth  uint32 `json:"depth" table:"-"`
+	Issuer string `json:"issuer" table:"-"`
+	Parent string `json:"parent,omitempty" table:"-"`
+	Link   string `json:"link"`
+}
+
+func (r linkCost) QuietID() string { return r.Link }
+
+const costIsNoBill = `All of the tenant's usage in the window fills one set of tiers, as on an invoice without --customer. A customer's invoice has tiers, included units
+and trials of its own, so the same team can have another amount there: creto invoice show --as csv.`
+
+// costOptions are what both commands ask by.
+type costOptions struct{ book, from, to string }
+
+func (o *costOptions) flags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&o.book, "book", "", "price book, YAML or JSON")
+	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
+	f.StringVar(&o.to, "to", "", "before this commit time")
+}
+
+// read returns the book's text and the window.
+func (o *costOptions) read(env *cmdenv.Env) (book string, from, to int64, err error) {
+	if o.book == "" {
+		return "", 0, 0, cmdenv.UsageError(errors.New("no price book"), "name it with --book; `creto price import` makes one")
+	}
+	b, err := env.ReadBook(o.book)
+	if err != nil {
+		return "", 0, 0, err
+	}
+	from, to, err = cmdenv.TimeRange(o.from, o.to)
+	return string(b.Canonical()), from, to, err
+}
+
+func newUsageCostCmd(env *cmdenv.Env) *cobra.Command {
+	var o costOptions
+	var stale bool
+	c := &cobra.Command{
+		Use: "cost", Short: "Show what was spent: by product, by account and by delegation",
+		Long: `Price what was used, by the arithmetic of invoices. Each cost stands once in each of three lists: the products, the accounts as they stand now, and the
+delegation chains that it was made under. "direct" is what an account or agent has spent itself, "total" with all below it. Limited to --account and
+below, and to --link, if they are given: then it is their part of what the whole tenant pays.
+
+` + costIsNoBill,
+		Example: "  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --book prices.yaml --account TEAM -o json",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale)}
+			var err error
+			if req.Book, req.FromTimeNs, req.ToTimeNs, err = o.read(env); err != nil {
+				return err
+			}
+			if !env.Settings.Account.IsZero() {
+				req.Account = env.Settings.Account[:]
+			}
+			if !env.Settings.Link.IsZero() {
+				req.LinkId = env.Settings.Link[:]
+			}
+			var r *cretov1.QueryCostResponse
+			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				req.Tenant = tenant
+				r, err = creto.Answer(ctx, cl, cretov1.NewCostServiceClient(cl).StreamCost, req, progress)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			env.SayRead(r.GetRead())
+			if !r.GetExact() {
+				env.Infof("not all that was spent: %s", r.GetWhy())
+			}
+			if n := r.GetReversedLater(); n > 0 {
+				env.Infof("without what was reversed after this time (reports: %d): its invoice and its proof have that, and a later invoice adjusts it", n)
+			}
+			if r.GetBookProblem() != "" {
+				env.Infof("caution: %s", r.GetBookProblem())
+			}
+			return showSpent(env, costOf(r))
+		},
+	}
+	o.flags(c)
+	cmdenv.StaleFlag(c, &stale)
+	return c
+}
+
+func costOf(r *cretov1.QueryCostResponse) spentView {
+	v := spentView{
+		Amount: r.GetAmount(), Rounded: r.GetRounded(), Currency: r.GetCurrency(), Exact: r.GetExact(), Why: r.GetWhy(), Book: cmdenv.HashOf(r.GetBookSha256()), Problem: r.GetBookProblem(),
+		AsOf: asOfRead(r.GetRead()), Reversed: cmdenv.Count(r.GetReversedLater()), Products: []chargeCost{},
+		Accounts: cmdenv.Map(r.GetAccounts(), func(p *cretov1.AccountCost) accountCost {
+			return accountCost{cmdenv.IDOf(p.GetAccount()), p.GetDirect(), p.GetTotal(), p.GetDepth(), cmdenv.IDOf(p.GetParent())}
+		}),
+		Links: cmdenv.Map(r.GetLinks(), func(p *cretov1.LinkCost) linkCost {
+			return linkCost{cmdenv.IDOf(p.GetSubject()), p.GetDirect(), p.GetTotal(), p.GetDepth(), cmdenv.IDOf(p.GetIssuer()), cmdenv.HashOf(p.GetParent()), cmdenv.HashOf(p.GetLinkId())}
+		}),
+	}
+	for _, p := range r.GetProducts() {
+		for _, c := range p.GetCharges() {
+			v.Products = append(v.Products, chargeCost{p.GetProduct(), c.GetMeter(), c.GetCharge(), c.GetUnits(), cmdenv.Count(c.GetEvents()), c.GetAmount()})
+		}
+	}
+	return v
+}
+
+// showSpent prints an answer; in a table, as three lists and their sum.
+func showSpent(env *cmdenv.Env, v spentView) error {
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		return env.PrintObject(v)
+	}
+	for i := range v.Products {
+		p := &v.Products[i]
+		if p.Amount = places(p.Amount); p.Charge == "" {
+			p.Charge, p.Amount = "(no price)", "-"
+		}
+	}
+	for i := range v.Accounts {
+		x := &v.Accounts[i]
+		x.Account, x.Direct, x.Total = branch(x.Depth, x.Account), places(x.Direct), places(x.Total)
+	}
+	for i := range v.Links {
+		l := &v.Links[i]
+		if l.Link == "" {
+			l.Who = "(for themselves)"
+		}
+		l.Who, l.Direct, l.Total = branch(l.Depth, l.Who), places(l.Direct), places(l.Total)
+	}
+	err := cmdenv.PrintList(env, v.Products)
+	fmt.Fprintln(env.Stdout())
+	err = errors.Join(err, cmdenv.PrintList(env, v.Accounts))
+	fmt.Fprintln(env.Stdout())
+	err = errors.Join(err, cmdenv.PrintList(env, v.Links))
+	_, werr := fmt.Fprintf(env.Stdout(), "\n%s %s\n", v.Rounded, v.Currency)
+	return errors.Join(err, werr)
+}
+
+// branch draws a node of a tree.
+func branch(depth uint32, name string) string {
+	if depth == 0 {
+		return name
+	}
+	return strings.Repeat("  ", int(depth)-1) + "└ " + name
+}
+
+// places cuts an exact amount to what people read.
+func places(amount string) string {
+	r, ok := new(big.Rat).SetString(amount)
+	if !ok {
+		return amount
+	}
+	return r.FloatString(6)
+}
+
+// proofView is a file that proves a figure.
+type proofView struct {
+	File  string       `json:"file"`
+	Bytes cmdenv.Count `json:"bytes"`
+}
+
+func (v proofView) QuietID() string { return v.File }
+
+func newUsageProveCmd(env *cmdenv.Env) *cobra.Command {
+	var o costOptions
+	var meter, out string
+	c := &cobra.Command{
+		Use: "prove", Short: "Fetch a file that proves what was spent",
+		Long: `Fetch a file that proves one figure of creto usage cost: that of --account and all below it, of --link and all below it, or without them the whole
+tenant's; with --meter, what was used of one. creto verify checks the file offline: that its log is complete, and that the figure follows from it
+and from the price book inside. It holds all events of the window: give it only to who may read them.
+
+` + costIsNoBill,
+		Example: "  creto usage prove --book prices.yaml --account TEAM --meter llm_tokens_input --from 2026-11-01 --to 2026-12-01 --out team.creto-cost\n" +
+			"  creto verify team.creto-cost --trust trust.txt",
+		Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if out == "" {
+				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+			}
+			req := &cretov1.GetCostProofRequest{Meter: meter}
+			var err error
+			if req.Book, req.FromTimeNs, req.ToTimeNs, err = o.read(env); err != nil {
+				return err
+			}
+			t, err := env.Tenant()
+			if err != nil {
+				return err
+			}
+			req.Tenant = t[:]
+			switch {
+			case !env.Settings.Link.IsZero():
+				req.LinkId = env.Settings.Link[:]
+			case !env.Settings.Account.IsZero():
+				req.Account = env.Settings.Account[:]
+			}
+			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
+				n, err := env.FetchFile(ctx, out, func(ctx context.Context, progress func(done, total uint64)) (io.Reader, error) {
+					return cl.CostProof(ctx, req, progress)
+				})
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(proofView{out, cmdenv.Count(n)})
+			})
+		},
+	}
+	o.flags(c)
+	c.Flags().StringVar(&meter, "meter", "", "only this meter")
+	c.Flags().StringVar(&out, "out", "", "file to write to; must not exist")
+	return c
+}

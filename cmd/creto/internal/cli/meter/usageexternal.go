@@ -1,0 +1,53 @@
+package meter
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type chargedView struct {
+	Index        cmdenv.Count `json:"index"`
+	Account      string       `json:"account"`
+	Customer     string       `json:"customer,omitempty"`
+	Subscription string       `json:"subscription,omitempty"`
+}
+
+func (v chargedView) QuietID() string { return v.Index.String() }
+
+// externalUsage reports usage of somebody whom another system has named.
+func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subscription, customer string) error {
+	return env.Act(ctx, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+		sort, text := kind.ExternalSubscription, subscription
+		if text == "" {
+			sort, text = kind.ExternalCustomer, customer
+		}
+		b := kind.ExternalUsageBody{External: kind.External(w.Tenant(), sort, text), Quantities: make(map[string]uint64), Dims: make(map[string]string)}
+		for _, q := range u.Quantities {
+			b.Quantities[q.Meter] = q.N
+		}
+		for _, d := range u.Dims {
+			b.Dims[d.Name] = d.Value
+		}
+		body, err := b.Encode()
+		if err != nil {
+			return cmdenv.UsageError(err)
+		}
+		p := cmdenv.Personal{ExternalIDs: []string{text}}
+		r, err := w.Do(ctx, kind.ExternalUsage, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+		if err != nil {
+			return err
+		}
+		c, err := kind.DecodeCharged(r.Detail)
+		if err != nil {
+			return fmt.Errorf("read answer: %w", err)
+		}
+		if c.Customer.IsZero() {
+			env.Infof("nobody knows this id yet: creto customer unassigned lists it")
+		}
+		return env.PrintObject(chargedView{cmdenv.Count(r.Index), c.Account.String(), cmdenv.IDOf(c.Customer[:]), cmdenv.IDOf(c.Subscription[:])})
+	})
+}

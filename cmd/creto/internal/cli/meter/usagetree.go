@@ -1,0 +1,94 @@
+package meter
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// delegatedRow is what was used under one link.
+type delegatedRow struct {
+	Who         string       `json:"who"` // drawn as a tree in tables, the subject's id otherwise
+	Meter       string       `json:"meter"`
+	Direct      cmdenv.Count `json:"direct"`
+	Total       cmdenv.Count `json:"total"`
+	TotalEvents cmdenv.Count `json:"total_events"`
+	Depth       uint32       `json:"depth"`
+	Issuer      string       `json:"issuer"`
+	Parent      string       `json:"parent,omitempty"`
+	Link        string       `json:"link,omitempty"`
+	Exact       bool         `json:"exact" table:"-"`
+	AsOf        asOf         `json:"as_of" table:"-"`
+}
+
+func (r delegatedRow) QuietID() string { return r.Link }
+
+func newUsageTreeCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		meter, from, to string
+		stale           bool
+	}
+	c := &cobra.Command{
+		Use: "tree", Short: "Show who used what on whose behalf",
+		Long: `Add up usage along the delegation chains that it was used under: for each agent what it used itself (direct), and with all to whom it has delegated
+(total). The totals of the first level are all there is; nothing is counted twice. Chains are those of the time of use, so nothing that was
+revoked or moved since changes them. Limited to --account and below, and to --link, if they are given.`,
+		Example: "  creto usage tree --meter llm.tokens --from 2026-11-01\n  creto usage tree -o json",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			from, to, err := cmdenv.TimeRange(o.from, o.to)
+			if err != nil {
+				return err
+			}
+			req := &cretov1.QueryDelegationRequest{Meter: o.meter, FromTimeNs: fullHours(o.from, from), ToTimeNs: fullHours(o.to, to), Consistency: cmdenv.Consistency(o.stale)}
+			if !env.Settings.Account.IsZero() {
+				req.Account = env.Settings.Account[:]
+			}
+			if !env.Settings.Link.IsZero() {
+				req.LinkId = env.Settings.Link[:]
+			}
+			var r *cretov1.QueryDelegationResponse
+			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				req.Tenant = tenant
+				if req.ToTimeNs == 0 {
+					req.ToTimeNs = time.Now().Truncate(time.Hour).Add(24 * time.Hour).UnixNano()
+				}
+				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamDelegation, req, progress)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if !r.GetExact() {
+				env.Infof("these sums are not exact: %s", inexact(nil))
+			}
+			env.SayRead(r.GetRead())
+			draw := env.Settings.Output == "table"
+			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.DelegatedUsage) delegatedRow {
+				row := delegatedRow{
+					cmdenv.IDOf(p.GetSubject()), p.GetMeter(), cmdenv.Count(p.GetDirect()), cmdenv.Count(p.GetTotal()), cmdenv.Count(p.GetTotalCount()), p.GetDepth(),
+					cmdenv.IDOf(p.GetIssuer()), cmdenv.HashOf(p.GetParent()), cmdenv.HashOf(p.GetLinkId()), r.GetExact(), asOfRead(r.GetRead()),
+				}
+				switch {
+				case draw && row.Link == "":
+					row.Who = "(for themselves)"
+				case draw && row.Depth > 0:
+					row.Who = strings.Repeat("  ", int(row.Depth)-1) + "└ " + row.Who
+				}
+				return row
+			}))
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.meter, "meter", "", "only this meter")
+	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
+	f.StringVar(&o.to, "to", "", "before this commit time")
+	cmdenv.StaleFlag(c, &o.stale)
+	return c
+}

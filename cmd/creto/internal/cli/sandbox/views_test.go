@@ -1,0 +1,13 @@
+package sandbox
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/clitest"
+)
+
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t,
+		sandboxView{},
+	)
+}

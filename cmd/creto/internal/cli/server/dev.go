@@ -1,0 +1,217 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/ledger/verify"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+func NewDevCmd(env *cmdenv.Env) *cobra.Command {
+	var o struct {
+		dir      string
+		port     int
+		logLevel string
+	}
+	c := &cobra.Command{
+		Use: "dev", Short: "Run three nodes on this machine, for development",
+		Long: `Run a cluster of three nodes in this process, on loopback, with a tenant "demo", and print where everything is and what to
+try. It is ready in about a second.
+
+For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev clock), and keys have no
+passphrase. Without --dir everything is deleted at the end. --ready FILE is written once writes work; creto env reads it.
+An interrupt, or SIGTERM, ends the cluster in order.`,
+		Example: `  creto dev
+  creto dev --dir ./data --port 0 --ready dev.json
+  eval "$(creto env --ready dev.json)"`,
+		Args:        cmdenv.NoArgs,
+		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
+		RunE: func(c *cobra.Command, _ []string) error {
+			return dev(c.Context(), env, o.dir, o.port, o.logLevel)
+		},
+	}
+	c.Flags().StringVar(&o.dir, "dir", "", "directory to keep (default: a temporary one)")
+	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first of the ports; 0 takes free ones")
+	c.Flags().StringVar(&o.logLevel, "log-level", "", "also log, at debug, info, warn or error, to stderr")
+	c.AddCommand(newDevClockCmd(env))
+	return c
+}
+
+func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel string) error {
+	if port < 0 || port > 65535-30 {
+		return cmdenv.UsageError(fmt.Errorf("--port %d is no port with 30 others above it", port))
+	}
+	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
+	if logLevel != "" {
+		cfg.Logger = (&datadir.Config{Log: datadir.LogConfig{Level: logLevel}}).NewLogger(env.Err)
+	}
+	begun := time.Now()
+	d, err := node.StartDev(ctx, cfg)
+	if err != nil {
+		if p, ok := errors.AsType[*node.PortError](err); ok {
+			return cmdenv.LocalError(err, p.Hint())
+		}
+		if errors.Is(err, node.ErrInUse) {
+			return cmdenv.LocalError(err, "another development cluster may be running in this directory: stop it, or name another one with --dir")
+		}
+		return cmdenv.LocalError(err)
+	}
+	if r, err := node.ReadReady(env.Settings.ReadyFile); err == nil && running(r.PID) {
+		env.Infof("%s was the ready file of a cluster that runs as process %d; it names this one now", env.Settings.ReadyFile, r.PID)
+	}
+	stopped := make(chan error, 1)
+	err = func() error {
+		r, err := d.Ready()
+		if err != nil {
+			return err
+		}
+		ready := env.Settings.ReadyFile
+		if ready == "" {
+			ready = filepath.Join(r.DataDir, "ready.json")
+		}
+		if err := node.WriteReady(ready, r); err != nil {
+			return err
+		}
+		if env.Settings.ReadyFile != "" {
+			defer func() { // what it names is about to end
+				if now, err := node.ReadReady(ready); err == nil && now.PID == r.PID {
+					os.Remove(ready)
+				}
+			}()
+		}
+		if err := welcome(env, r, ready, dir != "", time.Since(begun)); err != nil {
+			return err
+		}
+		go func() { stopped <- d.Wait() }()
+		select {
+		case <-ctx.Done():
+			env.Infof("stopping")
+			return nil
+		case err := <-stopped:
+			return fmt.Errorf("a node has stopped: %w", err)
+		}
+	}()
+	if err = errors.Join(err, d.Close()); err != nil {
+		return cmdenv.LocalError(err)
+	}
+	return nil
+}
+
+// running reports whether there is such a process.
+func running(pid int) bool {
+	p, err := os.FindProcess(pid)
+	return err == nil && pid > 0 && pid != os.Getpid() && p.Signal(syscall.Signal(0)) == nil
+}
+
+// devReady is a ready file as a command's output.
+type devReady struct{ *node.ReadyFile }
+
+func (r devReady) QuietID() string { return r.Tenant }
+
+// welcome says where everything is and what to try.
+func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took time.Duration) error {
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		return env.PrintObject(devReady{r})
+	}
+	words := ""
+	if b, err := os.ReadFile(r.Trust); err == nil {
+		if t, err := verify.ParseTrust(b); err == nil {
+			words = "\n             " + t.Fingerprint()
+		}
+	}
+	data := r.DataDir
+	if !kept {
+		data += "  (deleted at the end; --dir keeps it)"
+	}
+	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
+For development only: the clock can be moved, keys have no passphrase.
+
+  grpc       %s
+  http       %s/v1
+  tenant     %s  (demo)
+  tiles      %s
+             %s
+  metrics    %s/metrics
+  trust      %s%s
+  log key    %s
+  data       %s
+  ready file %s
+
+Try, in another shell:
+
+  eval "$(creto env --ready %s)"
+  creto cluster status
+  creto identity create --type human --out %s --plain
+  creto event list
+  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
+  creto load --ready %s --events 2000
+
+Ctrl-C ends it.
+`, took.Seconds(), strings.Join(r.GRPC, " "), r.API, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
+		data, ready, cmdenv.ShellQuote(ready), cmdenv.ShellQuote(filepath.Join(r.DataDir, "ada.key")), cmdenv.ShellQuote(ready))
+	return err
+}
+
+func first(list []string) []string { return list[:min(1, len(list))] }
+
+type clockView struct {
+	Time   cmdenv.Instant `json:"time"`
+	Frozen bool           `json:"frozen"`
+}
+
+func (c clockView) QuietID() string { return c.Time.String() }
+
+func newDevClockCmd(env *cmdenv.Env) *cobra.Command {
+	set := func(ctx context.Context, req *cretov1.SetClockRequest) error {
+		return env.Call(ctx, func(ctx context.Context, c *creto.Client) error {
+			r, err := cretov1.NewClusterServiceClient(c).SetClock(ctx, req)
+			if err != nil {
+				return err
+			}
+			return env.PrintObject(clockView{cmdenv.InstantNs(r.GetTimeNs()), r.GetFrozen()})
+		})
+	}
+	freeze := &cobra.Command{
+		Use: "freeze", Short: "Stop the clock", Args: cmdenv.NoArgs, Example: "  creto dev clock freeze",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return set(c.Context(), &cretov1.SetClockRequest{Freeze: true})
+		},
+	}
+	thaw := &cobra.Command{
+		Use: "thaw", Short: "Let the clock run on", Args: cmdenv.NoArgs, Example: "  creto dev clock thaw",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return set(c.Context(), &cretov1.SetClockRequest{Thaw: true})
+		},
+	}
+	show := &cobra.Command{
+		Use: "show", Short: "Show the clock", Args: cmdenv.NoArgs, Example: "  creto dev clock show",
+		RunE: func(c *cobra.Command, _ []string) error { return set(c.Context(), &cretov1.SetClockRequest{}) },
+	}
+	advance := &cobra.Command{
+		Use: "advance DURATION", Short: "Move the clock forward", Args: cmdenv.ExactArgs("DURATION"),
+		Example: "  creto dev clock advance 25h   # leases, deadlines and periods end",
+		RunE: func(c *cobra.Command, args []string) error {
+			d, err := time.ParseDuration(args[0])
+			if err != nil || d <= 0 {
+				return cmdenv.UsageError(fmt.Errorf("%q is not a positive duration", args[0]), "90s, 15m, 25h")
+			}
+			return set(c.Context(), &cretov1.SetClockRequest{AdvanceNs: int64(d)})
+		},
+	}
+	return cmdenv.Group("clock", "Move a test ledger's time",
+		"Move the time of a test ledger, so that leases, deadlines and periods end. Other ledgers refuse. For operators (an admin's SVID).",
+		show, freeze, thaw, advance)
+}

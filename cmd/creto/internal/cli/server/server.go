@@ -1,0 +1,123 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+)
+
+func nodeFlags(c *cobra.Command) {
+	for _, s := range cmdenv.NodeSettings {
+		c.Flags().String(s.Flag, "", s.Usage+" ["+s.Env+"]")
+	}
+}
+
+func NewServerCmd(env *cmdenv.Env) *cobra.Command {
+	var dir string
+	c := &cobra.Command{
+		Use: "server", Short: "Run one node",
+		Long: `Run one node of a cluster from the directory that creto init, or creto cluster join, has made.
+
+It reads node.yaml there (or --config FILE), then the environment, then flags. SIGTERM and the first interrupt end it in order.
+Exit codes 70 and up are a storage or state machine that failed, or a node that was removed or has another state than the
+quorum: a supervisor must not restart after 72 and 73.`,
+		Example:     "  creto server --dir /var/lib/creto\n  creto server --config /etc/creto/node.yaml --log-format json",
+		Args:        cmdenv.NoArgs,
+		Annotations: map[string]string{cmdenv.LocalOnly: "1", cmdenv.OwnConfig: "1"},
+		RunE: func(c *cobra.Command, _ []string) error {
+			path := env.Settings.ConfigFile
+			if path == "" {
+				if dir == "" {
+					return cmdenv.UsageError(errors.New("no directory"), "name the node's directory with --dir, or its configuration with --config")
+				}
+				path = filepath.Join(dir, datadir.ConfigFile)
+			}
+			cfg, _, err := env.NodeConfig(c, path)
+			if err != nil {
+				return err
+			}
+			return serve(c.Context(), env, cfg)
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", "", "the node's directory, with its configuration node.yaml")
+	nodeFlags(c)
+	return c
+}
+
+// runNode runs a server until it ends.
+func runNode(ctx context.Context, s *node.Server, sup *cmdenv.Supervisor) error {
+	// Only the caller's end is one that a supervisor has to know: a node that takes over state begins again by itself.
+	stop := context.AfterFunc(ctx, func() { sup.Tell("STOPPING=1\nSTATUS=handing over and closing") })
+	defer stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	log := s.Logger()
+	log.Info("listening", "grpc", s.GRPCAddr(), "peer", s.PeerAddr(), "read", s.ReadURL(), "metrics", s.MetricsAddr())
+	// Listening is what a supervisor waits for: the first nodes of a cluster are not ready before a majority of it is started.
+	sup.Tell("READY=1\nSTATUS=listening, waiting for a leader")
+	go sup.KeepAlive(ctx, s.Alive)
+	go func() {
+		select {
+		case <-s.Ready():
+			sup.Tell("STATUS=ready")
+		case <-ctx.Done():
+		}
+	}()
+	return s.Run(ctx)
+}
+
+func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
+	sup, err := cmdenv.FindSupervisor(env.Getenv, os.Getpid())
+	if err != nil {
+		return cmdenv.LocalError(err)
+	}
+	log := cfg.NewLogger(env.Err)
+	s, err := node.New(*cfg, node.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit})
+	if err != nil {
+		return stopped(err)
+	}
+	for {
+		err = runNode(ctx, s, sup)
+		if !errors.Is(err, node.ErrRestart) {
+			break
+		}
+		if s, err = s.Restart(); err != nil {
+			return stopped(err)
+		}
+	}
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+		err = nil
+	}
+	if err = errors.Join(err, s.Close()); err == nil {
+		log.Info("stopped") // the last line, whatever the library said about connections that were closed
+		return nil
+	}
+	return stopped(err)
+}
+
+// stopped is why a node does not run, with its exit code.
+func stopped(err error) error {
+	code := cmdenv.ExitLocal
+	if e, ok := errors.AsType[*node.ExitError](err); ok {
+		code = e.Code
+	}
+	f := &cmdenv.Failure{Code: code, Err: err}
+	if h, ok := errors.AsType[interface {
+		error
+		Hint() string
+	}](err); ok {
+		f.Hints = []string{h.Hint()}
+	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		f.Hints = append(f.Hints, "another process listens there, perhaps this very node: stop it, or choose other addresses (listen in node.yaml)")
+	}
+	return f
+}

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package main
-
-// asOwner does something in a node's directory. Elsewhere than on Linux it is up to the caller to be the user that the node runs as.
-func asOwner(_ string, do func() error) error { return do() }
