@@ -92,8 +92,10 @@ test-volume: ## the simulator and other CPU-heavy tests, without -race
 test-e2e test-system test-long: export CRETO_BIN = $(CURDIR)/bin/creto
 test-e2e: export CRETO_BINARY = $(CURDIR)/bin/creto
 test-e2e: export CRETO_BUF = $(CURDIR)/bin/tools/buf
+test-e2e: export PATH := $(CURDIR)/bin/tools:$(PATH)
 test-e2e: build ## the built binary: CLI scripts, clusters, upgrades, guides, Python
-	$(GO) build -C tools -ldflags=-w -o $(CRETO_BUF) github.com/bufbuild/buf/cmd/buf
+	$(GO) build -C tools -ldflags=-w -o ../bin/tools/ \
+		github.com/bufbuild/buf/cmd/buf github.com/fullstorydev/grpcurl/cmd/grpcurl
 	$(GO) build -C test/witness -o ../../bin/tools/ filippo.io/torchwood/cmd/litewitness
 	$(GO) run ./test/cluster/prebuild
 	@$(call lane,e2e)

@@ -27,6 +27,7 @@ need pivot_root util-linux
 need softhsm2-util softhsm2
 need openssl openssl
 need curl curl
+need jq jq
 need perl perl
 need mkfs.ext4 e2fsprogs
 python3 -c 'import pip' 2>/dev/null || missing+=(python3-pip)

@@ -219,6 +219,7 @@ func TestCompletenessConstantMemory(t *testing.T) {
 }
 
 func TestReceiptFile(t *testing.T) {
+	lane.Volume(t)
 	f := newFixture(t, 3)
 	node := f.Nodes[1]
 	var receipts []verify.Receipt
