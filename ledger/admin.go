@@ -114,6 +114,11 @@ func (l *Log) adminKinds() []Kind {
 	}
 	everywhere := kind(KindRoleSet, false, bodyCheck[RoleSetBody])
 	everywhere.Everywhere, everywhere.Since = true, level.Roles
+	everywhere.Hold = checkAtEdge(checkRoleLevel)
+	addToken := kind(KindReadTokenAdd, false, bodyCheck[ReadTokenBody])
+	addToken.Hold = checkAtEdge(checkTokenRoles)
+	strict := kind(KindTenantStrict, false, bodyCheck[TenantStrictBody])
+	strict.Since = level.StrictTenants
 	act := kind(KindAct, true, bodyCheck[ActBody])
 	act.Since = level.AdminActs
 	limits := kind(KindTenantLimits, true, bodyCheck[TenantLimitsBody])
@@ -121,14 +126,13 @@ func (l *Log) adminKinds() []Kind {
 	order := kind(KindFinalize, true, bodyCheck[FinalizeBody])
 	order.command = CommandActivate
 	return []Kind{
-		everywhere, act, limits, order,
+		everywhere, act, limits, order, addToken, strict,
 		kind(KindTenantCreate, true, checkTenantCreate),
 		kind(KindNodeAdd, true, bodyCheck[NodeAddBody]),
 		kind(KindNodeRemove, true, bodyCheck[NodeRemoveBody]),
 		kind(KindMember, true, bodyCheck[MemberBody]),
 		kind(KindJoinTokenAdd, true, bodyCheck[JoinTokenBody]),
 		kind(KindJoinTokenRedeem, true, bodyCheck[JoinRedeemBody]),
-		kind(KindReadTokenAdd, false, bodyCheck[ReadTokenBody]),
 		kind(KindReadTokenRemove, false, bodyCheck[ReadTokenBody]),
 		{Name: KindDiverged, Since: level.Divergence, Class: Fact, Handler: h, System: true, Check: bodyCheck[DivergedBody]},
 	}
@@ -154,7 +158,7 @@ func (h *adminHandler) Decide(v View, ev *Event, at Stamp) Decision {
 		allowed = voter
 	case KindReadTokenAdd, KindReadTokenRemove:
 		allowed = authority
-	case KindRoleSet:
+	case KindRoleSet, KindTenantStrict:
 		allowed = mayGrant(v, ev.Signer)
 	}
 	if !allowed {
@@ -165,6 +169,8 @@ func (h *adminHandler) Decide(v View, ev *Event, at Stamp) Decision {
 		return withBody(ev, func(b *FinalizeBody) Decision { return finalize(v, b) })
 	case KindTenantCreate:
 		return withBody(ev, func(b *TenantCreateBody) Decision { return h.createTenant(v, b, at) })
+	case KindTenantStrict:
+		return withBody(ev, setStrict)
 	case KindTenantLimits:
 		return withBody(ev, func(b *TenantLimitsBody) Decision { return setTenantLimits(v, b, at) })
 	case KindNodeAdd:
@@ -370,7 +376,7 @@ func (h *adminHandler) redeem(v View, ev *Event, b *JoinRedeemBody, at Stamp) De
 }
 
 func (h *adminHandler) addReadToken(v View, b *ReadTokenBody, at Stamp) Decision {
-	if len(b.Roles) > 0 && v.Active() < level.Roles {
+	if len(b.Roles) > 0 && v.Active() < level.Roles || checkTokenRoles(v, b) != nil {
 		return refusal(verify.OutcomeInvalid)
 	}
 	if b.Expires != 0 && b.Expires <= at.Time {

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -209,6 +210,9 @@ func (b *JoinRedeemBody) check() error {
 func (b *ReadTokenBody) check() error {
 	if b.Token == (nhi.Digest{}) || b.Expires < 0 {
 		return fmt.Errorf("%s: %w", KindReadTokenAdd, errBody)
+	}
+	if slices.Contains(b.Roles, roles.Agent) {
+		return errors.New("a read token cannot have the agent role because it has no identity; create an agent token instead")
 	}
 	if _, err := roles.Check(b.Roles, false); err != nil {
 		return fmt.Errorf("%s: %w", KindReadTokenAdd, err)

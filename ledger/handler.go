@@ -53,7 +53,7 @@ type Tenant struct {
 	AuthorityID  nhi.ID    // the tenant's identity authority
 	AuthorityKey nhi.KeyID // its first key
 	Zone         string    // IANA time zone of its periods, "UTC" by default
-	Strict       bool      // refuses billable asks while commit times are not certified
+	Strict       bool      // refuses billable asks while commit times are not certified; see also StrictAccess
 	Created      uint64    // index in the system log
 }
 

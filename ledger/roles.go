@@ -21,6 +21,7 @@ type roleRow struct {
 }
 
 // BaseRoles are the roles that an identity of a type holds as long as no act has said which.
+// With [StrictAccess], the agent role replaces the developer role.
 func BaseRoles(t registry.Type) roles.Set {
 	switch t {
 	case registry.Admin:
@@ -39,7 +40,7 @@ func BaseRoles(t registry.Type) roles.Set {
 func RolesOf(v View, id *registry.Identity) roles.Set {
 	row, ok := getRow[roleRow](v, store.TableRoles, id.ID[:])
 	if !ok {
-		return BaseRoles(id.Type)
+		return defaultRoles(id.Type, StrictAccess(v))
 	}
 	return roles.SetOf(row.Roles...)
 }
@@ -79,7 +80,7 @@ func mayGrant(v View, signer *registry.Identity) bool {
 func setRoles(v View, signer *registry.Identity, b *RoleSetBody) Decision {
 	system := v.Tenant().Slot == SystemSlot
 	set, err := roles.Check(b.Roles, system)
-	if err != nil {
+	if err != nil || checkRoleLevel(v, b) != nil {
 		return refusal(verify.OutcomeInvalid)
 	}
 	id, err := registry.ResolveIdentity(RegistryView(v), b.ID, v.NextIndex())
@@ -104,7 +105,11 @@ func (s *Snapshot) Roles(slot uint32, id *registry.Identity) (roles.Set, error) 
 		return 0, err
 	}
 	if !ok {
-		return BaseRoles(id.Type), nil
+		strict, err := s.strictAccess(slot)
+		if err != nil {
+			return 0, err
+		}
+		return defaultRoles(id.Type, strict), nil
 	}
 	row := new(roleRow)
 	if err := canon.Unmarshal(b, row); err != nil {

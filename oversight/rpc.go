@@ -138,6 +138,9 @@ func (s *service) ListApprovals(ctx context.Context, req *cretov1.ListApprovalsR
 			return nil, status.Error(codes.InvalidArgument, "state is none of an approval request's")
 		}
 	}
+	if q.Agent, err = parseID("agent", req.GetAgent(), true); err != nil {
+		return nil, err
+	}
 	if q.Human, err = parseID("eligible", req.GetEligible(), true); err != nil {
 		return nil, err
 	}

@@ -67,6 +67,11 @@ func Get(v ledger.View, claim uint64) (*Info, bool) {
 // List returns claims, newest first, from an index on downwards (0 = the newest), at most limit (at most MaxPage): those in a
 // state, or all if it is 0. next is where to go on; more says whether there may be anything there.
 func List(v ledger.View, state State, from uint64, limit int) (page []*Info, next uint64, more bool) {
+	return listByAgent(v, nhi.ID{}, state, from, limit)
+}
+
+// listByAgent is List for the claims of one agent, or of all if agent is zero.
+func listByAgent(v ledger.View, agent nhi.ID, state State, from uint64, limit int) (page []*Info, next uint64, more bool) {
 	if limit <= 0 || limit > MaxPage {
 		limit = MaxPage
 	}
@@ -82,7 +87,7 @@ func List(v ledger.View, state State, from uint64, limit int) (page []*Info, nex
 			return false
 		}
 		seen++
-		if row := decodeRow[claimRow](TableClaim, key, value); state == 0 || row.State == state {
+		if row := decodeRow[claimRow](TableClaim, key, value); (state == 0 || row.State == state) && (agent.IsZero() || row.Agent == agent) {
 			page = append(page, info(claim, row))
 		}
 		return true

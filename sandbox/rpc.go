@@ -425,6 +425,12 @@ func (s *service) ListSandboxes(ctx context.Context, req *cretov1.ListSandboxesR
 	if err != nil {
 		return nil, err
 	}
+	var agent nhi.ID
+	if len(req.GetAgent()) > 0 {
+		if agent, err = parseID("agent", req.GetAgent()); err != nil {
+			return nil, err
+		}
+	}
 	var state State
 	if req.GetState() != "" {
 		var ok bool
@@ -448,7 +454,7 @@ func (s *service) ListSandboxes(ctx context.Context, req *cretov1.ListSandboxesR
 		if err != nil {
 			return err
 		}
-		page, next, more := List(v, state, from, min(limit, MaxPage))
+		page, next, more := listByAgent(v, agent, state, from, min(limit, MaxPage))
 		res.Read = read
 		size := 0
 		for _, i := range page {

@@ -117,7 +117,32 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 	if err != nil || agent.Live(now) != nil {
 		return 0, err
 	}
-	return roles.SetOf(roles.Recorder), nil
+	return agentTokenRoles(snap, owner, agent)
+}
+
+// agentTokenRoles returns the roles of a valid agent token. It always records usage. It also has
+// the agent role while its identity is active and has that role, and its delegation is not revoked.
+func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Token) (roles.Set, error) {
+	v, err := snap.View(t)
+	if err != nil {
+		return 0, err
+	}
+	held := roles.SetOf(roles.Recorder)
+	err = ledger.Guard(func() error {
+		rv := ledger.RegistryView(v)
+		who, err := registry.ResolveIdentity(rv, token.Agent, v.NextIndex())
+		if err != nil || who.Status != registry.Active || !ledger.RolesOf(v, who).Has(roles.Agent) {
+			return nil
+		}
+		if !token.Link.IsZero() {
+			_, err = registry.ResolveChain(rv, token.Link, v.NextIndex())
+		}
+		if err == nil {
+			held |= roles.SetOf(roles.Agent)
+		}
+		return nil
+	})
+	return held, err
 }
 
 func agentToken(snap *ledger.Snapshot, t ledger.Tenant, id nhi.Digest) (token *registry.Token, err error) {

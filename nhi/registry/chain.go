@@ -152,6 +152,12 @@ func (c *Chain) Allows(r Request) error {
 	return refuse(code)
 }
 
+// CoversAccount reports whether the chain grants any action on an account.
+func (c *Chain) CoversAccount(account nhi.ID, tree Tree) bool {
+	r := &Request{Account: account, Tree: tree}
+	return slices.ContainsFunc(c.scopes, func(s effective) bool { return s.coversResource(r) })
+}
+
 // Cap returns the most of a meter that one request may use: the largest cap
 // among the scopes that cover it. ok is false if one of them sets none.
 // A request that nothing covers has a cap of 0.
@@ -171,9 +177,10 @@ func (c *Chain) Cap(r Request, meter string) (most uint64, ok bool) {
 }
 
 func (s *effective) covers(r *Request) bool {
-	if !slices.ContainsFunc(s.actions, func(a string) bool { return actionIn(r.Action, a) }) {
-		return false
-	}
+	return slices.ContainsFunc(s.actions, func(a string) bool { return actionIn(r.Action, a) }) && s.coversResource(r)
+}
+
+func (s *effective) coversResource(r *Request) bool {
 	for i := range s.resources {
 		if !s.resources[i].covers(r) {
 			return false

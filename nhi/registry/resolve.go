@@ -429,6 +429,16 @@ func LinksTo(v View, subject nhi.ID, from uint64, limit int) []nhi.LinkID {
 	return out
 }
 
+// NewestLinksTo returns up to limit links that were issued to a subject, newest first.
+func NewestLinksTo(v View, subject nhi.ID, limit int) []nhi.LinkID {
+	var out []nhi.LinkID
+	v.Scan(TableBySubject, subject[:], nil, true, func(key, _ []byte) bool {
+		out = append(out, nhi.LinkID(key[len(subject)+8:]))
+		return len(out) < limit
+	})
+	return out
+}
+
 // LinksUnder returns the ids of the links directly below a link, at most limit,
 // with ids above after.
 func LinksUnder(v View, parent, after nhi.LinkID, limit int) []nhi.LinkID {

@@ -56,6 +56,7 @@ var bodies = map[string]any{
 	ledger.KindSkipped:         ledger.Skip{},
 	ledger.KindSkippedSigned:   ledger.SignedSkip{},
 	ledger.KindTenantCreate:    ledger.TenantCreateBody{},
+	ledger.KindTenantStrict:    ledger.TenantStrictBody{},
 	ledger.KindTenantLimits:    ledger.TenantLimitsBody{},
 	ledger.KindTimeClear:       ledger.TimeClearBody{},
 	ledger.KindTimeTaint:       ledger.TaintBody{},

@@ -224,8 +224,9 @@ func TestEveryAdminKindIsHeldAgainstItsSigner(t *testing.T) {
 		ledger.KindRetentionSet: &ledger.RetentionBody{}, ledger.KindRetentionTerms: &ledger.TermsBody{LogDays: 1, BackupDays: 1},
 		ledger.KindHoldSet: &ledger.HoldBody{ID: nhi.ID{1}, Tenant: c.Tenant, Reason: "x"}, ledger.KindHoldRelease: &ledger.HoldBody{ID: nhi.ID{1}},
 		ledger.KindEraseSubject: &ledger.EraseSubjectBody{Subject: human}, ledger.KindEraseTenant: &ledger.EraseTenantBody{Tenant: c.Tenant},
-		ledger.KindKEKRotate: &ledger.KEKBody{KEK: keyring.ID{1}},
-		ledger.KindAct:       &ledger.ActBody{Method: "/a/b"},
+		ledger.KindKEKRotate:    &ledger.KEKBody{KEK: keyring.ID{1}},
+		ledger.KindTenantStrict: &ledger.TenantStrictBody{},
+		ledger.KindAct:          &ledger.ActBody{Method: "/a/b"},
 	}
 	elsewhere := map[string]string{
 		ledger.KindTenantCreate: "ledger: TestTenantCreation", ledger.KindNodeAdd: "ledger: TestNodeJoinsWithAToken", ledger.KindJoinTokenRedeem: "ledger: TestNodeJoinsWithAToken",

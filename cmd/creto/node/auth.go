@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
@@ -212,6 +213,7 @@ type call struct {
 	engine *roles.Engine
 	held   held           // on what the last request is about
 	on     roles.Resource // what that is
+	owner  *owndata.Owner // set once the request is limited to this identity's data
 }
 
 // callerOf returns who makes the call; the interceptors have put it there.
@@ -230,7 +232,10 @@ func allows(ctx context.Context, action roles.Action) bool {
 
 // held are the roles that a caller holds on something, apart for each thing that it shows: one of them must permit what it asks
 // for. An operator to whom a tenant has given a read token uses the token.
-type held struct{ own, token roles.Set }
+type held struct {
+	own, token roles.Set
+	ownOnly    bool // only the agent role permits the request; see callStream.limitToOwner
+}
 
 func (h held) allow(e *roles.Engine, action roles.Action, on roles.Resource) bool {
 	return e.Allows(h.own, action, on) || h.token != 0 && e.Allows(h.token, action, on)
@@ -326,14 +331,14 @@ func (g *guard) inTenant(c caller, tenant nhi.ID) (h held) {
 // permits decides about one thing. Who may not gets a second look, since what this node does not know may be what it has not
 // heard of yet. The work is the same for a tenant that does not exist as for one that the caller has nothing to do with.
 func (g *guard) permits(ctx context.Context, action roles.Action, on roles.Resource, look func() held) (h held, ok bool, err error) {
-	if h = look(); h.allow(g.engine, action, on) {
+	if h = look(); h.ownOnly || h.allow(g.engine, action, on) {
 		return h, true, nil
 	}
 	if err := g.current(ctx); err != nil {
 		return held{}, false, err
 	}
 	h = look()
-	return h, h.allow(g.engine, action, on), nil
+	return h, h.ownOnly || h.allow(g.engine, action, on), nil
 }
 
 // allow decides what can be decided without the request, which is not read if it refuses.
@@ -407,7 +412,11 @@ func (g *guard) allowRequest(ctx context.Context, c caller, method string, req a
 		// But for its keys, the system log is for the cluster's own.
 		on, look = roles.System, func() held { return held{own: g.inCluster(c) &^ roles.SetOf(roles.Sandbox)} }
 	default:
-		on, look = roles.Tenant, func() held { return g.inTenant(c, nhi.ID(raw)) }
+		on, look = roles.Tenant, func() held {
+			h := g.inTenant(c, nhi.ID(raw))
+			h.ownOnly = g.ownDataOnly(h, roles.Tenant, method, req)
+			return h
+		}
 	}
 	if g.engine.Allows(0, r.action, on) {
 		return held{}, on, nil
@@ -416,7 +425,10 @@ func (g *guard) allowRequest(ctx context.Context, c caller, method string, req a
 	switch {
 	case err != nil:
 		return held{}, on, err
-	case !ok && h.allow(g.engine, roles.IdentityRead, on) && (on != roles.Tenant || g.exists(nhi.ID(raw))):
+	case h.ownOnly:
+		return h, on, nil
+	case !ok && h.allow(g.engine, roles.OwnData, on),
+		!ok && h.allow(g.engine, roles.IdentityRead, on) && (on != roles.Tenant || g.exists(nhi.ID(raw))):
 		return held{}, on, g.denied(method, r.action, h)
 	case !ok:
 		return held{}, on, notFound() // also to who could only hand something in there

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/cmd/creto/node/internal/textid"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -57,6 +58,8 @@ type wrapper struct {
 	awaitRecovery func(ctx context.Context, c caller, action roles.Action) error
 	// reserve sets a place aside for a submission, before it is read; end is to be called once when the call has ended.
 	reserve func(ctx context.Context, tenant nhi.ID) (_ context.Context, end func(), err error)
+	// authorizeOwner checks and narrows a request that only the agent role permits.
+	authorizeOwner func(ctx context.Context, c *call, tenant nhi.ID, method string, req any) (*owndata.Owner, error)
 	// record commits the leaf of an administrative act, before its handler is called.
 	record   func(ctx context.Context, c caller, method string, req any) error
 	stopping <-chan struct{} // closed when the server begins to end: streams end with it
@@ -202,6 +205,8 @@ type callStream struct {
 	request any       // the last one, if long
 	applied uint64    // what this node had applied when the caller was last looked at
 	checked time.Time // when that was
+
+	ownerRequest any // the request that call.owner was authorized for
 }
 
 func (s *callStream) Context() context.Context { return s.ctx }
@@ -243,7 +248,10 @@ func (s *callStream) RecvMsg(m any) error {
 	if s.long {
 		s.request, s.applied, s.checked = m, applied, now
 	}
-	if err := s.wrapper.check(s.method, m); err != nil || methods[s.method].act != actRecord {
+	if err := s.wrapper.check(s.method, m); err != nil {
+		return err
+	}
+	if err := s.limitToOwner(m); err != nil || methods[s.method].act != actRecord {
 		return err
 	}
 	return s.wrapper.record(s.ctx, s.call.caller, s.method, m)
@@ -251,6 +259,9 @@ func (s *callStream) RecvMsg(m any) error {
 
 // SendMsg sends an answer. A caller whose SVID has ended, whose token or identity was taken away, gets no further ones.
 func (s *callStream) SendMsg(m any) error {
+	if owner := s.call.owner; owner != nil && !owner.Filter(s.ownerRequest, m) {
+		return nil
+	}
 	if s.request == nil {
 		return s.ServerStream.SendMsg(m)
 	}
@@ -273,7 +284,10 @@ func (s *callStream) again() error {
 	if err := g.allow(s.ctx, c, s.method); err != nil {
 		return err
 	}
-	_, _, err = g.allowRequest(s.ctx, c, s.method, s.request)
+	now, _, err := g.allowRequest(s.ctx, c, s.method, s.request)
+	if before := s.call.held; err == nil && now != before && (now.ownOnly || before.ownOnly) {
+		return errAccessChanged // the running handler's filter no longer matches the caller's access
+	}
 	return err
 }
 

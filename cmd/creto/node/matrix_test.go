@@ -76,7 +76,7 @@ func TestEveryMethodHasARule(t *testing.T) {
 }
 
 // Who may call what, role by role, is what the golden file says: C on the cluster, P on the spine, S on the system log, T on the
-// caller's tenant; - is a refusal everywhere. Asked of the guard that serves calls.
+// caller's tenant, own on its own data there; - is a refusal everywhere. Asked of the guard that serves calls.
 func TestRoleMatrix(t *testing.T) {
 	engine, err := roles.New()
 	if err != nil {
@@ -137,7 +137,9 @@ func TestRoleMatrix(t *testing.T) {
 			if x.letter == "P" && methods[method].on != onLog {
 				continue
 			}
-			if _, _, err := g.allowRequest(t.Context(), by, method, req(x.tenant)); err == nil {
+			if h, _, err := g.allowRequest(t.Context(), by, method, req(x.tenant)); err == nil && h.ownOnly {
+				cell += "own"
+			} else if err == nil {
 				cell += x.letter
 			}
 		}

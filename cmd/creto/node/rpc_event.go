@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -102,10 +101,14 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 		if err != nil {
 			return err
 		}
+		payload, err := mayReadPayload(ctx, snap, t, stored)
+		if err != nil {
+			return err
+		}
 		resp.Read = info
 		resp.Event, err = e.s.eventView(snap, t, stored, viewOptions{
 			// Who may see leaves and not what events say gets the rest: without the payload, its digest in the leaf is all there is.
-			payload: allows(ctx, roles.EventPayload), evidence: true, addenda: req.GetWithAddenda(),
+			payload: payload, evidence: true, addenda: req.GetWithAddenda(),
 		})
 		return err
 	})

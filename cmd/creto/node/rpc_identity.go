@@ -57,6 +57,11 @@ func (i *identityService) GetTenant(ctx context.Context, req *cretov1.GetTenantR
 		if t.Slot != ledger.SystemSlot {
 			resp.AuthorityId, resp.AuthorityKeyId = t.AuthorityID[:], t.AuthorityKey[:]
 		}
+		v, err := snap.View(t)
+		if err != nil {
+			return err
+		}
+		resp.Strict, resp.StrictTime = ledger.StrictAccess(v), t.Strict
 		return i.s.limitViews(snap, t.ID, resp)
 	})
 	if err != nil {

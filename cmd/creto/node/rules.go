@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
@@ -35,6 +36,9 @@ func Rules() ([]Rule, error) {
 					v.Roles[on] = append(v.Roles[on], role)
 				}
 			}
+		}
+		if owndata.Allows(method) || r.action == roles.EventPayload || r.action == roles.EventAddenda {
+			v.Roles[roles.Tenant] = append(v.Roles[roles.Tenant], roles.Agent)
 		}
 		out = append(out, v)
 	}

@@ -93,6 +93,7 @@ func (s *Server) register() error {
 			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second, MaxConnectionIdle: idleConnection}),
 		}
+		w.authorizeOwner = s.authorizeOwner
 		if creds != nil {
 			opts = append(opts, grpc.Creds(creds))
 		}
@@ -152,7 +153,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 			p := callerOf(ctx).principal // the guard has held it against the ledger
 			return p.ID, p.System && p.Role == spiffe.RoleSandbox
 		},
-		Payloads: func(ctx context.Context) bool { return allows(ctx, roles.EventPayload) },
+		Payloads: mayReadPayloads,
 	})
 }
 

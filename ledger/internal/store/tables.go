@@ -22,7 +22,7 @@ const (
 	tableNodes    = 0x09 // level, index, ^epoch → hash in the heads tree (pseudo slot of the heads)
 	TableEpochs   = 0x0a // → policy, entities, revocation
 	TableDirty    = 0x0b // → present while the log has grown since the last seal
-	TableTenants  = 0x0c // slot 0: slot → tenant
+	TableTenants  = 0x0c // slot 0: slot → tenant; a tenant's slot: "s" → its strict setting
 	TableTenantID = 0x0d // slot 0: tenant id → slot
 	TablePostings = 0x0f // dimension, term, first index → deltas
 	TableKeyring  = 0x10 // index, ordinal → wrapped record key

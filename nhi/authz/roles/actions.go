@@ -26,6 +26,8 @@ const (
 	ApprovalRead Action = "approval.read" // what was asked, and who decided what
 	SandboxRead  Action = "sandbox.read"  // runs; what was called, and what was stated about it, with event.payload alone
 
+	OwnData Action = "own.data" // submit events and read the caller's own records
+
 	ClusterStatus Action = "cluster.status"
 	ClusterChange Action = "cluster.change" // administrative acts on the cluster
 	ClusterBackup Action = "cluster.backup" // the whole state, of all tenants, what events say in it
@@ -39,7 +41,7 @@ const (
 func Actions() []Action {
 	return []Action{
 		Public, EventSubmit, UsageRecord, EventRead, EventPayload, EventAddenda, LedgerRead, LedgerProof, LedgerExport, IdentityRead, IdentityKey, MeterRead, MeterSplit, PolicyRead,
-		ApprovalRead, SandboxRead, ClusterStatus, ClusterChange, ClusterBackup, ClusterRenew, NodePeer, SandboxConnect,
+		ApprovalRead, SandboxRead, ClusterStatus, ClusterChange, ClusterBackup, ClusterRenew, NodePeer, SandboxConnect, OwnData,
 	}
 }
 

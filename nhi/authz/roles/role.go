@@ -30,11 +30,14 @@ const (
 	Recorder Role = 11 // a token that speaks for an agent or service
 )
 
-const maxRole = Recorder
+// Agent lets an identity of a tenant submit events and read only its own data.
+const Agent Role = 12
+
+const maxRole = Agent
 
 var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",
-	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder",
+	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder", Agent: "agent",
 }
 
 func (r Role) String() string {
@@ -46,12 +49,17 @@ func (r Role) String() string {
 
 // Parse returns the grantable role of a name.
 func Parse(name string) (Role, error) {
-	for r := Operator; r <= Auditor; r++ {
+	var grantable []string
+	for _, r := range All() {
+		if !r.OfCluster() && !r.OfTenant() {
+			continue
+		}
 		if names[r] == name {
 			return r, nil
 		}
+		grantable = append(grantable, names[r])
 	}
-	return 0, fmt.Errorf("parse role: %q is none of %s", name, strings.Join(names[Operator:Auditor+1], ", "))
+	return 0, fmt.Errorf("unknown role %q; use one of %s", name, strings.Join(grantable, ", "))
 }
 
 // All are all roles, in the order of their numbers.
@@ -66,8 +74,8 @@ func All() []Role {
 // OfCluster says whether a role can be granted to an admin, OfTenant whether it can be granted in a tenant.
 func (r Role) OfCluster() bool { return r == Operator || r == Security || r == Auditor }
 
-// OfTenant says whether a role can be granted to an identity or a read token of a tenant.
-func (r Role) OfTenant() bool { return r >= Security && r <= Auditor }
+// OfTenant says whether a role can be granted to an identity or, except for Agent, a read token of a tenant.
+func (r Role) OfTenant() bool { return r >= Security && r <= Auditor || r == Agent }
 
 // Set is a set of roles: bit r is role r. The zero value holds none.
 type Set uint32

@@ -117,3 +117,8 @@ when {
 // A token that speaks for an agent or service hands in what was used, and reads nothing.
 @id("recorder")
 permit (principal in Role::"recorder", action == Action::"usage.record", resource is Tenant);
+
+// The node maps this action to a fixed list of methods and limits each to the caller's own data.
+// Give the agent role no other action: it would apply to the whole tenant.
+@id("agent")
+permit (principal in Role::"agent", action == Action::"own.data", resource is Tenant);

@@ -83,8 +83,12 @@ type GetTenantResponse struct {
 	// Limits set by an admin, if any. A field that is 0 uses each node's configuration.
 	LimitsSet *TenantLimits `protobuf:"bytes,12,opt,name=limits_set,json=limitsSet,proto3" json:"limits_set,omitempty"`
 	// System log index of the event that set the limits.
-	LimitsIndex   uint64 `protobuf:"varint,13,opt,name=limits_index,json=limitsIndex,proto3" json:"limits_index,omitempty"`
-	LimitsTimeNs  int64  `protobuf:"varint,14,opt,name=limits_time_ns,json=limitsTimeNs,proto3" json:"limits_time_ns,omitempty"`
+	LimitsIndex  uint64 `protobuf:"varint,13,opt,name=limits_index,json=limitsIndex,proto3" json:"limits_index,omitempty"`
+	LimitsTimeNs int64  `protobuf:"varint,14,opt,name=limits_time_ns,json=limitsTimeNs,proto3" json:"limits_time_ns,omitempty"`
+	// True if the tenant has least-privilege defaults.
+	Strict bool `protobuf:"varint,15,opt,name=strict,proto3" json:"strict,omitempty"`
+	// True if the tenant refuses billable requests while time is not certified.
+	StrictTime    bool `protobuf:"varint,16,opt,name=strict_time,json=strictTime,proto3" json:"strict_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +219,20 @@ func (x *GetTenantResponse) GetLimitsTimeNs() int64 {
 		return x.LimitsTimeNs
 	}
 	return 0
+}
+
+func (x *GetTenantResponse) GetStrict() bool {
+	if x != nil {
+		return x.Strict
+	}
+	return false
+}
+
+func (x *GetTenantResponse) GetStrictTime() bool {
+	if x != nil {
+		return x.StrictTime
+	}
+	return false
 }
 
 type TenantLimits struct {
@@ -1462,7 +1480,7 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"\x17creto/v1/identity.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"3\n" +
 	"\x10GetTenantRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xe4\x03\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\x9d\x04\n" +
 	"\x11GetTenantResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\fR\x06tenant\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\rR\x04slot\x12!\n" +
@@ -1479,7 +1497,10 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"limits_set\x18\f \x01(\v2\x16.creto.v1.TenantLimitsR\tlimitsSet\x12!\n" +
 	"\flimits_index\x18\r \x01(\x04R\vlimitsIndex\x12$\n" +
-	"\x0elimits_time_ns\x18\x0e \x01(\x03R\flimitsTimeNs\"\x90\x01\n" +
+	"\x0elimits_time_ns\x18\x0e \x01(\x03R\flimitsTimeNs\x12\x16\n" +
+	"\x06strict\x18\x0f \x01(\bR\x06strict\x12\x1f\n" +
+	"\vstrict_time\x18\x10 \x01(\bR\n" +
+	"strictTime\"\x90\x01\n" +
 	"\fTenantLimits\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\x03R\x0feventsPerSecond\x12\x14\n" +
 	"\x05burst\x18\x02 \x01(\x03R\x05burst\x12(\n" +

@@ -820,11 +820,13 @@ func (x *GetSandboxResponse) GetRead() *ReadInfo {
 }
 
 type ListSandboxesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	PageSize      uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	State    string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	PageSize uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor   string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Filter by the requesting identity. Empty means all.
+	Agent         []byte `protobuf:"bytes,5,opt,name=agent,proto3" json:"agent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,6 +887,13 @@ func (x *ListSandboxesRequest) GetCursor() string {
 		return x.Cursor
 	}
 	return ""
+}
+
+func (x *ListSandboxesRequest) GetAgent() []byte {
+	if x != nil {
+		return x.Agent
+	}
+	return nil
 }
 
 type ListSandboxesResponse struct {
@@ -1020,12 +1029,13 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"timeout_ms\x18\x03 \x01(\rB\t\xbaH\x06*\x04\x18ح\x03R\ttimeoutMs\"i\n" +
 	"\x12GetSandboxResponse\x12+\n" +
 	"\asandbox\x18\x01 \x01(\v2\x11.creto.v1.SandboxR\asandbox\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9f\x01\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xbe\x01\n" +
 	"\x14ListSandboxesRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05state\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x05state\x12%\n" +
 	"\tpage_size\x18\x03 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
-	"\x06cursor\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\"\x91\x01\n" +
+	"\x06cursor\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12\x1d\n" +
+	"\x05agent\x18\x05 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\"\x91\x01\n" +
 	"\x15ListSandboxesResponse\x12/\n" +
 	"\tsandboxes\x18\x01 \x03(\v2\x11.creto.v1.SandboxR\tsandboxes\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +

@@ -1,0 +1,129 @@
+// Package owndata limits a caller with the agent role to its own data.
+//
+// The role permits no ordinary read action. It can call only the methods listed in this package,
+// so a new method stays closed until it gets a rule. A node checks [Allows], then
+// [Owner.Authorize] on the request, then [Owner.Filter] on each response.
+package owndata
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/sandbox"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
+)
+
+// maxLinks bounds how many of an identity's delegations one check examines, newest first.
+const maxLinks = 256
+
+// Owner is the identity whose data a caller may read.
+type Owner struct {
+	ID      nhi.ID
+	Link    nhi.LinkID // the delegation that the caller's token is bound to, if any
+	Account nhi.ID     // the account that the caller's token is bound to, if any
+}
+
+// State is the tenant state that a request is checked against.
+type State struct {
+	ledger.View
+	Snapshot *ledger.Snapshot
+	Now      int64 // Unix nanoseconds
+}
+
+func (o Owner) is(id []byte) bool { return bytes.Equal(id, o.ID[:]) }
+
+// owns reports whether a record of an agent and an optional account belongs to the owner.
+func (o Owner) owns(agent, account nhi.ID) bool {
+	return agent == o.ID && (o.Account.IsZero() || account.IsZero() || account == o.Account)
+}
+
+// OwnsEvent reports whether the owner may read an event in full: its own events, the reports of
+// its sandbox runs, and approval requests that it is asked to vote on.
+func (o Owner) OwnsEvent(v ledger.View, e *ledger.StoredEvent) bool {
+	if o.owns(e.Leaf.Agent, e.Leaf.Account) {
+		return true
+	}
+	if e.Leaf.Outcome.Code != verify.OutcomeAccepted {
+		return false
+	}
+	switch e.Leaf.Kind {
+	case approvalkind.Request:
+		a, ok := oversight.GetApproval(v, e.Index)
+		return ok && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
+			return approvalkind.HasID(c.Asked(len(c.Steps)-1), o.ID)
+		})
+	case sandboxkind.Report, sandboxkind.Usage:
+		ev, err := nhi.DecodeEvent(e.Payload)
+		if err != nil {
+			return false
+		}
+		if ev.Kind == sandboxkind.Report {
+			b, err := sandboxkind.DecodeReportBody(ev.Body)
+			return err == nil && o.ownsSandbox(v, b.Claim)
+		}
+		b, err := sandboxkind.DecodeUsageBody(ev.Body)
+		return err == nil && o.ownsSandbox(v, b.Claim)
+	}
+	return false
+}
+
+func (o Owner) ownsSandbox(v ledger.View, claim uint64) bool {
+	run, ok := sandbox.Get(v, claim)
+	return ok && o.owns(run.Agent, run.Account)
+}
+
+// inChain reports whether the owner issued or holds a link or one of its ancestors.
+func (o Owner) inChain(s State, link []byte) bool {
+	if len(link) != len(nhi.LinkID{}) {
+		return false
+	}
+	records, err := registry.Walk(ledger.RegistryView(s.View), nhi.LinkID(link), s.NextIndex())
+	return err == nil && slices.ContainsFunc(records, func(r *registry.LinkRecord) bool {
+		return r.Link.Issuer == o.ID || r.Link.Subject == o.ID
+	})
+}
+
+// hasAuthority reports whether the owner acts without a delegation, as humans and services can,
+// or holds a valid one that satisfies grants.
+func (o Owner) hasAuthority(s State, grants func(*registry.Chain) bool) bool {
+	rv := ledger.RegistryView(s.View)
+	links := []nhi.LinkID{o.Link}
+	if o.Link.IsZero() {
+		who, err := registry.ResolveIdentity(rv, o.ID, s.NextIndex())
+		if err != nil {
+			return false
+		}
+		if who.Type == registry.Human || who.Type == registry.Service {
+			return true
+		}
+		links = registry.NewestLinksTo(rv, o.ID, maxLinks)
+	}
+	return slices.ContainsFunc(links, func(id nhi.LinkID) bool {
+		chain, err := registry.ResolveChain(rv, id, s.NextIndex())
+		return err == nil && chain.Live(s.Now) == nil && grants(chain)
+	})
+}
+
+func (o Owner) mayUseAccount(s State, account nhi.ID) bool {
+	return (o.Account.IsZero() || account == o.Account) &&
+		o.hasAuthority(s, func(c *registry.Chain) bool { return c.CoversAccount(account, meter.Tree{View: s.View}) })
+}
+
+func (o Owner) mayDelegate(s State) bool {
+	return o.hasAuthority(s, func(c *registry.Chain) bool { return c.Links[len(c.Links)-1].Redelegate })
+}
+
+// idOf returns the zero ID for an absent or malformed field.
+func idOf(b []byte) nhi.ID {
+	if len(b) != len(nhi.ID{}) {
+		return nhi.ID{}
+	}
+	return nhi.ID(b)
+}

@@ -1,0 +1,171 @@
+package owndata
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// A rule reports whether a request concerns only the owner's data. It may narrow the request.
+type rule func(o Owner, s State, req any) (bool, error)
+
+// rules lists every method that the agent role can call. A nil rule means that the method returns
+// no identity's data.
+var rules = map[string]rule{
+	cretov1.EventService_Submit_FullMethodName:          nil, // signatures authorize the events
+	cretov1.IdentityService_GetTenant_FullMethodName:    nil,
+	cretov1.LedgerService_GetHeads_FullMethodName:       nil,
+	cretov1.LedgerService_GetConsistency_FullMethodName: nil,
+
+	cretov1.EventService_GetEvent_FullMethodName:   Owner.getEvent,
+	cretov1.LedgerService_GetProof_FullMethodName:  Owner.getEvent,
+	cretov1.EventService_ListEvents_FullMethodName: typed(Owner.listEvents),
+	cretov1.EventService_TailEvents_FullMethodName: typed(Owner.tailEvents),
+
+	cretov1.IdentityService_GetIdentity_FullMethodName:  typed(Owner.getIdentity),
+	cretov1.IdentityService_GetKey_FullMethodName:       typed(Owner.getKey),
+	cretov1.IdentityService_GetChain_FullMethodName:     typed(Owner.getChain),
+	cretov1.IdentityService_GetAuthority_FullMethodName: typed(Owner.getAuthority),
+
+	cretov1.MeterService_GetQuota_FullMethodName:     typed(Owner.getQuota),
+	cretov1.MeterService_QueryUsage_FullMethodName:   typed(Owner.queryUsage),
+	cretov1.MeterService_StreamUsage_FullMethodName:  typed(Owner.queryUsage),
+	cretov1.MeterService_GetLease_FullMethodName:     typed(Owner.getLease),
+	cretov1.WatchService_WatchRecalls_FullMethodName: typed(Owner.watchRecalls),
+
+	cretov1.OversightService_GetApproval_FullMethodName:   typed(Owner.getApproval),
+	cretov1.OversightService_AwaitApproval_FullMethodName: typed(Owner.getApproval),
+	cretov1.OversightService_ListApprovals_FullMethodName: typed(Owner.listApprovals),
+
+	cretov1.SandboxService_GetSandbox_FullMethodName:    typed(Owner.getSandbox),
+	cretov1.SandboxService_AwaitSandbox_FullMethodName:  typed(Owner.getSandbox),
+	cretov1.SandboxService_ListSandboxes_FullMethodName: typed(Owner.listSandboxes),
+}
+
+// Allows reports whether the agent role can call a gRPC method at all.
+func Allows(method string) bool {
+	_, ok := rules[method]
+	return ok
+}
+
+// Unrestricted reports whether the agent role can call a method without [Owner.Authorize].
+func Unrestricted(method string) bool { return Allows(method) && rules[method] == nil }
+
+// Authorize reports whether the owner may make a request, and narrows list and query requests to
+// the owner in place. A missing record and another identity's record both yield false.
+func (o Owner) Authorize(s State, method string, req any) (bool, error) {
+	if check := rules[method]; check != nil && !o.ID.IsZero() {
+		return check(o, s, req)
+	}
+	return Unrestricted(method), nil
+}
+
+func typed[R any](check func(Owner, State, R) bool) rule {
+	return func(o Owner, s State, req any) (bool, error) {
+		r, ok := req.(R)
+		return ok && check(o, s, r), nil
+	}
+}
+
+// narrow sets an empty filter field to id and reports whether the field now selects id.
+func narrow(field *[]byte, id nhi.ID) bool {
+	if len(*field) == 0 {
+		*field = id[:]
+	}
+	return bytes.Equal(*field, id[:])
+}
+
+func (o Owner) getEvent(s State, req any) (bool, error) {
+	r, ok := req.(interface{ GetIndex() uint64 })
+	if !ok || r.GetIndex() >= s.NextIndex() {
+		return false, nil
+	}
+	e, err := s.Snapshot.Event(s.Tenant().Slot, r.GetIndex())
+	if errors.Is(err, ledger.ErrNotFound) && !errors.Is(err, ledger.ErrPruned) {
+		return false, nil
+	}
+	return err == nil && o.OwnsEvent(s.View, e), err
+}
+
+func (o Owner) listEvents(_ State, r *cretov1.ListEventsRequest) bool {
+	if r.Filter == nil {
+		r.Filter = new(cretov1.EventFilter)
+	}
+	return narrow(&r.Filter.Agent, o.ID)
+}
+
+func (o Owner) tailEvents(_ State, r *cretov1.TailEventsRequest) bool {
+	if r.Filter == nil {
+		r.Filter = new(cretov1.EventFilter)
+	}
+	return narrow(&r.Filter.Agent, o.ID)
+}
+
+// getIdentity lets a delegator look up the key ID that a new link must name.
+func (o Owner) getIdentity(s State, r *cretov1.GetIdentityRequest) bool {
+	return o.is(r.GetId()) || o.mayDelegate(s)
+}
+
+func (o Owner) getKey(s State, r *cretov1.GetKeyRequest) bool {
+	if len(r.GetKeyId()) != len(nhi.KeyID{}) {
+		return false
+	}
+	key, err := registry.ResolveKey(ledger.RegistryView(s.View), nhi.KeyID(r.GetKeyId()), s.NextIndex())
+	return err == nil && key.Owner == o.ID
+}
+
+func (o Owner) getChain(s State, r *cretov1.GetChainRequest) bool { return o.inChain(s, r.GetLinkId()) }
+
+// getAuthority leaves the accounts alone: an enforcer needs the ancestors of any account that it
+// is asked about, or a policy that forbids an ancestor would not match.
+func (o Owner) getAuthority(s State, r *cretov1.GetAuthorityRequest) bool {
+	return o.is(r.GetIdentity()) && (len(r.GetLinkId()) == 0 || o.inChain(s, r.GetLinkId()))
+}
+
+func (o Owner) getQuota(s State, r *cretov1.GetQuotaRequest) bool {
+	if len(r.GetLinkId()) > 0 {
+		if !o.inChain(s, r.GetLinkId()) {
+			return false
+		}
+		// Try the named link first, which may be older than the newest maxLinks.
+		named := Owner{ID: o.ID, Link: nhi.LinkID(r.GetLinkId()), Account: o.Account}
+		if o.Link.IsZero() && named.mayUseAccount(s, idOf(r.GetAccount())) {
+			return true
+		}
+	}
+	return o.mayUseAccount(s, idOf(r.GetAccount()))
+}
+
+func (o Owner) queryUsage(_ State, r *cretov1.QueryUsageRequest) bool {
+	return narrow(&r.Agent, o.ID) && (o.Account.IsZero() || narrow(&r.Account, o.Account))
+}
+
+func (o Owner) getLease(s State, r *cretov1.GetLeaseRequest) bool {
+	lease, ok := meter.LookupLease(s.View, r.GetLeaseId())
+	return ok && o.owns(lease.Holder, lease.Account)
+}
+
+func (o Owner) watchRecalls(_ State, r *cretov1.WatchRecallsRequest) bool { return o.is(r.GetHolder()) }
+
+func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
+	a, ok := oversight.GetApproval(s.View, r.GetRequestId())
+	return ok && o.owns(a.Agent, a.Account)
+}
+
+func (o Owner) listApprovals(_ State, r *cretov1.ListApprovalsRequest) bool {
+	return narrow(&r.Agent, o.ID)
+}
+
+func (o Owner) getSandbox(s State, r *cretov1.GetSandboxRequest) bool {
+	return o.ownsSandbox(s.View, r.GetClaim())
+}
+
+func (o Owner) listSandboxes(_ State, r *cretov1.ListSandboxesRequest) bool {
+	return narrow(&r.Agent, o.ID)
+}

@@ -1,0 +1,63 @@
+package owndata
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Filter removes, in place, the parts of a response that an authorized request cannot exclude. It
+// returns false if a stream must skip the whole message.
+func (o Owner) Filter(req, resp any) bool {
+	switch r := resp.(type) {
+	case *cretov1.EventView:
+		return !o.hidesEvent(r)
+	case *cretov1.ListEventsResponse:
+		r.Events = slices.DeleteFunc(r.Events, o.hidesEvent)
+	case *cretov1.ListApprovalsResponse:
+		r.Approvals = keepOwned(o, r.Approvals)
+	case *cretov1.ListSandboxesResponse:
+		r.Sandboxes = keepOwned(o, r.Sandboxes)
+	case *cretov1.GetIdentityResponse:
+		if id := r.GetIdentity(); !o.is(id.GetId()) {
+			r.Identity = &cretov1.Identity{Id: id.GetId(), Type: id.GetType(), Status: id.GetStatus(), KeyId: id.GetKeyId()}
+		}
+	case *cretov1.GetQuotaResponse:
+		asked, _ := req.(*cretov1.GetQuotaRequest)
+		for _, c := range r.Counters {
+			o.redactCounter(c, asked.GetAccount())
+		}
+	}
+	return true
+}
+
+func (o Owner) hidesEvent(e *cretov1.EventView) bool {
+	leaf, err := verify.DecodeLeaf(e.GetLeaf())
+	return err != nil || !o.owns(leaf.Agent, leaf.Account)
+}
+
+type record interface {
+	GetAgent() []byte
+	GetAccount() []byte
+}
+
+func keepOwned[R record](o Owner, list []R) []R {
+	return slices.DeleteFunc(list, func(r R) bool { return !o.owns(idOf(r.GetAgent()), idOf(r.GetAccount())) })
+}
+
+// redactCounter keeps the totals of a shared quota and removes what it says about others.
+func (o Owner) redactCounter(c *cretov1.Counter, account []byte) {
+	c.Shares = slices.DeleteFunc(c.Shares, func(s *cretov1.Share) bool { return !bytes.Equal(s.GetAccount(), account) })
+	for i, r := range c.Raises {
+		if !o.is(r.GetWho()) {
+			c.Raises[i] = &cretov1.Raise{By: r.GetBy(), UntilNs: r.GetUntilNs()}
+		}
+	}
+	for _, credit := range c.Credits {
+		if !o.is(credit.GetWho()) {
+			credit.Who = nil
+		}
+	}
+}
