@@ -1,6 +1,7 @@
 package creto
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -217,7 +218,9 @@ func (k *checker) check(ctx context.Context, batch []*kept) (pending int, err er
 		}
 		if len(ready) > maxSingle {
 			err = k.export(ctx, t, ready)
-		} else {
+		}
+		// Roles such as agent and developer can fetch proofs but cannot export the log.
+		if len(ready) <= maxSingle || status.Code(err) == codes.PermissionDenied {
 			err = k.single(ctx, t, ready)
 		}
 		if err != nil {
@@ -377,8 +380,13 @@ func (k *checker) export(ctx context.Context, tenant nhi.ID, list []*kept) error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	file, err := k.client.Export(ctx, &cretov1.ExportRequest{Tenant: tenant[:], FromTimeNs: from, ToTimeNs: to + 1}, nil)
+	stream, err := k.client.Export(ctx, &cretov1.ExportRequest{Tenant: tenant[:], FromTimeNs: from, ToTimeNs: to + 1}, nil)
 	if err != nil {
+		return err
+	}
+	// A denial arrives with the first read. The verifier would report it as a malformed file.
+	file := bufio.NewReader(stream)
+	if _, err := file.Peek(1); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	next := 0
