@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // The tests of this file reproduce five hazards of the Raft library, v1.8.0, with its own stores and transports, and run the
@@ -406,6 +408,7 @@ func (c *committedStore) GetCommitIndex() (uint64, error) { return c.index, nil 
 // Hazard d: with RestoreCommittedLogs the library hands more than 128 batches to a state machine whose goroutine it has not
 // started yet, and never returns.
 func TestHazardRestoreCommittedLogs(t *testing.T) {
+	lane.Integration(t)
 	long := func(n int) []*raft.Log {
 		entries := stale(5)
 		for i := uint64(6); i <= uint64(n); i++ {

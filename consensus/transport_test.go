@@ -216,6 +216,7 @@ func FuzzHistory(f *testing.F) {
 
 // FuzzPeerPort throws bytes at the listener of a running node.
 func FuzzPeerPort(f *testing.F) {
+	lane.Integration(f)
 	c := &cluster{t: f, members: make(map[string]*member)}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/test/clitest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestMain lets scripts run this test binary as creto. A binary with the race detector takes so long to start that it would
@@ -47,6 +48,8 @@ func buildPlain(t *testing.T) string {
 
 // TestScripts runs the transcripts of testdata against one development cluster, which is started by the first that needs it.
 func TestScripts(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "python3")
 	cluster := new(devCluster)
 	t.Cleanup(cluster.close)
 	bin := ""

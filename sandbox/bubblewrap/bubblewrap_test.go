@@ -34,6 +34,8 @@ func TestBackend(t *testing.T) {
 }
 
 func TestBackendWithoutControlGroups(t *testing.T) {
+	lane.System(t)
+	lane.Race(t)
 	backendtest.Suite(t, New(Config{NoCgroup: true}), false)
 }
 

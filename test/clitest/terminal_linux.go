@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // NewTerminal returns both ends of a pseudo-terminal: the one that a person sits at, and the program's.
@@ -13,10 +15,7 @@ func NewTerminal(t *testing.T) (person, program *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("no pseudo-terminal: %v", err)
-		}
-		t.Skipf("no pseudo-terminal: %v", err)
+		lane.Missing(t, "no pseudo-terminal: %v", err)
 	}
 	t.Cleanup(func() { person.Close() })
 	fd := int(person.Fd())

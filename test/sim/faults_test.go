@@ -45,22 +45,70 @@ func TestFault01Kills(t *testing.T) {
 	only(t, "F1", false)
 }
 
-func TestFault02PowerFailures(t *testing.T)       { only(t, "F2", false) }
-func TestFault03TornWrites(t *testing.T)          { only(t, "F3", false) }
-func TestFault04DiskErrors(t *testing.T)          { only(t, "F4", false) }
-func TestFault05NoSpace(t *testing.T)             { only(t, "F5", false) }
-func TestFault06Stalls(t *testing.T)              { only(t, "F6", false) }
-func TestFault07Rot(t *testing.T)                 { only(t, "F7", false, "F1") }
-func TestFault09Partitions(t *testing.T)          { only(t, "F9", false) }
-func TestFault10Messages(t *testing.T)            { only(t, "F10", false) }
-func TestFault12ClocksInVirtualTime(t *testing.T) { only(t, "F12", true) }
-func TestFault14Replacements(t *testing.T)        { only(t, "F14", false, "F1", "F9") }
-func TestFault15TransferStorm(t *testing.T)       { only(t, "F15", false) }
-func TestFault22PowerAtAFlush(t *testing.T)       { only(t, "F22", false) }
+func TestFault02PowerFailures(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F2", false)
+}
+
+func TestFault03TornWrites(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F3", false)
+}
+
+func TestFault04DiskErrors(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F4", false)
+}
+
+func TestFault05NoSpace(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F5", false)
+}
+
+func TestFault06Stalls(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F6", false)
+}
+
+func TestFault07Rot(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F7", false, "F1")
+}
+
+func TestFault09Partitions(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F9", false)
+}
+
+func TestFault10Messages(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F10", false)
+}
+
+func TestFault12ClocksInVirtualTime(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F12", true)
+}
+
+func TestFault14Replacements(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F14", false, "F1", "F9")
+}
+
+func TestFault15TransferStorm(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F15", false)
+}
+
+func TestFault22PowerAtAFlush(t *testing.T) {
+	lane.Volume(t)
+	only(t, "F22", false)
+}
 
 // The power of all nodes fails, and nothing of what was not synced stays; again and again, in the middle of writes. What was
 // acknowledged is there, and the published heads are those of before.
 func TestRaft02PowerOfAll(t *testing.T) {
+	lane.Volume(t)
 	o := Run(t, Options{Seed: 2, Think: 100 * time.Millisecond, Script: func(w *World) {
 		for range 2 + rowSeeds {
 			w.pass(time.Second + w.upTo(2*time.Second))

@@ -187,6 +187,7 @@ func firstReplyError(ctx context.Context, cc *grpc.ClientConn, method string, re
 // Every RPC is public, denied to the agent role, or limited to the agent's own data. A method that
 // is opened to the role fails here until requestsFor covers it.
 func TestAgentRoleOnEveryRPC(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	own, foreign := s.requestsFor(s.me), s.requestsFor(s.other)
 	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true}
@@ -226,6 +227,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 }
 
 func TestAgentRoleNarrowsLists(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	ctx, tenant, cc := t.Context(), s.Tenant[:], s.me.client
 	approvals, err := cretov1.NewOversightServiceClient(cc).ListApprovals(ctx, &cretov1.ListApprovalsRequest{Tenant: tenant, PageSize: 1})
@@ -273,6 +275,7 @@ func TestAgentRoleNarrowsLists(t *testing.T) {
 }
 
 func TestAgentRoleOverHTTP(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	listeners := s.Servers()[0].listeners
 	api := "http://" + listeners.API.Addr().String()
@@ -306,6 +309,7 @@ func TestAgentRoleOverHTTP(t *testing.T) {
 }
 
 func TestAgentRoleFollowsChanges(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	ctx, tenant := t.Context(), s.Tenant[:]
 	svid, token := s.dialMember(registry.Agent, s.me.id), s.dial(0, s.me.token, false)
@@ -345,6 +349,7 @@ func TestAgentRoleFollowsChanges(t *testing.T) {
 }
 
 func TestAgentRoleReadsRelatedEvents(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	for _, c := range []struct {
 		human nhi.ID
@@ -377,6 +382,7 @@ func TestAgentRoleReadsRelatedEvents(t *testing.T) {
 
 // The SDK normally checks many receipts with one export, which the agent role cannot request.
 func TestAgentRoleChecksReceipts(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	body := meterkind.UsageBody{Quantities: quantities("tokens", 1)}
 	for range 20 {

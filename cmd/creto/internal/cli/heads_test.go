@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // rolledCluster is a cluster of one node whose disk can be put back.
@@ -110,6 +111,7 @@ func copyFolder(t *testing.T, from, to string) {
 // TestCommandsNoticeARollback shows that commands refuse a cluster whose disk was put back since the last command, as long as it lacks what
 // it had published and after it has gone on another way, with evidence that `creto verify` confirms; and that looking at it is possible.
 func TestCommandsNoticeARollback(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	r := &rolledCluster{t: t, dir: dir, env: map[string]string{
 		"CRETO_READY": filepath.Join(dir, "ready.json"), "CRETO_HEADS": filepath.Join(dir, "heads"), "CRETO_TIMEOUT": (time.Minute).String(),
@@ -174,6 +176,7 @@ func TestCommandsNoticeARollback(t *testing.T) {
 // TestCommandsNoticeADamagedHead shows that a damaged file of what is remembered about a cluster that was put back is an error that says so,
 // instead of the end of the check, and that commands refuse a cluster whose log key is not the one that it had when it was first seen.
 func TestCommandsNoticeADamagedHead(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	r := &rolledCluster{t: t, dir: dir, env: map[string]string{
 		"CRETO_READY": filepath.Join(dir, "ready.json"), "CRETO_HEADS": filepath.Join(dir, "heads"), "CRETO_TIMEOUT": (time.Minute).String(),

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // leaves are all commands that do something, by their path below creto.
@@ -90,6 +91,7 @@ func TestEveryCommand(t *testing.T) {
 
 // Against a cluster that has ended, every command that asks it says so: exit code 6, and what to do.
 func TestStoppedCluster(t *testing.T) {
+	lane.Integration(t)
 	dir := t.TempDir()
 	d, err := node.StartDev(t.Context(), node.DevConfig{Dir: filepath.Join(dir, "data"), Nodes: 1, Version: "test"})
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // honestWitness cosigns a log's checkpoints as c2sp.org/tlog-witness says: each if it extends the one before.
@@ -115,6 +116,7 @@ func (w *honestWitness) cosign(body []byte) (signedLine, int, error) {
 // pass under such a file with the witness's line and not without it, an export with the node's audit as far as it goes and not without
 // it, for this program and for the one in Python.
 func TestTrustWitnessedAndAudited(t *testing.T) {
+	lane.E2E(t)
 	w, url := newHonestWitness(t)
 	dir := t.TempDir()
 	policy := filepath.Join(dir, "witnesses.txt")
@@ -157,10 +159,7 @@ func TestTrustWitnessedAndAudited(t *testing.T) {
 	both := func(want int, args ...string) {
 		t.Helper()
 		run(want, append([]string{"verify"}, args...)...)
-		python, err := exec.LookPath("python3")
-		if err != nil {
-			return // sdk/go: TestHeadsBetweenRuns skips, or fails in CI
-		}
+		python := lane.Program(t, "python3")
 		cmd := exec.CommandContext(t.Context(), python, append([]string{"-m", "creto_verify"}, args...)...)
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+module)
 		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func notifySocket(t *testing.T) (string, *net.UnixConn) {
@@ -13,7 +15,7 @@ func notifySocket(t *testing.T) (string, *net.UnixConn) {
 	name := filepath.Join(t.TempDir(), "n")
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name, Net: "unixgram"})
 	if err != nil {
-		t.Skipf("no datagram sockets here: %v", err)
+		lane.Missing(t, "no datagram sockets here: %v", err)
 	}
 	t.Cleanup(func() { c.Close() })
 	return name, c

@@ -5,13 +5,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // What root does in a directory of somebody else's is theirs, and root is root again afterwards.
 func TestAsOwner(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("for root only")
-	}
+	lane.System(t)
+	lane.Root(t)
 	dir, err := os.MkdirTemp("", "creto-owner-") // t.TempDir lies in a directory that only root may enter
 	if err != nil {
 		t.Fatal(err)
