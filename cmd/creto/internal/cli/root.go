@@ -62,7 +62,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	}
 	env.Infof("creto: %s", f.Text())
 	for _, h := range f.Hints {
-		env.Infof("  hint: %s", h)
+		env.Infof("  hint: %s", env.LabelAccounts(h))
 	}
 	return f.Code
 }
@@ -86,8 +86,7 @@ Exit codes: ` + cmdenv.ExitSummary(),
 		Args:          cmdenv.NoArgs,
 		RunE:          func(c *cobra.Command, _ []string) error { return c.Help() },
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
-			env.Command = c.CommandPath()
-			return env.Settings.Resolve(c, env.Getenv)
+			return env.Prepare(c)
 		},
 	}
 	root.CompletionOptions.DisableDefaultCmd = true

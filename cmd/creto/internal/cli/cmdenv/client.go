@@ -47,6 +47,7 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	if err != nil {
 		return nil, LocalError(err)
 	}
+	env.connected.Store(true)
 	return c, nil
 }
 

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"golang.org/x/term"
+
+	"github.com/creto-systems/creto/internal/names"
 )
 
 // Env is one run of the program: everything it may touch is here, so that a test can run it whole.
@@ -21,14 +24,18 @@ type Env struct {
 	Command     string // the path of the command that runs
 	headChecked bool
 	NoHelp      error // help was asked for about a command that does not exist
+
+	connected atomic.Bool // the command has dialed the cluster
+	names     nameCache
+	labels    func(names.Kind) *names.Directory
 }
 
-// Infof writes one line of talk.
+// Infof writes one line to stderr.
 func (env *Env) Infof(format string, args ...any) {
 	fmt.Fprintln(env.Err, Visible(fmt.Sprintf(format, args...)))
 }
 
-// IsTerminal reports whether w is one.
+// IsTerminal reports whether w is a terminal.
 func IsTerminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger/verify"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -242,6 +243,8 @@ func Explain(err error) *Failure {
 		return f
 	}
 	switch {
+	case errors.Is(err, names.ErrUnsigned):
+		f.Code = ExitSignature
 	case errors.Is(err, context.Canceled):
 		f.Err = errors.New("interrupted")
 	case errors.Is(err, context.DeadlineExceeded):

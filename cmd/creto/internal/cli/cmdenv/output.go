@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/internal/names"
 )
 
 // formats are the values of -o.
@@ -57,7 +59,8 @@ type Identified interface{ QuietID() string }
 
 // PrintObject prints one value: a table is "name  value" lines, one for each field.
 //
-// Names come from the json tags; a field tagged table:"-" is left out of tables.
+// Names come from the json tags; a field tagged table:"-" is left out of tables. In a field
+// tagged table:"account", "identity" or "customer", tables show names instead of IDs.
 func (env *Env) PrintObject(v Identified) error {
 	if env.Settings.Quiet {
 		_, err := fmt.Fprintln(env.Stdout(), v.QuietID())
@@ -73,7 +76,7 @@ func (env *Env) PrintObject(v Identified) error {
 	}
 	w := tabwriter.NewWriter(env.Stdout(), 0, 0, 2, ' ', 0)
 	for _, f := range fields(reflect.TypeOf(v)) {
-		text := f.text(v)
+		text := f.text(env, v)
 		if text == "" {
 			continue
 		}
@@ -134,7 +137,7 @@ func (s *Stream[T]) row(v T) error {
 	fs := fields(reflect.TypeOf(v))
 	cells := make([]string, len(fs))
 	for i, f := range fs {
-		cells[i] = strings.ReplaceAll(f.text(v), "\n", " ")
+		cells[i] = strings.ReplaceAll(f.text(s.env, v), "\n", " ")
 		if cells[i] == "" {
 			cells[i] = "-"
 		}
@@ -197,16 +200,25 @@ func (s *Stream[T]) Close() error {
 type field struct {
 	name  string
 	index []int
-	omit  bool // a zero value is left out of JSON, so tables show nothing for it
+	omit  bool       // a zero value is left out of JSON, so tables show nothing for it
+	kind  names.Kind // of the IDs in the field, if any
 }
 
 // text is the field of a value in a table.
-func (f field) text(v any) string {
+func (f field) text(env *Env, v any) string {
 	x := reflect.Indirect(reflect.ValueOf(v)).FieldByIndex(f.index)
 	if f.omit && x.IsZero() {
 		return ""
 	}
-	return short(cell(x))
+	return short(f.cell(env, x))
+}
+
+// cell is the text of the field's value x, with IDs replaced by names if the field is tagged.
+func (f field) cell(env *Env, x reflect.Value) string {
+	if f.kind == "" {
+		return cell(env, x)
+	}
+	return env.Label(f.kind, cell(env, x))
 }
 
 // maxCell bounds one line of a cell, in characters: keys and signatures are for JSON.
@@ -232,7 +244,7 @@ func fields(t reflect.Type) []field {
 		f := t.Field(i)
 		if f.Anonymous {
 			for _, g := range fields(f.Type) {
-				out = append(out, field{g.name, append([]int{i}, g.index...), g.omit})
+				out = append(out, field{g.name, append([]int{i}, g.index...), g.omit, g.kind})
 			}
 			continue
 		}
@@ -240,13 +252,13 @@ func fields(t reflect.Type) []field {
 		if name == "" || name == "-" || f.Tag.Get("table") == "-" {
 			continue
 		}
-		out = append(out, field{name, []int{i}, strings.Contains(options, "omit")})
+		out = append(out, field{name, []int{i}, strings.Contains(options, "omit"), names.Kind(f.Tag.Get("table"))})
 	}
 	return out
 }
 
 // cell is the text of one value in a table.
-func cell(v reflect.Value) string {
+func cell(env *Env, v reflect.Value) string {
 	if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 		return ""
 	}
@@ -255,14 +267,14 @@ func cell(v reflect.Value) string {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return cell(v.Elem())
+		return cell(env, v.Elem())
 	case reflect.Slice:
 		if v.Len() == 0 {
 			return ""
 		}
 		parts := make([]string, v.Len())
 		for i := range parts {
-			parts[i] = cell(v.Index(i))
+			parts[i] = cell(env, v.Index(i))
 		}
 		sep := ", "
 		if v.Type().Elem().Kind() == reflect.Struct {
@@ -271,11 +283,11 @@ func cell(v reflect.Value) string {
 		return strings.Join(parts, sep)
 	case reflect.Map:
 		if v.Type().Elem().Kind() == reflect.Interface { // a body or a detail
-			return mapCell(v)
+			return mapCell(env, v)
 		}
 		var parts []string
 		for _, k := range v.MapKeys() {
-			parts = append(parts, cell(k)+"="+cell(v.MapIndex(k)))
+			parts = append(parts, cell(env, k)+"="+cell(env, v.MapIndex(k)))
 		}
 		sort.Strings(parts)
 		return strings.Join(parts, " ")
@@ -286,22 +298,22 @@ func cell(v reflect.Value) string {
 			if f.omit && x.IsZero() {
 				continue
 			}
-			if s := cell(x); s != "" {
+			if s := f.cell(env, x); s != "" {
 				parts = append(parts, f.name+"="+s)
 			}
 		}
 		return strings.Join(parts, " ")
 	case reflect.Interface:
-		return cell(v.Elem())
+		return cell(env, v.Elem())
 	}
 	return fmt.Sprint(v.Interface())
 }
 
 // mapCell shows a decoded body: one line for each key.
-func mapCell(v reflect.Value) string {
+func mapCell(env *Env, v reflect.Value) string {
 	var parts []string
 	for _, k := range v.MapKeys() {
-		parts = append(parts, cell(k)+": "+cell(v.MapIndex(k)))
+		parts = append(parts, cell(env, k)+": "+cell(env, v.MapIndex(k)))
 	}
 	sort.Strings(parts)
 	return strings.Join(parts, "\n")

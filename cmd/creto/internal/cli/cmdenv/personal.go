@@ -2,44 +2,26 @@ package cmdenv
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// Personal is what the ledger keeps of a customer or an external id beside the log, sealed and erasable.
-type Personal struct {
-	Name        string   `json:"name,omitempty"`
-	Email       string   `json:"email,omitempty"`
-	Address     string   `json:"address,omitempty"`
-	TaxID       string   `json:"tax_id,omitempty"`
-	ExternalIDs []string `json:"external_ids,omitempty"`
-
-	Erased bool `json:"-"` // there was something, and it is gone
-}
+// Personal is the erasable personal data stored with an event.
+type Personal = names.Personal
 
 // NameAddendum is the addendum that holds what somebody or something is called. It can be erased.
 func NameAddendum(name string) []creto.EventOption { return (&Personal{Name: name}).Addendum() }
-
-func (p *Personal) Addendum() []creto.EventOption {
-	b, err := json.Marshal(p)
-	if err != nil || string(b) == "{}" {
-		return nil // strings always have an encoding
-	}
-	return []creto.EventOption{creto.WithAddendum(b)}
-}
 
 // PersonalOf fetches what was kept beside a leaf, if it still is there and the caller may see it. It is held against the digests that
 // the event's signer signed.
@@ -67,31 +49,8 @@ func RefuseToDrop(ctx context.Context, cl *creto.Client, tenant []byte, index ui
 	}
 }
 
-// FetchPersonal fetches what stands beside a leaf whose event names an id; nothing, if it is about somebody else.
-func FetchPersonal(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, id []byte) (p Personal, err error) {
-	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithAddenda: true})
-	if err != nil {
-		return p, err
-	}
-	ev, err := nhi.DecodeEvent(r.GetEvent().GetPayload())
-	if err != nil {
-		return p, fmt.Errorf("read leaf %d: %w", index, err)
-	}
-	if !bytes.Contains(ev.Body, id) {
-		return p, nil
-	}
-	for _, a := range r.GetEvent().GetAddenda() {
-		ad := nhi.Addendum{Data: a.GetData()}
-		if copy(ad.Salt[:], a.GetSalt()); !slices.Contains(ev.Addenda, nhi.AddendumDigest(ad)) {
-			return p, &Failure{Code: ExitSignature, Err: fmt.Errorf("leaf %d: the server shows an addendum that nobody has signed", index)}
-		}
-		if json.Unmarshal(ad.Data, &p) == nil {
-			return p, nil
-		}
-	}
-	p.Erased = len(ev.Addenda) > 0
-	return p, nil
-}
+// FetchPersonal is names.Fetch.
+var FetchPersonal = names.Fetch
 
 // WithNames writes into rows what each is called: what stands beside the leaf that at returns. Where the caller may not see it, it stays empty.
 func WithNames[T Identified](ctx context.Context, env *Env, cl *creto.Client, tenant []byte, rows []T, at func(*T) (leaf Count, into *string)) error {
@@ -129,20 +88,6 @@ func WithPersonal[T Identified](ctx context.Context, env *Env, cl *creto.Client,
 	return nil
 }
 
-// Complete takes over from have what p leaves out, and returns the names of the fields in which it says something else.
-func (p *Personal) Complete(have Personal) (differ []string) {
-	for _, f := range []struct {
-		name string
-		want *string
-		have string
-	}{{"name", &p.Name, have.Name}, {"email", &p.Email, have.Email}, {"address", &p.Address, have.Address}, {"tax_id", &p.TaxID, have.TaxID}} {
-		if *f.want = cmp.Or(*f.want, f.have); *f.want != f.have {
-			differ = append(differ, f.name)
-		}
-	}
-	return differ
-}
-
 // ExternalDigests returns what the ledger knows external ids by, in order, beside those it has already.
 func ExternalDigests(tenant nhi.ID, texts []string, known ...nhi.Digest) []nhi.Digest {
 	for _, t := range texts {
@@ -150,9 +95,4 @@ func ExternalDigests(tenant nhi.ID, texts []string, known ...nhi.Digest) []nhi.D
 	}
 	slices.SortFunc(known, func(a, b nhi.Digest) int { return bytes.Compare(a[:], b[:]) })
 	return slices.Compact(known)
-}
-
-// Buyer is what an invoice says about who is billed, a line for each.
-func (p *Personal) Buyer() string {
-	return strings.Join(slices.DeleteFunc([]string{p.Name, p.Address, p.TaxID}, func(s string) bool { return s == "" }), "\n")
 }

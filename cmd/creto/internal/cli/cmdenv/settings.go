@@ -87,7 +87,10 @@ var SettingTable = []Setting{
 	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, usage: "key file of the tenant's authority, which signs its commands unless as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
 	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, usage: "key file of an admin, who signs an admin's commands unless as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
 	{Name: "link", Env: "CRETO_LINK", usage: "delegation chain to act under, by its last link's id", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
-	{Name: "account", Env: "CRETO_ACCOUNT", usage: "account that events are charged to", set: func(s *Settings, v string) (err error) { s.Account, err = nhi.ParseID(v); return err }},
+	{Name: "account", Env: "CRETO_ACCOUNT", usage: "account to charge: name, path or id", set: func(s *Settings, v string) error {
+		s.Account, _ = nhi.ParseID(v) // Prepare resolves a name
+		return nil
+	}},
 	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
 	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, usage: "folder where the newest head of each cluster is remembered between commands, or off (default creto/heads in the user's configuration folder)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
 	{Name: "output", Env: "CRETO_OUTPUT", short: "o", usage: "form of the output: " + strings.Join(formats, ", "), def: "table", set: func(s *Settings, v string) error {

@@ -1,0 +1,94 @@
+package names
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// MaxEntries is the largest number of objects of one kind among which names are looked up.
+const MaxEntries = 20_000
+
+const (
+	pageSize      = 1000
+	parallelReads = 16
+)
+
+// ErrTooMany reports that a tenant has too many objects of a kind to read all their names.
+var ErrTooMany = errors.New("too many entries to look up by name")
+
+// Load reads the names of one kind, with one request per object. It returns ErrTooMany, before
+// reading any name, if there are more than limit objects.
+func Load(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, limit int) (*Directory, error) {
+	var entries []Entry
+	for cursor := ""; ; {
+		page, next, err := listPage(ctx, conn, tenant[:], kind, cursor)
+		if err != nil {
+			return nil, err
+		}
+		if entries = append(entries, page...); len(entries) > limit {
+			return nil, fmt.Errorf("%w: at most %d", ErrTooMany, limit)
+		}
+		if next == "" || next == cursor {
+			break
+		}
+		cursor = next
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelReads)
+	for i := range entries {
+		e := &entries[i]
+		g.Go(func() error {
+			p, err := Fetch(ctx, conn, tenant[:], e.index, e.ID[:])
+			if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
+				return nil // the event was pruned, and its name with it
+			}
+			e.Name = p.Name
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return newDirectory(kind, tenant, entries), nil
+}
+
+func listPage(ctx context.Context, conn grpc.ClientConnInterface, tenant []byte, kind Kind, cursor string) (page []Entry, next string, err error) {
+	switch kind {
+	case Account:
+		r, err := cretov1.NewMeterServiceClient(conn).ListAccounts(ctx,
+			&cretov1.ListAccountsRequest{Tenant: tenant, PageSize: pageSize, Cursor: cursor})
+		for _, a := range r.GetAccounts() {
+			page = append(page, Entry{ID: toID(a.GetId()), Type: a.GetType(), Parent: toID(a.GetParent()), index: a.GetCreatedIndex()})
+		}
+		return page, r.GetNextCursor(), err
+	case Identity:
+		r, err := cretov1.NewIdentityServiceClient(conn).ListIdentities(ctx,
+			&cretov1.ListIdentitiesRequest{Tenant: tenant, PageSize: pageSize, Cursor: cursor})
+		for _, i := range r.GetIdentities() {
+			page = append(page, Entry{ID: toID(i.GetId()), Type: i.GetType(), Revoked: i.GetStatus() == "revoked", index: i.GetRegisteredIndex()})
+		}
+		return page, r.GetNextCursor(), err
+	case Customer:
+		r, err := cretov1.NewCustomerServiceClient(conn).ListCustomers(ctx,
+			&cretov1.ListCustomersRequest{Tenant: tenant, PageSize: pageSize, Cursor: cursor})
+		for _, c := range r.GetCustomers() {
+			page = append(page, Entry{ID: toID(c.GetId()), index: c.GetSinceIndex()})
+		}
+		return page, r.GetNextCursor(), err
+	}
+	return nil, "", fmt.Errorf("unknown kind %q", kind)
+}
+
+func toID(b []byte) (id nhi.ID) {
+	copy(id[:], b)
+	return id
+}

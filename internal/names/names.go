@@ -1,0 +1,157 @@
+// Package names translates between IDs and the names of accounts, identities and customers.
+//
+// The log holds only random IDs. A name is stored in an erasable addendum of the event that
+// created its subject, and the ledger keeps no index of names. This package therefore reads all
+// names of one kind into memory and never stores them, so an erased name stops resolving at once.
+package names
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/nhi"
+)
+
+// Kind is a type of named object.
+type Kind string
+
+// The kinds that have names.
+const (
+	Account  Kind = "account"
+	Identity Kind = "identity"
+	Customer Kind = "customer"
+)
+
+// Entry is one account, identity or customer.
+type Entry struct {
+	ID      nhi.ID
+	Name    string // empty if there is none or it was erased
+	Type    string // account or identity type
+	Parent  nhi.ID // accounts only
+	Path    string // accounts only: "/" for the root, "/team/bot" below it
+	Revoked bool   // identities only
+
+	index uint64 // the event whose addendum holds the name
+}
+
+// String describes the entry in a list of candidates.
+func (e Entry) String() string {
+	return strings.Join(strings.Fields(e.ID.String()+" "+e.Type+" "+e.Path), " ")
+}
+
+// NotFoundError reports that nothing has the given name.
+type NotFoundError struct {
+	Kind Kind
+	Name string
+}
+
+func (e *NotFoundError) Error() string {
+	return fmt.Sprintf("%s %q is not an id or a known name", e.Kind, e.Name)
+}
+
+// AmbiguousError reports that several objects have the given name.
+type AmbiguousError struct {
+	Kind       Kind
+	Name       string
+	Candidates []Entry
+}
+
+func (e *AmbiguousError) Error() string {
+	return fmt.Sprintf("%s name %q is ambiguous: %d matches", e.Kind, e.Name, len(e.Candidates))
+}
+
+// Directory holds all objects of one kind in a tenant.
+type Directory struct {
+	kind   Kind
+	byID   map[nhi.ID]Entry
+	byName map[string][]Entry // by name, and accounts by each trailing part of their path
+}
+
+func newDirectory(kind Kind, tenant nhi.ID, entries []Entry) *Directory {
+	d := &Directory{kind: kind, byID: make(map[nhi.ID]Entry), byName: make(map[string][]Entry)}
+	if kind == Account && !slices.ContainsFunc(entries, func(e Entry) bool { return e.ID == tenant }) {
+		entries = append(entries, Entry{ID: tenant})
+	}
+	for _, e := range entries {
+		d.byID[e.ID] = e
+	}
+	for _, e := range entries {
+		keys := []string{e.Name}
+		if kind == Account {
+			keys = d.paths(e, tenant)
+			e.Path = keys[len(keys)-1]
+			d.byID[e.ID] = e
+		}
+		for _, key := range keys {
+			if key != "" {
+				d.byName[key] = append(d.byName[key], e)
+			}
+		}
+	}
+	return d
+}
+
+// paths returns the ways to write an account, shortest first: "bot", "team/bot", "/team/bot".
+// An account without a name appears in a path as its ID.
+func (d *Directory) paths(e Entry, root nhi.ID) []string {
+	var paths []string
+	path := ""
+	// The length check ends a cycle, which pages read during an account move can show.
+	for ok := true; ok && e.ID != root && len(paths) < len(d.byID); e, ok = d.byID[e.Parent] {
+		name := e.Name
+		if name == "" {
+			name = e.ID.String()
+		}
+		if path != "" {
+			name += "/"
+		}
+		path = name + path
+		paths = append(paths, path)
+	}
+	return append(paths, "/"+path)
+}
+
+// Get returns the entry with the given ID.
+func (d *Directory) Get(id nhi.ID) (Entry, bool) {
+	e, ok := d.byID[id]
+	return e, ok
+}
+
+// Matches returns the entries that a name or path refers to. Revoked identities match only if no
+// other identity does, so that a name can be reused.
+func (d *Directory) Matches(name string) []Entry {
+	all := d.byName[name]
+	if active := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool { return e.Revoked }); len(active) > 0 {
+		return active
+	}
+	return all
+}
+
+// Resolve returns the ID for a name or path, or a *NotFoundError or *AmbiguousError. Text that
+// has the form of an ID is always taken as an ID.
+func (d *Directory) Resolve(name string) (nhi.ID, error) {
+	if id, err := nhi.ParseID(name); err == nil {
+		return id, nil
+	}
+	switch matches := d.Matches(name); len(matches) {
+	case 0:
+		return nhi.ID{}, &NotFoundError{d.kind, name}
+	case 1:
+		return matches[0].ID, nil
+	default:
+		return nhi.ID{}, &AmbiguousError{d.kind, name, matches}
+	}
+}
+
+// Label returns the first of name, path and ID that Resolve maps back to id.
+func (d *Directory) Label(id nhi.ID) string {
+	if e := d.byID[id]; e.Name != "" {
+		for _, label := range []string{e.Name, e.Path} {
+			if got, err := d.Resolve(label); err == nil && got == id && !strings.ContainsAny(label, "\t\r\n") {
+				return label
+			}
+		}
+	}
+	return id.String()
+}
