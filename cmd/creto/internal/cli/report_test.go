@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/ledger"
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/test/clitest"
 )
@@ -90,7 +90,7 @@ func TestReportPage(t *testing.T) {
 	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--tenant", "wozeyzmu44tdiwht4ysfagme2y", "--max-age", "1000000h", "--report", "r.json"); code != cmdenv.ExitOK {
 		t.Fatalf("got exit code %d, %s", code, stderr)
 	}
-	var r ledger.ReportFile
+	var r evidence.Report
 	b, err = os.ReadFile("r.json")
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestReportPage(t *testing.T) {
 		t.Errorf("got quorum %q", r.Quorum)
 	}
 	// A trust file that lay beside the proof is no better than the proof: the page says so first, and how to do better.
-	if r.Verdict != cmdenv.OwnKeys || !strings.Contains(r.Caution, parsed.Fingerprint()) || r.Files[0].Verdict != cmdenv.OwnKeys {
+	if r.Verdict != evidence.OwnKeys || !strings.Contains(r.Caution, parsed.Fingerprint()) || r.Files[0].Verdict != evidence.OwnKeys {
 		t.Errorf("with the trust file beside it: got verdict %q, %q", r.Verdict, r.Caution)
 	}
 	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--report", "own.html"); code != cmdenv.ExitOK {

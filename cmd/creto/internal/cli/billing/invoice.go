@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -147,7 +148,7 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o invoiceOptions) erro
 		if from == 0 {
 			last := time.Unix(0, to-1)
 			if to == 0 {
-				if last, err = cmdenv.LedgerTime(ctx, cl); err != nil {
+				if last, err = evidence.LedgerTime(ctx, cl); err != nil {
 					return err
 				}
 			}
@@ -258,7 +259,7 @@ func draftState(inv *invoice.Invoice) string {
 	return "draft"
 }
 
-func viewInvoice(file string, inv *invoice.Invoice, v cmdenv.Verdict, book, state string) invoiceView {
+func viewInvoice(file string, inv *invoice.Invoice, v evidence.Verdict, book, state string) invoiceView {
 	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(v), book, state, balancesOf(inv)}
 }
 
@@ -313,7 +314,7 @@ func refOf(inv *invoice.Invoice) (r invoiceRef, err error) {
 }
 
 // computeInvoice verifies a log and prices it. The invoice is one only if the log's proof holds.
-func computeInvoice(env *cmdenv.Env, log string, book *price.Book, meters []aggregate.Meter, taxes []price.Tax, terms *invoice.Terms) (*invoice.Invoice, cmdenv.Verdict, error) {
+func computeInvoice(env *cmdenv.Env, log string, book *price.Book, meters []aggregate.Meter, taxes []price.Tax, terms *invoice.Terms) (*invoice.Invoice, evidence.Verdict, error) {
 	trust, err := env.ReadTrustFile([]string{log})
 	if err != nil {
 		return nil, "", err
@@ -333,7 +334,7 @@ func computeInvoice(env *cmdenv.Env, log string, book *price.Book, meters []aggr
 	}
 	var r *verify.Report
 	for again := true; again; again = draft.Again() {
-		r, _, err = env.VerifyFile(log, trust.Trust, verify.Options{Now: time.Now(), Visit: func(leaf *verify.Leaf, _, payload []byte) error {
+		r, err = env.VerifyFile(log, trust.Trust, verify.Options{Now: time.Now(), Visit: func(leaf *verify.Leaf, _, payload []byte) error {
 			return draft.Add(leaf, payload)
 		}})
 		if err != nil {
@@ -348,8 +349,8 @@ func computeInvoice(env *cmdenv.Env, log string, book *price.Book, meters []aggr
 		return nil, "", cmdenv.LocalError(fmt.Errorf("price the log: %w", err))
 	}
 	v := trust.Verdict(r)
-	if v == cmdenv.OwnKeys {
-		env.Infof("caution: %s", trust.Caution())
+	if v == evidence.OwnKeys {
+		env.Infof("caution: %s", cmdenv.TrustCaution(trust))
 	}
 	return inv, v, nil
 }

@@ -43,7 +43,7 @@ func termsOf(ctx context.Context, env *cmdenv.Env, o *invoiceOptions, book *pric
 		return nil, cmdenv.LocalError(err)
 	}
 	used := draft.Sources()
-	if _, _, err := env.VerifyFile(o.log, trust.Trust, verify.Options{Now: time.Now(), Visit: func(leaf *verify.Leaf, _, payload []byte) error {
+	if _, err := env.VerifyFile(o.log, trust.Trust, verify.Options{Now: time.Now(), Visit: func(leaf *verify.Leaf, _, payload []byte) error {
 		return used.Add(leaf, payload)
 	}}); err != nil {
 		return nil, err

@@ -95,8 +95,7 @@ func runBackup(ctx context.Context, env *cmdenv.Env, cl *creto.Client, keyring b
 		p.Set(chunk.GetDone()>>20, chunk.GetTotal()>>20)
 		return chunk.GetData(), nil
 	}}
-	counted := &cmdenv.CountingReader{R: in, P: new(cmdenv.Progress)}
-	b, err := backup.Read(io.TeeReader(counted, io.MultiWriter(w, sum)), nil)
+	b, err := backup.Read(io.TeeReader(in, io.MultiWriter(w, sum)), nil)
 	if in.err != nil && !errors.Is(in.err, io.EOF) {
 		return in.err // the stream's, which the reader takes for an early end
 	}
@@ -107,7 +106,7 @@ func runBackup(ctx context.Context, env *cmdenv.Env, cl *creto.Client, keyring b
 		return cmdenv.LocalError(fmt.Errorf("write backup: %w", err))
 	}
 	return env.PrintObject(backupView{
-		File: out, Content: b.Content.String(), Bytes: cmdenv.Count(counted.BytesRead), SHA256: cmdenv.HexOf(sum.Sum(nil)), Node: b.Node.String(), LedgerID: cmdenv.HexOf(b.LedgerID[:]),
+		File: out, Content: b.Content.String(), Bytes: cmdenv.Count(in.read), SHA256: cmdenv.HexOf(sum.Sum(nil)), Node: b.Node.String(), LedgerID: cmdenv.HexOf(b.LedgerID[:]),
 		RaftIndex: cmdenv.Count(b.Index), Epoch: cmdenv.Count(b.Epoch), Time: cmdenv.InstantNs(b.Time), StateHash: cmdenv.HexOf(b.StateHash[:]), Leaves: cmdenv.Count(b.Leaves),
 		Rows: cmdenv.Count(b.Manifest.Rows),
 	})
@@ -117,6 +116,7 @@ func runBackup(ctx context.Context, env *cmdenv.Env, cl *creto.Client, keyring b
 type chunkReader struct {
 	next func() ([]byte, error)
 	rest []byte
+	read int64
 	err  error
 }
 
@@ -129,5 +129,6 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
+	r.read += int64(n)
 	return n, nil
 }

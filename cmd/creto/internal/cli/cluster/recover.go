@@ -245,7 +245,7 @@ func believes(env *cmdenv.Env, files ...string) error {
 		if name == "" {
 			continue
 		}
-		if _, _, err := env.VerifyFile(name, trust.Trust, verify.Options{Now: time.Now()}); err != nil {
+		if _, err := env.VerifyFile(name, trust.Trust, verify.Options{Now: time.Now()}); err != nil {
 			return fmt.Errorf("verify %s: %w", name, err)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -72,7 +72,7 @@ func (d *demo) runSandbox(ctx context.Context) (string, error) {
 	if s.GetState() != "finished" || s.GetExitCode() != 0 {
 		return "", fmt.Errorf("the run is %s with exit code %d, want finished with 0", s.GetState(), s.GetExitCode())
 	}
-	run, _, err := cmdenv.CheckRun(ctx, d.client, d.people.tenant[:], s)
+	run, _, err := evidence.CheckRun(ctx, d.client, d.people.tenant[:], s)
 	if err != nil {
 		return "", err
 	}

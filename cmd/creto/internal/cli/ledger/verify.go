@@ -1,9 +1,12 @@
 package ledger
 
 import (
-	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -11,24 +14,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// verified is what `creto verify` says about one file.
-type verified struct {
-	File        string         `json:"file"`
-	Verdict     cmdenv.Verdict `json:"verdict"`
-	Fingerprint string         `json:"trust_fingerprint"` // of the trust file, to be compared over another channel
-	Caution     string         `json:"caution,omitempty"` // with ownKeys
-	*verify.Report
-}
+// verified is the output of `creto verify` for one file.
+type verified evidence.Verified
 
 func (v verified) QuietID() string {
 	switch v.Verdict {
-	case cmdenv.Passes:
+	case evidence.Pass:
 		return "ok " + v.File
-	case cmdenv.OwnKeys:
+	case evidence.OwnKeys:
 		return "own-keys " + v.File
 	}
 	return v.Failure.Step + " " + v.File
@@ -122,12 +120,12 @@ first failure.`,
 			}
 			opts.Audits = append(opts.Audits, b)
 		}
-		return verifyFiles(env, files, o.report, opts)
+		return verifyFiles(c.Context(), env, files, o.report, opts)
 	}
 	return c
 }
 
-func verifyFiles(env *cmdenv.Env, files []string, report string, o verify.Options) error {
+func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report string, o verify.Options) error {
 	switch filepath.Ext(report) {
 	case "", ".html", ".htm", ".json":
 	default:
@@ -137,32 +135,28 @@ func verifyFiles(env *cmdenv.Env, files []string, report string, o verify.Option
 	if err != nil {
 		return err
 	}
-	var results []verified
-	var entries []reportEntry
+	v := cmdenv.BuildVersion()
+	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, cmdenv.TrustCaution(trust), o)
 	var first *verify.Failure
 	for _, name := range files {
-		r, in, err := env.VerifyFile(name, trust.Trust, o)
+		res, err := env.Verify(ctx, name, trust.Trust, evidence.Options{Options: o, HashAll: report != ""})
 		if err != nil {
-			var failure *verify.Failure
-			if !errors.As(err, &failure) {
+			failure, ok := errors.AsType[*verify.Failure](err)
+			if !ok {
 				return cmdenv.LocalError(err)
 			}
 			if first == nil {
 				first = failure
 			}
 		}
-		v := verified{File: name, Verdict: trust.Verdict(r), Fingerprint: trust.Fingerprint(), Report: r}
-		if v.Verdict == cmdenv.OwnKeys {
-			v.Caution = trust.Caution()
-		}
-		results, entries = append(results, v), append(entries, reportEntry{in.N, in.Sum(), v})
+		r.Add(name, res)
 	}
-	if err := printVerified(env, results, trust.Trust); err != nil {
+	if err := printVerified(env, r.Files); err != nil {
 		return err
 	}
 	if report != "" {
-		if err := writeReport(report, entries, trust, o, time.Now()); err != nil {
-			return cmdenv.LocalError(err)
+		if err := writeReport(report, r); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("write report: %w", err))
 		}
 		env.Infof("report written to %s", report)
 	}
@@ -172,117 +166,32 @@ func verifyFiles(env *cmdenv.Env, files []string, report string, o verify.Option
 	return nil
 }
 
-func printVerified(env *cmdenv.Env, results []verified, t *verify.Trust) error {
-	if env.Settings.Quiet || env.Settings.Output != "table" {
-		return cmdenv.PrintList(env, results)
+func printVerified(env *cmdenv.Env, files []evidence.Entry) error {
+	var views []verified
+	var texts []string
+	for _, f := range files {
+		views, texts = append(views, verified(f.Verified)), append(texts, f.Text())
 	}
-	for i, r := range results {
-		if i > 0 {
-			fmt.Fprintln(env.Stdout())
-		}
-		if _, err := env.Stdout().Write(reportText(r, t)); err != nil {
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		return cmdenv.PrintList(env, views)
+	}
+	_, err := io.WriteString(env.Stdout(), strings.Join(texts, "\n"))
+	return err
+}
+
+// writeReport writes HTML if the path has an HTML extension, and JSON otherwise.
+func writeReport(path string, r *evidence.Report) error {
+	if ext := filepath.Ext(path); ext == ".html" || ext == ".htm" {
+		page, err := r.HTML()
+		if err != nil {
 			return err
 		}
+		// File and key names are untrusted and could contain bidirectional control characters.
+		return os.WriteFile(path, []byte(cmdenv.Visible(page)), 0o644)
 	}
-	return nil
-}
-
-// reportText is a report for people.
-func reportText(v verified, t *verify.Trust) []byte {
-	var b bytes.Buffer
-	r := v.Report
-	fmt.Fprintf(&b, "%s  %s  (%s)\n", v.Verdict.Word(), v.File, r.Kind)
-	if v.Caution != "" {
-		fmt.Fprintf(&b, "  %s\n", v.Caution)
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
 	}
-	for _, s := range r.Steps {
-		mark := "ok  "
-		switch {
-		case s.Skipped:
-			mark = "--  "
-		case !s.OK:
-			mark = "FAIL"
-		}
-		fmt.Fprintf(&b, "  %s %-13s %s\n", mark, s.Name, s.Detail)
-	}
-	section := func(title string, lines []string) {
-		if len(lines) == 0 {
-			return
-		}
-		fmt.Fprintf(&b, "%s\n", title)
-		for _, l := range lines {
-			fmt.Fprintf(&b, "  %s\n", l)
-		}
-	}
-	if r.OK {
-		section("proved:", r.Statement)
-		if p := r.Period; p != nil {
-			section("adds up to:", periodLines(p))
-		}
-		as := r.AsOf
-		if r.Test {
-			as += "  (a test ledger: its clock can be moved)"
-		}
-		if as != "" {
-			section("as of:", []string{as})
-		}
-		var keys []string
-		for _, k := range r.Keys {
-			line := k.Role + " " + k.Name + " " + k.ID
-			if k.Time != "" {
-				line += " at " + k.Time
-			}
-			keys = append(keys, line)
-		}
-		section("under the keys:", append(keys, "trust file: "+t.Fingerprint()))
-		section("not proved:", r.NotProved)
-		return b.Bytes()
-	}
-	f := r.Failure
-	fmt.Fprintf(&b, "failed at step %q, exit code %d\n  %s\n", f.Step, f.ExitCode, f.Detail)
-	fmt.Fprintf(&b, "this means: %s\n", classText(f.Class))
-	fmt.Fprintf(&b, "next: %s\n", f.Advice)
-	return b.Bytes()
-}
-
-func periodLines(p *verify.Period) []string {
-	out := []string{fmt.Sprintf("leaves   %d in [%s, %s)", p.Leaves, p.From, p.To)}
-	for _, m := range []struct {
-		name   string
-		counts map[string]uint64
-	}{{"outcomes", p.Outcomes}, {"kinds", p.Kinds}} {
-		out = append(out, fmt.Sprintf("%-8s %s", m.name, joinCounts(m.counts)))
-	}
-	for _, meter := range cmdenv.SortedKeys(p.Totals) {
-		out = append(out, fmt.Sprintf("total    %s %s", p.Totals[meter], meter))
-	}
-	if p.Partial {
-		out = append(out, "more meters or kinds than are listed here")
-	}
-	return out
-}
-
-func joinCounts(m map[string]uint64) string {
-	var parts []string
-	for _, k := range cmdenv.SortedKeys(m) {
-		parts = append(parts, fmt.Sprintf("%d %s", m[k], k))
-	}
-	return strings.Join(parts, ", ")
-}
-
-// classText says what a class of failures means for whoever sees it.
-func classText(c verify.FailureClass) string {
-	switch c {
-	case verify.ClassDamaged:
-		return "the file is damaged: it is not what was written"
-	case verify.ClassMalformed:
-		return "this is no file of a kind or version that this program knows"
-	case verify.ClassTrust:
-		return "the trust file does not vouch for it: it is out of date or of another cluster, too few of its keys have signed, or the ledger was restored from an earlier head"
-	case verify.ClassTampering:
-		return "an intact file whose proof does not hold: this is evidence of tampering"
-	case verify.ClassMismatch:
-		return "a good proof, but of something else than was asked for"
-	}
-	return string(c)
+	return os.WriteFile(path, append(b, '\n'), 0o644)
 }

@@ -3,6 +3,7 @@ package ledger
 import (
 	"testing"
 
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/test/clitest"
 )
 
@@ -20,7 +21,7 @@ func TestJSONFields(t *testing.T) {
 		eventView{},
 		headsView{},
 		noteView{},
-		ReportFile{},
+		evidence.Report{},
 		trustView{},
 		verified{},
 	)

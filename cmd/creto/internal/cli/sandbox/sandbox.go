@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/evidence"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -251,7 +252,7 @@ the signed claim.`,
 				if err := env.PrintObject(v); err != nil || len(r.GetSandbox().GetStatement()) == 0 {
 					return err
 				}
-				_, key, err := cmdenv.CheckRun(ctx, cl, tenant, r.GetSandbox())
+				_, key, err := evidence.CheckRun(ctx, cl, tenant, r.GetSandbox())
 				if err != nil {
 					return err
 				}

@@ -1,0 +1,6 @@
+// Package evidence downloads and verifies the files that prove what a ledger recorded, and builds
+// verification reports.
+//
+// Package ledger/verify checks the ledger's own proof formats. This package adds the formats that
+// need a domain package (backups, cost proofs and sandbox statements) and the file handling.
+package evidence

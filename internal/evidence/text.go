@@ -1,0 +1,110 @@
+package evidence
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/ledger/verify"
+)
+
+// Text renders the findings as plain text.
+func (v Verified) Text() string {
+	var b strings.Builder
+	r := v.Report
+	fmt.Fprintf(&b, "%s  %s  (%s)\n", v.Verdict.Label(), v.File, r.Kind)
+	if v.Caution != "" {
+		fmt.Fprintf(&b, "  %s\n", v.Caution)
+	}
+	for _, s := range r.Steps {
+		mark := "ok  "
+		switch {
+		case s.Skipped:
+			mark = "--  "
+		case !s.OK:
+			mark = "FAIL"
+		}
+		fmt.Fprintf(&b, "  %s %-13s %s\n", mark, s.Name, s.Detail)
+	}
+	section := func(title string, lines []string) {
+		if len(lines) == 0 {
+			return
+		}
+		fmt.Fprintf(&b, "%s\n", title)
+		for _, l := range lines {
+			fmt.Fprintf(&b, "  %s\n", l)
+		}
+	}
+	if r.OK {
+		section("proved:", r.Statement)
+		if p := r.Period; p != nil {
+			section("adds up to:", periodLines(p))
+		}
+		as := r.AsOf
+		if r.Test {
+			as += "  (a test ledger: its clock can be moved)"
+		}
+		if as != "" {
+			section("as of:", []string{as})
+		}
+		var keys []string
+		for _, k := range r.Keys {
+			line := k.Role + " " + k.Name + " " + k.ID
+			if k.Time != "" {
+				line += " at " + k.Time
+			}
+			keys = append(keys, line)
+		}
+		section("under the keys:", append(keys, "trust file: "+v.Fingerprint))
+		section("not proved:", r.NotProved)
+		return b.String()
+	}
+	f := r.Failure
+	fmt.Fprintf(&b, "failed at step %q, exit code %d\n  %s\n", f.Step, f.ExitCode, f.Detail)
+	fmt.Fprintf(&b, "this means: %s\n", classText(f.Class))
+	fmt.Fprintf(&b, "next: %s\n", f.Advice)
+	return b.String()
+}
+
+func periodLines(p *verify.Period) []string {
+	out := []string{fmt.Sprintf("leaves   %d in [%s, %s)", p.Leaves, p.From, p.To)}
+	for _, m := range []struct {
+		name   string
+		counts map[string]uint64
+	}{{"outcomes", p.Outcomes}, {"kinds", p.Kinds}} {
+		out = append(out, fmt.Sprintf("%-8s %s", m.name, joinCounts(m.counts)))
+	}
+	for _, meter := range slices.Sorted(maps.Keys(p.Totals)) {
+		out = append(out, fmt.Sprintf("total    %s %s", p.Totals[meter], meter))
+	}
+	if p.Partial {
+		out = append(out, "more meters or kinds than are listed here")
+	}
+	return out
+}
+
+func joinCounts(m map[string]uint64) string {
+	var parts []string
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		parts = append(parts, fmt.Sprintf("%d %s", m[k], k))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// classText says what a class of failures means for whoever sees it.
+func classText(c verify.FailureClass) string {
+	switch c {
+	case verify.ClassDamaged:
+		return "the file is damaged: it is not what was written"
+	case verify.ClassMalformed:
+		return "this is no file of a kind or version that this program knows"
+	case verify.ClassTrust:
+		return "the trust file does not vouch for it: it is out of date or of another cluster, too few of its keys have signed, or the ledger was restored from an earlier head"
+	case verify.ClassTampering:
+		return "an intact file whose proof does not hold: this is evidence of tampering"
+	case verify.ClassMismatch:
+		return "a good proof, but of something else than was asked for"
+	}
+	return string(c)
+}

@@ -1,0 +1,105 @@
+package evidence
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/nhi"
+)
+
+var (
+	// ErrDirectory means that the path of a proof names a directory.
+	ErrDirectory = errors.New("is a directory")
+	// ErrNeedsFile means that a proof cannot be verified from a stream.
+	ErrNeedsFile = errors.New("this proof contains usage reversals and must be read twice")
+)
+
+// Options configure a verification.
+type Options struct {
+	verify.Options
+	// Progress, if set, receives the number of bytes read.
+	Progress Progress
+	// HashAll reads a proof file to its end even after a failure, so that a report can identify
+	// it by hash. It has no effect on files of an unknown kind.
+	HashAll bool
+}
+
+// Result is the outcome of verifying one input.
+type Result struct {
+	Report *verify.Report
+	Bytes  int64  // number of bytes read
+	SHA256 string // empty unless the whole input was read
+}
+
+// VerifyFile verifies a proof, export or backup. If the file is invalid, the error is a
+// *verify.Failure and the result holds the report. Other errors come without a report.
+func VerifyFile(ctx context.Context, path string, t *verify.Trust, o Options) (Result, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return Result{}, fmt.Errorf("open proof: %w", err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return Result{}, fmt.Errorf("open proof: %w", err)
+	}
+	if info.IsDir() {
+		return Result{}, fmt.Errorf("open proof: %s %w", path, ErrDirectory)
+	}
+	var cost invoice.Proof
+	for {
+		res, err := verifyPass(ctx, f, info.Size(), t, o, &cost)
+		if err != nil || !cost.Again() {
+			return res, err
+		}
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return Result{}, fmt.Errorf("%w: %w", ErrNeedsFile, err)
+		}
+	}
+}
+
+// VerifyStream is like VerifyFile for input that can be read only once.
+func VerifyStream(ctx context.Context, r io.Reader, t *verify.Trust, o Options) (Result, error) {
+	var cost invoice.Proof
+	res, err := verifyPass(ctx, r, 0, t, o, &cost)
+	if err == nil && cost.Again() {
+		return Result{}, ErrNeedsFile
+	}
+	return res, err
+}
+
+// verifyPass reads the input once. Cost proofs keep their state between passes in cost.
+func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o Options, cost *invoice.Proof) (Result, error) {
+	o.Content = func(e *nhi.Event, key *nhi.PublicKey) (string, error) { return checkStatement(ctx, e, key) }
+	in := &input{ctx: ctx, r: r, hash: sha256.New(), progress: o.Progress, size: size}
+	b := bufio.NewReaderSize(in, 1<<16)
+	check := verify.VerifyAny
+	switch {
+	case hasMagic(b, backup.Magic):
+		check = verifyBackup
+	case hasMagic(b, invoice.ProofMagic):
+		check = cost.Verify
+	}
+	report, err := check(b, t, o.Options)
+	if o.HashAll && size > 0 && report.Kind != verify.KindUnknown {
+		// A read error here leaves the hash empty.
+		_, _ = io.Copy(io.Discard, io.LimitReader(in, size+1-in.read))
+	}
+	if ctx.Err() != nil { // an interrupted read says nothing about the file
+		return Result{}, ctx.Err()
+	}
+	return Result{Report: report, Bytes: in.read, SHA256: in.sum()}, err
+}
+
+func hasMagic(b *bufio.Reader, magic string) bool {
+	first, err := b.Peek(len(magic))
+	return err == nil && string(first) == magic
+}
