@@ -101,3 +101,27 @@ func TestTileNodes(t *testing.T) {
 		t.Errorf("rows read by the second proof of a leaf: got %d, want none", st.gets)
 	}
 }
+
+// prunedRows is a State whose leaves have all been pruned.
+type prunedRows struct{ fakeRows }
+
+func (*prunedRows) Scan(_, _ []byte, _ bool, _ func(raw, value []byte) bool) {}
+
+// A tile cached at a small size must grow over leaves of which only the hashes remain.
+func TestCachedTileGrowsOverPrunedLeaves(t *testing.T) {
+	for _, stored := range []int{9, TileWidth} {
+		digests := testDigests(stored)
+		var tile []byte
+		for _, d := range digests {
+			tile = append(tile, d[:]...)
+		}
+		st := &prunedRows{fakeRows{rows: map[string][]byte{string(TileKey(nil, 0, 0, 0)): tile}}}
+		cache := NewTileCache()
+		for _, size := range []uint64{1, 4, 9} {
+			got, err := LogNodes(st, cache, 0, size)(compact.NodeID{Index: size - 1})
+			if want := digests[size-1]; err != nil || nhi.Digest(got) != want {
+				t.Errorf("%d hashes stored, size %d: got %x, %v, want %x", stored, size, got, err, want)
+			}
+		}
+	}
+}

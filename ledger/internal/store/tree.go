@@ -186,16 +186,17 @@ func partialTileHashes(st State, slot uint32, level int, tile uint64, width int)
 		}
 		return append(out, b[:width*sha256.Size]...), nil
 	}
-	// Leaves that were pruned have left their hashes in the row of the tile.
-	if b, ok := st.Get(TileKey(nil, slot, 0, tile)); ok {
-		n := min(len(b)/sha256.Size, width)
-		out = append(out, b[:n*sha256.Size]...)
-	}
 	return leafHashes(st, slot, tile, out, width)
 }
 
 // leafHashes appends to the first hashes of a tile of level 0 those of the leaves that follow, until there are width of them.
 func leafHashes(st State, slot uint32, tile uint64, out []byte, width int) ([]byte, error) {
+	// Leaves that were pruned have left their hashes in the row of the tile.
+	if b, ok := st.Get(TileKey(nil, slot, 0, tile)); ok {
+		if end := min(len(b)/sha256.Size, width) * sha256.Size; end > len(out) {
+			out = append(out, b[len(out):end]...)
+		}
+	}
 	first := tile << TileHeight
 	next := first + uint64(len(out)/sha256.Size)
 	if next == first+uint64(width) {
