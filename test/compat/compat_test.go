@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/publish"
@@ -26,6 +25,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestCorpus replays what a release applied: after every command the state hash is the release's, one at a time and in batches
@@ -110,6 +110,7 @@ func TestFiles(t *testing.T) {
 // TestDirectory opens a copy of the directory as a running node would: everything is there, new events are taken, the level
 // stays, and all of it is so after another start.
 func TestDirectory(t *testing.T) {
+	lane.Integration(t)
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			a, dir := readAbout(t, release), unpack(t, release)
@@ -129,8 +130,9 @@ func TestDirectory(t *testing.T) {
 			if mark.Size == 0 {
 				t.Error("the release has signed nothing")
 			}
+			clock := resumeClock(t, release)
 			for range 2 {
-				c := start(t, dir)
+				c := start(t, dir, clock)
 				c.reads(a)
 				c.receipts(release)
 				c.writes()
@@ -162,29 +164,6 @@ func signed(t *testing.T, dir string) publish.Height {
 	return h
 }
 
-// renew issues the certificates of a copy anew, since those of the release have expired, and tells the node where the CA is now.
-func renew(t *testing.T, dir string) {
-	t.Helper()
-	path := filepath.Join(dir, "node1", datadir.ConfigFile)
-	cfg, err := datadir.LoadConfig(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.DataDir, cfg.CADir = "", filepath.Join(dir, "ca")
-	text, err := cfg.YAML()
-	if err == nil {
-		err = os.WriteFile(path, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range []string{"node1/svid", "admin"} {
-		if _, err := datadir.RenewSVID(filepath.Join(dir, "ca"), filepath.Join(dir, d), 0, time.Now()); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // running is a node of today on the directory of a release.
 type running struct {
 	*node.Dev
@@ -193,10 +172,8 @@ type running struct {
 	admin  *creto.Client
 }
 
-func start(t *testing.T, dir string) *running {
+func start(t *testing.T, dir string, clock *timekeeper.TestClock) *running {
 	t.Helper()
-	clock := new(timekeeper.TestClock)
-	clock.Advance(3 * time.Hour) // the release's clock was moved ahead
 	d, err := node.StartDev(t.Context(), node.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
 	if err != nil {
 		t.Fatal(err)

@@ -11,13 +11,17 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0"}
+var releases = []string{"v0.1.0", level2}
+
+// level2 is the release that introduced feature level 2.
+const level2 = "57c02d2"
 
 // about is what a release's make.go noted.
 type about struct {
@@ -36,10 +40,12 @@ type about struct {
 	Charged   map[string]uint64 `json:"charged"`
 	Limit     uint64            `json:"limit"`
 	Kinds     map[string]int    `json:"kinds"`
+	Time      time.Time         `json:"time"` // ledger time when the node stopped; since level 2
+	Vars      map[string]string `json:"vars"` // ids that commands refer to; since level 2
 }
 
 // level is the feature level that a release wrote.
-func (a *about) level() uint32 { return map[string]uint32{"v0.1.0": 1}[a.Release] }
+func (a *about) level() uint32 { return map[string]uint32{"v0.1.0": 1, level2: 2}[a.Release] }
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }
 
@@ -140,5 +146,12 @@ func unpack(t *testing.T, release string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

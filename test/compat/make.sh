@@ -7,13 +7,15 @@ cd "$(dirname "$0")/../.."
 release=$1
 here=$PWD/test/compat/testdata/$release
 work=$(mktemp -d)
-trap 'git worktree remove --force "$work/tree"; rm -rf "$work"' EXIT
-git worktree add --quiet --detach "$work/tree" "$release"
+trap 'rm -rf "$work"' EXIT
+mkdir "$work/tree"
+git archive "$release" | tar -xC "$work/tree"
 mkdir "$work/tree/test/compatmake" "$work/out"
-cp "$here/make.go" "$work/tree/test/compatmake/main.go"
-(cd "$work/tree" && go run ./test/compatmake "$work/out")
+cp "$here"/*.go "$work/tree/test/compatmake/"
+(cd "$work/tree" && go build -ldflags=-w -o "$work/" ./cmd/creto ./test/compatmake)
+CRETO_BIN=$work/creto "$work/compatmake" "$work/out"
 cp "$work"/out/* "$here/"
 # What the release's binary is built from, so that a checkout without tags and history can run it beside today's.
-git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!sdk/python' ':!test' ':!tools' |
+git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!sdk/python' ':!test' ':!tools' ':!*.md' |
 	gzip -9n >"$here/source.tar.gz"
 ls -l "$here"
