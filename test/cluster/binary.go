@@ -40,6 +40,15 @@ func NextBinary(dir string) (string, error) {
 
 // ReleaseBinary builds the binary of a released version from its sources in test/compat: a checkout need not have tags or history.
 func ReleaseBinary(dir, tag string) (string, error) {
+	src, err := ReleaseSource(dir, tag)
+	if err != nil {
+		return "", err
+	}
+	return build(src, filepath.Join(dir, "creto-"+tag), "")
+}
+
+// ReleaseSource unpacks the module of a released version in dir and returns its root.
+func ReleaseSource(dir, tag string) (string, error) {
 	wd, err := os.Getwd()
 	if err != nil {
 		return "", err
@@ -59,7 +68,7 @@ func ReleaseBinary(dir, tag string) (string, error) {
 	if err := shareModules(root, src); err != nil {
 		return "", fmt.Errorf("prepare %s: %w", tag, err)
 	}
-	return build(src, filepath.Join(dir, "creto-"+tag), "")
+	return src, nil
 }
 
 // shareModules has the module in src use root's versions of some modules that Pebble and gRPC import. In other versions they have both compiled

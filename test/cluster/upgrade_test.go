@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // restart stops a node in order and starts it from a binary, under whatever load there is. Whichever version signed last, the next one
@@ -121,6 +122,7 @@ func (h *harness) levels(want uint32) {
 // then the upgrade again, finalised, after which the old version starts no more. All replicas have the same state throughout,
 // and every promise is kept.
 func TestRaft18(t *testing.T) {
+	lane.E2E(t)
 	next, err := NextBinary(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -188,15 +190,25 @@ func TestRaft18(t *testing.T) {
 
 // TestFault16: a cluster of the released version is upgraded node by node to this one and goes back, under load, with both
 // versions beside one another at the level of the older; then all nodes are upgraded, and the level is raised.
+//
+// A binary runs every level up to its own, not only the previous one, so each release upgrades
+// directly to this version. Levels are still finalized one at a time.
 func TestFault16(t *testing.T) {
-	old, err := ReleaseBinary(t.TempDir(), "v0.1.0")
+	lane.E2E(t)
+	t.Run("v0.1.0", func(t *testing.T) { upgradeFrom(t, "v0.1.0", 1) })
+	t.Run("57c02d2", func(t *testing.T) { upgradeFrom(t, "57c02d2", 2) })
+}
+
+// upgradeFrom upgrades a cluster that a release founded at the given feature level.
+func upgradeFrom(t *testing.T, release string, level uint32) {
+	old, err := ReleaseBinary(t.TempDir(), release)
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := newHarness(t, Options{Release: old})
 	l := h.load(h.tenant(), 4)
 	h.more(l, 60, 30*time.Second)
-	h.levels(1)
+	h.levels(level)
 	for _, way := range []struct {
 		bin   string
 		order []int
@@ -205,20 +217,32 @@ func TestFault16(t *testing.T) {
 			h.restart(i, way.bin)
 			h.more(l, 30, 30*time.Second)
 			if leader, err := h.Leader(t.Context()); err == nil && way.bin == bin && step < len(way.order)-1 && h.Nodes[leader].Bin == bin {
-				h.refuses(2, way.order[step+1:]...)
+				h.refuses(level+1, way.order[step+1:]...)
 			}
 		}
-		h.levels(1)
+		h.levels(level)
 	}
-	r, err := h.finalize(2)
-	if err != nil {
-		t.Fatal(err)
+	if _, err := h.finalize(level + 2); err == nil {
+		t.Fatalf("finalize from level %d to %d: got no error", level, level+2)
 	}
-	if got := verify.OutcomeCode(r.GetResult().GetOutcomeCode()); got != verify.OutcomeAccepted || r.GetActiveLevel() != 2 {
-		t.Errorf("finalize: got %v, want level 2", r)
+	for next := level + 1; next <= ledger.SupportedLevel; next++ {
+		r, err := h.finalize(next)
+		h.ok(err)
+		if !verify.OutcomeCode(r.GetResult().GetOutcomeCode()).Accepted() || r.GetActiveLevel() != next {
+			t.Errorf("finalize: got %v, want level %d", r, next)
+		}
+		h.levels(next)
+		h.more(l, 30, 30*time.Second)
 	}
-	h.levels(2)
-	h.more(l, 30, 30*time.Second)
 	h.end()
 	h.replay(0, 1, 2)
+
+	// The release must refuse a store of a level that it does not know.
+	h.Nodes[0].Bin = old
+	h.ok(h.StartNode(0))
+	code, _ := h.Exit(0)
+	want := fmt.Sprintf("active level is %d, this binary knows %d", ledger.SupportedLevel, level)
+	if log := tail(h.Nodes[0].Log); code == 0 || !strings.Contains(log, want) {
+		t.Errorf("%s on the finalized store: got exit code %d, want %q in:\n%s", release, code, want, log)
+	}
 }
