@@ -1,0 +1,235 @@
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/cmd/creto/node/offline"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/invariants"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestContinue finishes the work that the level-2 release left open: on its data directory, on
+// that directory finalized to the current level, and on a cluster restored from its backup.
+func TestContinue(t *testing.T) {
+	lane.E2E(t)
+	bin := currentBinary(t)
+	for _, mode := range []string{"opened", "finalized", "restored"} {
+		t.Run(mode, func(t *testing.T) {
+			a, files, clock := readAbout(t, level2), unpack(t, level2), resumeClock(t, level2)
+			dir := files
+			if mode == "restored" {
+				dir = restore(t, files, clock.Now())
+			}
+			renew(t, dir)
+			func() {
+				u := &user{running: start(t, dir, clock), bin: bin, files: files, vars: a.Vars}
+				defer u.stop()
+				level := a.level()
+				for ; mode == "finalized" && level < ledger.SupportedLevel; level++ {
+					u.run("cluster finalize --as admin/admin.key")
+				}
+				u.reads(a)
+				u.compareOutputs()
+				u.run("verify state.creto-backup state.creto-keyring --trust trust.txt")
+				u.writes()
+				u.continueApproval()
+				u.continueTokens()
+				u.continueBilling()
+				u.passDeadlines()
+				u.level(level)
+			}()
+			s, err := invariants.Open(mode, filepath.Join(dir, "node1"))
+			check(t, err)
+			defer func() { check(t, s.Close()) }()
+			_, err = invariants.Check([]invariants.Replica{s.Replica}, invariants.Promised{})
+			check(t, err)
+		})
+	}
+}
+
+// restore makes a cluster directory from the backup in old. It calls the library because the
+// command would date the new epoch by the wall clock.
+func restore(t *testing.T, old string, now time.Time) string {
+	t.Helper()
+	dir := t.TempDir()
+	r, err := offline.PrepareRestore(offline.RestoreConfig{
+		Dir: dir, Now: now, Plain: true, CAOnNodes: true,
+		Backup:  filepath.Join(old, "state.creto-backup"),
+		Keyring: filepath.Join(old, "state.creto-keyring"),
+		KEK:     filepath.Join(old, "node1/keys/kek"),
+		// StartDev replaces these addresses with those of its own listeners.
+		Nodes: []datadir.InitNode{{Peer: "127.0.0.1:7400", GRPC: "127.0.0.1:7401"}},
+	})
+	check(t, err)
+	const adminKey = "admin/admin.key"
+	admin, _, err := keyfile.Read(filepath.Join(old, adminKey), nil)
+	check(t, err)
+	key, err := admin.Private()
+	check(t, err)
+	statement := []byte(readText(t, r.File))
+	sig, err := ledger.SignContinuation(key, admin.ID, statement)
+	check(t, err)
+	signed := &ledger.SignedContinuation{Statement: statement, Signatures: []ledger.AdminSignature{sig}}
+	check(t, offline.FinishRestore(dir, signed))
+	for _, name := range []string{adminKey, "tenant"} {
+		check(t, os.Rename(filepath.Join(old, name), filepath.Join(dir, name)))
+	}
+	return dir
+}
+
+// user runs the current CLI with the keys, tokens and invoice that the release wrote.
+type user struct {
+	*running
+	bin, files string
+	vars       map[string]string
+}
+
+// run runs a command line, with $NAME taken from the fixture, and returns its output.
+func (u *user) run(line string) string {
+	u.t.Helper()
+	ready, err := u.Ready()
+	check(u.t, err)
+	check(u.t, node.WriteReady(filepath.Join(u.files, "ready.json"), ready))
+	args := strings.Fields(os.Expand(line, func(name string) string { return u.vars[name] }))
+	cmd := exec.CommandContext(u.t.Context(), u.bin, args...)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = u.files, &stderr
+	cmd.Env = []string{"HOME=" + u.files, "TZ=UTC", "CRETO_READY=ready.json", "CRETO_AS=" + ready.AuthorityKey}
+	out, err := cmd.Output()
+	if err != nil {
+		u.t.Fatalf("creto %s: %v\n%s%s", line, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// match runs a command and returns an error unless its JSON output has a field with that value.
+func (u *user) match(line, field, value string) error {
+	u.t.Helper()
+	out := u.run(line + " -o json")
+	if !regexp.MustCompile(`"` + field + `": "?` + regexp.QuoteMeta(value) + `[",\n]`).MatchString(out) {
+		return fmt.Errorf("creto %s: want %s %s, got:\n%s", line, field, value, out)
+	}
+	return nil
+}
+
+func (u *user) expect(line, field, value string) {
+	u.t.Helper()
+	if err := u.match(line, field, value); err != nil {
+		u.t.Error(err)
+	}
+}
+
+func (u *user) await(line, field, value string) {
+	u.t.Helper()
+	check(u.t, cluster.Eventually(u.t.Context(), 2*time.Minute, line, func(context.Context) error {
+		return u.match(line, field, value)
+	}))
+}
+
+// compareOutputs repeats the read commands whose JSON output the release recorded.
+func (u *user) compareOutputs() {
+	var outputs map[string]any
+	check(u.t, json.Unmarshal(read(u.t, level2, "outputs.json"), &outputs))
+	for line, want := range outputs {
+		var got any
+		check(u.t, json.Unmarshal([]byte(u.run(line+" -o json")), &got))
+		compareJSON(u.t, "creto "+line+": ", got, want)
+	}
+}
+
+// compareJSON reports where got differs from want. Objects may have gained fields.
+func compareJSON(t *testing.T, path string, got, want any) {
+	switch want := want.(type) {
+	case map[string]any:
+		fields, _ := got.(map[string]any)
+		for name, value := range want {
+			if name != "read" { // the log position and time of the query
+				compareJSON(t, path+"."+name, fields[name], value)
+			}
+		}
+	case []any:
+		items, ok := got.([]any)
+		if !ok || len(items) != len(want) {
+			t.Errorf("%s: got %v, want %v", path, got, want)
+			return
+		}
+		for i := range want {
+			compareJSON(t, fmt.Sprintf("%s[%d]", path, i), items[i], want[i])
+		}
+	default:
+		if got != want {
+			t.Errorf("%s: got %v, want %v", path, got, want)
+		}
+	}
+}
+
+func (u *user) continueApproval() {
+	u.expect("approval approve $PENDING --as bob.key --yes", "state", "approved")
+	token := u.run("approval claim $PENDING -q $AS_AGENT")
+	u.expect("approval report $PENDING --result executed $AS_AGENT --token "+token, "state", "executed")
+}
+
+// call sends an API request with one of the release's tokens and checks the status.
+func (u *user) call(tokenFile, method, path, body string, want int) {
+	u.t.Helper()
+	url := u.Servers()[0].APIURL() + "/v1/tenants/" + u.Tenant.String() + path
+	token := strings.TrimSpace(readText(u.t, u.files, tokenFile))
+	if got, text := request(u.t, method, url, token, body); got != want {
+		u.t.Errorf("%s %s with %s: got %d %s, want %d", method, path, tokenFile, got, text, want)
+	}
+}
+
+// record reports seven tokens of usage under an idempotency key.
+func (u *user) record(tokenFile, id string, want int) {
+	u.t.Helper()
+	body := fmt.Sprintf(`{"usage":[{"id":%q,"quantities":[{"meter":"tokens","n":7}]}]}`, id)
+	u.call(tokenFile, "POST", "/usage", body, want)
+}
+
+func (u *user) continueTokens() {
+	u.record("valid.agent-token", "valid", http.StatusOK) // a retry: the release has counted it
+	u.record("valid.agent-token", "new", http.StatusOK)
+	u.record("revoked.agent-token", "refused", http.StatusUnauthorized)
+	u.expect("quota get $TEAM --meter tokens", "charged", "280")
+	u.call("valid.read-token", "GET", "/invoices", "", http.StatusOK)
+	u.call("valid.read-token", "GET", "/approvals", "", http.StatusForbidden)
+	u.call("revoked.read-token", "GET", "/invoices", "", http.StatusNotFound)
+}
+
+func (u *user) continueBilling() {
+	const inputs = " --log next.creto-complete --book prices.yaml"
+	u.run("invoice pay INV-000001")
+	u.expect("invoice list INV-000001", "state", "paid")
+	u.run("usage add calls=30 --external-subscription sub_1")
+	u.run("ledger export --payloads --out next.creto-complete")
+	// The first invoice took the fee, the included calls and 12 of the wallet's 20 EUR.
+	u.expect("invoice make --customer $CUSTOMER --interim --out next.json"+inputs, "total", "22.00")
+	u.expect("invoice issue next.json", "number", "INV-000002")
+	u.expect("invoice verify next.json"+inputs, "state", "issued")
+}
+
+// passDeadlines advances the clock past the release's timers and retention period.
+func (u *user) passDeadlines() {
+	u.expect("approval show $EXPIRING", "state", "pending")
+	u.Clock.Advance(72 * time.Hour)
+	u.await("approval show $EXPIRING", "state", "expired")
+	u.record("valid.agent-token", "late", http.StatusUnauthorized)
+	u.expect("retention show $IN_PRUNED", "pruned", "2")
+	u.run("retention release $HOLD $IN_PRUNED")
+	u.await("retention show $IN_PRUNED", "pruned", "3")
+}
