@@ -144,7 +144,7 @@ func TestStoppedCluster(t *testing.T) {
 		"customer assign " + link + " " + id, "plan set x --currency EUR", "plan list", "plan show x", "subscription create " + id + " x", "subscription change " + id + " x",
 		"subscription list", "subscription pause " + id, "subscription resume " + id, "subscription cancel " + id, "policy show",
 		"policy publish", "quota close 1 1", "quota correct " + id + " tokens --over 1 --reason x", "quota get", "quota reserve tokens 1", "quota set " + id + " tokens 1", "quota settle 1 1 --from 0 --to 1",
-		"role set " + id + " billing", "sandbox list", "sandbox run --template x -- /x", "sandbox show 1", "tenant create --dir new --plain", "tenant show", "tenant limits show", "tenant limits set --events 10", "token create --out t2", "token list", "token rotate " + link + " --out t3", "token revoke " + link,
+		"role set " + id + " billing", "sandbox list", "sandbox run --template x -- /x", "sandbox show 1", "tenant create --dir new --plain", "tenant set --strict", "tenant show", "tenant limits show", "tenant limits set --events 10", "token create --out t2", "token list", "token rotate " + link + " --out t3", "token revoke " + link,
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
 		"invoice pay INV-1", "invoice dispute INV-1", "invoice void INV-1 --reason x", "invoice credit INV-1 --amount 1 --reason x",

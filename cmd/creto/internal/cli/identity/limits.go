@@ -40,7 +40,7 @@ type limitsSet struct {
 // String is what is set in a table.
 func (l limitsSet) String() string {
 	if l.Events == 0 && l.Burst == 0 && l.Bytes == 0 && l.Calls == 0 {
-		return fmt.Sprintf("nothing since index %s of the system log", l.Index)
+		return fmt.Sprintf("reset at index %s of the system log", l.Index)
 	}
 	named := func(n limit) string {
 		if n == 0 {
@@ -48,7 +48,7 @@ func (l limitsSet) String() string {
 		}
 		return n.String()
 	}
-	return fmt.Sprintf("events %s, burst %s, bytes %s, calls %s, by index %s of the system log", named(l.Events), named(l.Burst), named(l.Bytes), named(l.Calls), l.Index)
+	return fmt.Sprintf("events %s, burst %s, bytes %s, calls %s, set at index %s of the system log", named(l.Events), named(l.Burst), named(l.Bytes), named(l.Calls), l.Index)
 }
 
 // limit is a bound, of which −1 is none.
@@ -56,16 +56,32 @@ type limit int64
 
 func (l limit) String() string {
 	if l == -1 {
-		return "no bound"
+		return "unlimited"
 	}
 	return strconv.FormatInt(int64(l), 10)
 }
 
+// Set parses a flag value.
+func (l *limit) Set(text string) error {
+	if text == "unlimited" {
+		text = "-1"
+	}
+	n, err := strconv.ParseInt(text, 0, 64)
+	if err != nil {
+		return errors.New(`use a whole number or "unlimited"`)
+	}
+	*l = limit(n)
+	return nil
+}
+
+// Type names the flag's type in help.
+func (*limit) Type() string { return "int64" }
+
 func newTenantLimitsCmd(env *cmdenv.Env) *cobra.Command {
 	show := &cobra.Command{
-		Use: "show", Short: "Show what callers of the tenant may ask of the node that answers",
-		Long: `Show what callers of the tenant may ask of the node that answers: what an admin has set on the log, and its configuration where the
-log sets nothing.`,
+		Use: "show", Short: "Show a tenant's request limits",
+		Long: `Show a tenant's effective request limits on the node that answers. Limits set by an admin override
+the node's configuration.`,
 		Example: "  creto tenant limits show\n  creto tenant limits show --tenant TENANT -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -92,17 +108,17 @@ log sets nothing.`,
 	var l ledger.TenantLimits
 	var configured bool
 	set := &cobra.Command{
-		Use: "set", Short: "Say what callers of the tenant may ask of the cluster",
-		Long: `Say what callers of the tenant (--tenant) may ask of the cluster, all limits at once: one that is not named is left to the
-configuration of each node, and with --configured all are. −1 is no bound. Signed by an admin (--as) with the role operator.
+		Use: "set", Short: "Set a tenant's request limits",
+		Long: `Replace a tenant's request limits on every node. Sign as an admin with the operator role (--as).
 
-The act is on the log before it counts; from then on it holds on every node that has applied it, and after restarts.`,
+Omitted limits fall back to each node's configuration, and --configured resets them all. Use
+"unlimited" or -1 to remove a limit.`,
 		Example: "  creto tenant limits set --tenant TENANT --events 500 --burst 2000 --calls 64 --as admin/admin.key\n" +
-			"  creto tenant limits set --tenant TENANT --events -1\n  creto tenant limits set --tenant TENANT --configured",
+			"  creto tenant limits set --tenant TENANT --events unlimited\n  creto tenant limits set --tenant TENANT --configured",
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if configured != (l == ledger.TenantLimits{}) {
-				return cmdenv.UsageError(errors.New("name limits, or --configured"), "such as --events 500")
+				return cmdenv.UsageError(errors.New("give either one or more limits or --configured"), "for example, --events 500")
 			}
 			tenant, err := env.Tenant()
 			if err != nil {
@@ -110,16 +126,17 @@ The act is on the log before it counts; from then on it holds on every node that
 			}
 			body, err := (&ledger.TenantLimitsBody{Tenant: tenant, Limits: l}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err, fmt.Sprintf("a limit is −1 or between 1 and %d, a burst no less than 1", int64(ledger.MaxTenantRate)))
+				return cmdenv.UsageError(errors.New("invalid tenant or limit"),
+					fmt.Sprintf("limits must be between 1 and %d or, except for --burst, unlimited; the system log has no limits", int64(ledger.MaxTenantRate)))
 			}
 			return env.Do(c.Context(), cmdenv.ByAdmin, ledger.KindTenantLimits, body)
 		},
 	}
 	f := set.Flags()
-	f.Int64Var(&l.EventsPerSecond, "events", 0, "events a second, over time; −1 = no bound")
-	f.Int64Var(&l.Burst, "burst", 0, "events at once after a rest (default: those of two seconds)")
-	f.Int64Var(&l.BytesPerSecond, "bytes", 0, "bytes of envelopes a second; −1 = no bound")
-	f.Int64Var(&l.Calls, "calls", 0, "calls under way at one time, on each node; −1 = no bound")
-	f.BoolVar(&configured, "configured", false, "leave all limits to the configuration of each node")
-	return cmdenv.Group("limits", "What callers of a tenant may ask of the cluster", "", set, show)
+	f.Var((*limit)(&l.EventsPerSecond), "events", "sustained events per second, or unlimited")
+	f.Int64Var(&l.Burst, "burst", 0, "maximum burst of events (default: twice --events)")
+	f.Var((*limit)(&l.BytesPerSecond), "bytes", "submitted bytes per second, or unlimited")
+	f.Var((*limit)(&l.Calls), "calls", "concurrent calls per node, or unlimited")
+	f.BoolVar(&configured, "configured", false, "reset all limits to each node's configuration")
+	return cmdenv.Group("limits", "Manage a tenant's request limits", "", set, show)
 }

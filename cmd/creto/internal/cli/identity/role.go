@@ -41,19 +41,25 @@ type roleRow struct {
 
 func (r roleRow) QuietID() string { return r.Method }
 
+// NewRoleCmd returns the "role" command group.
 func NewRoleCmd(env *cmdenv.Env) *cobra.Command {
 	var cluster, none bool
 	set := &cobra.Command{
-		Use: "set ID ROLE...", Short: "Say which roles an identity holds",
-		Long: `Say which roles an identity holds: those named, and no others. What nothing was said about holds the roles of its type.
+		Use: "set IDENTITY ROLE...", Short: "Set an identity's roles",
+		Long: `Replace an identity's roles. Until you set them, an identity has the default roles for its type.
 
-In a tenant: tenant-admin, security, billing, developer, approver, auditor; signed by the tenant's authority or a tenant-admin
-(--as). With --cluster, of an admin: operator, security, auditor; signed by an admin with the role security, who keeps it. The act is
-on the log before it counts.`,
-		Example: "  creto role set ID billing auditor --as acme/authority.key\n  creto role set ID auditor --cluster --as admin.key\n  creto role set ID --none",
-		Args:    cmdenv.MinOneArg("ID"),
+Tenant roles are tenant-admin, security, billing, developer, approver, auditor and agent. Sign as
+the tenant's authority or a tenant-admin (--as).
+
+Cluster roles (--cluster) are operator, security and auditor. Give the admin's ID, and sign as an
+admin with the security role. Admins cannot remove their own security role.`,
+		Example: "  creto role set ada billing auditor --as acme/authority.key\n  creto role set ADMIN_ID auditor --cluster --as admin.key\n  creto role set bot --none",
+		Args:    cmdenv.MinOneArg("IDENTITY"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("identity", args[0])
+			id, err := cmdenv.ParseID("admin", args[0])
+			if !cluster {
+				id, err = env.ResolveIdentity(c.Context(), args[0])
+			}
 			if err != nil {
 				return err
 			}
@@ -62,10 +68,11 @@ on the log before it counts.`,
 				return err
 			}
 			if none != (len(list) == 0) {
-				return cmdenv.UsageError(errors.New("name the roles, or --none"), "creto role show lists them")
+				return cmdenv.UsageError(errors.New("give either one or more roles or --none"), "`creto role set --help` lists the roles")
 			}
 			if _, err := roles.Check(list, cluster); err != nil {
-				return cmdenv.UsageError(err, "operator, security and auditor are of the cluster (--cluster), all but operator of a tenant")
+				return cmdenv.UsageError(fmt.Errorf("cannot grant %s here", roles.SetOf(list...)),
+					"cluster roles (--cluster) are operator, security and auditor; a tenant has every role except operator")
 			}
 			body, err := (&ledger.RoleSetBody{ID: id, Roles: append([]roles.Role{}, list...)}).Encode()
 			if err != nil {
@@ -84,19 +91,21 @@ on the log before it counts.`,
 					return err
 				}
 				if lost := without(before.GetIdentity().GetRoles(), args[1:]); len(lost) > 0 {
-					env.Infof("it no longer holds %s: to give a role and keep others, name them all", strings.Join(lost, ", "))
+					env.Infof("removed roles: %s; to keep a role, include it in the list", strings.Join(lost, ", "))
 				}
 				return env.PrintObject(cmdenv.SubmittedOf(r))
 			})
 		},
 	}
-	set.Flags().BoolVar(&cluster, "cluster", false, "about an admin, in the system log")
-	set.Flags().BoolVar(&none, "none", false, "no role at all")
+	set.Flags().BoolVar(&cluster, "cluster", false, "set an admin's cluster roles")
+	set.Flags().BoolVar(&none, "none", false, "remove all roles")
 	var text bool
 	show := &cobra.Command{
-		Use: "show", Short: "Show which role may call what",
-		Long: `Show which role may call what: every method of the API, the action that it is, and the roles that permit it on the cluster, in the
-system log and in a tenant. With --cedar, the policies themselves. Both are this program's; nothing is asked of a cluster.`,
+		Use: "show", Short: "List the roles that can call each API method",
+		Long: `List each API method, its action, and the roles that can call it on the cluster, the system log and
+a tenant. The agent role is always limited to the caller's own data.
+
+The rules are built into this binary, so the command does not contact a cluster.`,
 		Example:     "  creto role show\n  creto role show -o json\n  creto role show --cedar",
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
@@ -116,8 +125,8 @@ system log and in a tenant. With --cedar, the policies themselves. Both are this
 			return cmdenv.PrintList(env, rows)
 		},
 	}
-	show.Flags().BoolVar(&text, "cedar", false, "print the policies in Cedar")
-	return cmdenv.Group("role", "What callers of the API may do", "", set, show)
+	show.Flags().BoolVar(&text, "cedar", false, "print the built-in Cedar policies")
+	return cmdenv.Group("role", "Manage API roles", "", set, show)
 }
 
 // without returns the names of a list that are not in another one.

@@ -25,33 +25,40 @@ type tenantCreated struct {
 
 func (t tenantCreated) QuietID() string { return t.Tenant }
 
+// NewTenantCmd returns the "tenant" command group.
 func NewTenantCmd(env *cmdenv.Env) *cobra.Command {
 	var o tenantOptions
 	create := &cobra.Command{
-		Use: "create", Short: "Make a tenant and its identity authority",
-		Long: `Make a tenant: its permanent slot in the ledger, its identity authority and its first read token.
+		Use: "create", Short: "Create a tenant",
+		Long: `Create a tenant with its identity authority and first read token. Sign as an admin (--as).
 
-The authority's key and the read token are written to --dir before anything is sent, so that an interrupted command loses
-nothing that took effect: --resume goes on with them. Signed by an admin (--as); afterwards the authority registers itself in the
-tenant's own log.
+The command writes authority.key and read-token to --dir before it creates the tenant. If it is
+interrupted, repeat it with --resume. The read token can read the whole tenant.
 
-Periods are counted by the rules for the tenant's zone in the system log. If it has none for --zone, those of this machine are put
-there.`,
-		Example: "  creto tenant create --as admin/admin.key --dir acme --name 'Acme GmbH' --zone Europe/Berlin",
+With --strict, agents and services read only their own data by default; see "creto tenant set".
+--strict implies --strict-time unless you pass --strict-time=false.
+
+Quota periods use the time zone rules in the system log. If the log has none for --zone, the
+command uploads this machine's rules.`,
+		Example: "  creto tenant create --strict --as admin/admin.key --dir acme --name 'Acme GmbH' --zone Europe/Berlin",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if !c.Flags().Changed("strict-time") {
+				o.strictTime = o.strict
+			}
 			return tenantCreate(c.Context(), env, o)
 		},
 	}
 	f := create.Flags()
-	f.StringVar(&o.name, "name", "", "what the tenant is called; kept erasable, beside the log")
-	f.StringVar(&o.dir, "dir", ".", "folder for authority.key and read-token")
-	f.StringVar(&o.zone, "zone", "UTC", "IANA time zone of the tenant's periods")
-	f.BoolVar(&o.strict, "strict", false, "refuse what strict tenants refuse")
-	f.BoolVar(&o.plain, "plain", false, "leave the authority's key without a passphrase")
-	f.BoolVar(&o.resume, "resume", false, "finish what was interrupted, with the key and the token that are in --dir")
+	f.StringVar(&o.name, "name", "", "tenant name, stored as erasable data")
+	f.StringVar(&o.dir, "dir", ".", "directory for authority.key and read-token")
+	f.StringVar(&o.zone, "zone", "UTC", "IANA time zone for quota and billing periods")
+	f.BoolVar(&o.strict, "strict", false, "use least-privilege defaults; implies --strict-time")
+	f.BoolVar(&o.strictTime, "strict-time", false, "refuse billable requests while time is not certified; cannot be changed later")
+	f.BoolVar(&o.plain, "plain", false, "store the authority key without a passphrase")
+	f.BoolVar(&o.resume, "resume", false, "finish an interrupted attempt with the files in --dir")
 	show := &cobra.Command{
-		Use: "show", Short: "Show the tenant that --tenant names", Args: cmdenv.NoArgs,
+		Use: "show", Short: "Show a tenant's settings", Args: cmdenv.NoArgs,
 		Example: "  creto tenant show\n  creto tenant show --tenant TENANT -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -62,12 +69,12 @@ there.`,
 				return env.PrintObject(tenantView{
 					Tenant: cmdenv.IDOf(r.GetTenant()), Slot: r.GetSlot(), Authority: cmdenv.IDOf(r.GetAuthorityId()), AuthorityKey: cmdenv.HashOf(r.GetAuthorityKeyId()),
 					Zone: r.GetZone(), LedgerID: cmdenv.HexOf(r.GetLedgerId()), Origin: r.GetOrigin(), TrustDomain: r.GetTrustDomain(), Test: r.GetTest(),
-					Read: cmdenv.ReadOf(r.GetRead()),
+					Strict: r.GetStrict(), StrictTime: r.GetStrictTime(), Read: cmdenv.ReadOf(r.GetRead()),
 				})
 			})
 		},
 	}
-	return cmdenv.Group("tenant", "Tenants and their authorities", "", create, show, newTenantLimitsCmd(env))
+	return cmdenv.Group("tenant", "Manage tenants", "", create, show, newTenantSetCmd(env), newTenantLimitsCmd(env))
 }
 
 type tenantView struct {
@@ -80,6 +87,8 @@ type tenantView struct {
 	Origin       string           `json:"origin"`
 	TrustDomain  string           `json:"trust_domain"`
 	Test         bool             `json:"test"`
+	Strict       bool             `json:"strict"`
+	StrictTime   bool             `json:"strict_time"`
 	Read         *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 

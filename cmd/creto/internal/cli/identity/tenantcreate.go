@@ -23,8 +23,9 @@ import (
 )
 
 type tenantOptions struct {
-	name, dir, zone       string
-	strict, plain, resume bool
+	name, dir, zone    string
+	strict, strictTime bool
+	plain, resume      bool
 }
 
 // founding is what a tenant begins with: its authority's key and its first read token, both in files.
@@ -38,12 +39,12 @@ type founding struct {
 
 func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) error {
 	if err := ledger.CheckZone(o.zone); err != nil {
-		return cmdenv.UsageError(fmt.Errorf("--zone: %w", err), "a name such as Europe/Berlin or UTC")
+		return cmdenv.UsageError(fmt.Errorf("--zone: %w", err), "use a name such as Europe/Berlin or UTC")
 	}
 	// Who signs is known, and the cluster has answered, before any file is made.
 	return env.Act(parent, cmdenv.ByAdmin, func(_ context.Context, w *cmdenv.Actor) error {
 		if w.Key.Role != "admin" {
-			return cmdenv.UsageError(fmt.Errorf("this key is of role %s; tenants are made by an admin", w.Key.Role), "name an admin's key with --as or CRETO_ADMIN")
+			return cmdenv.UsageError(fmt.Errorf("creating a tenant requires an admin key, but this key has role %s", w.Key.Role), "pass an admin key with --as or CRETO_ADMIN")
 		}
 		f, err := found(parent, env, o)
 		if err != nil {
@@ -52,7 +53,7 @@ func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) erro
 		// The time at the prompt does not count against --timeout.
 		ctx, cancel := context.WithTimeout(parent, env.Settings.Timeout)
 		defer cancel()
-		v, err := f.create(ctx, w, o)
+		v, err := f.create(ctx, env, w, o)
 		if err != nil {
 			return f.unfinished(err, o)
 		}
@@ -61,10 +62,10 @@ func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) erro
 		}
 		if err := setZone(ctx, w, o.zone); err != nil {
 			f := cmdenv.Explain(err)
-			return &cmdenv.Failure{Code: f.Code, Err: fmt.Errorf("tenant %s exists, but the system log has no rules for its time zone, and its quotas by hour, day, week or month are refused: %w", v.Tenant, err), Hints: f.Hints}
+			return &cmdenv.Failure{Code: f.Code, Err: fmt.Errorf("tenant %s exists, but its time zone rules were not uploaded, so it cannot set hourly, daily, weekly or monthly quotas: %w", v.Tenant, err), Hints: f.Hints}
 		}
 		if !env.Settings.Quiet {
-			env.Infof("to go on in this tenant: export CRETO_TENANT=%s CRETO_AUTHORITY=%s CRETO_TOKEN=\"$(cat %s)\"", v.Tenant, cmdenv.ShellQuote(absolute(f.keyPath)), cmdenv.ShellQuote(absolute(f.tokenPath)))
+			env.Infof("to use this tenant: export CRETO_TENANT=%s CRETO_AUTHORITY=%s CRETO_TOKEN=\"$(cat %s)\"", v.Tenant, cmdenv.ShellQuote(absolute(f.keyPath)), cmdenv.ShellQuote(absolute(f.tokenPath)))
 		}
 		return nil
 	})
@@ -87,7 +88,7 @@ func found(ctx context.Context, env *cmdenv.Env, o tenantOptions) (*founding, er
 			return nil, err
 		}
 		if f.authority.Role != "authority" {
-			return nil, cmdenv.LocalError(fmt.Errorf("the key in %s is of role %s, not a tenant's authority", f.keyPath, f.authority.Role))
+			return nil, cmdenv.LocalError(fmt.Errorf("%s is not a tenant authority key: it has role %s", f.keyPath, f.authority.Role))
 		}
 		b, err := cmdenv.ReadBounded(f.tokenPath, 4096)
 		if errors.Is(err, fs.ErrNotExist) { // the attempt ended between the two files
@@ -133,14 +134,14 @@ func (f *founding) newReadToken() error {
 }
 
 // create makes the tenant and registers its authority. With --resume, either may have happened before.
-func (f *founding) create(ctx context.Context, w *cmdenv.Actor, o tenantOptions) (*tenantCreated, error) {
+func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o tenantOptions) (*tenantCreated, error) {
 	tenant := f.authority.Tenant
 	reg, err := registry.NewRegistration(f.key, w.LedgerID(), tenant, f.authority.ID, registry.Authority)
 	if err != nil {
 		return nil, err
 	}
 	body, err := (&ledger.TenantCreateBody{
-		Tenant: tenant, Authority: f.authority.ID, Suite: reg.Suite, Public: reg.Public, Possession: reg.Possession, Zone: o.zone, Strict: o.strict,
+		Tenant: tenant, Authority: f.authority.ID, Suite: reg.Suite, Public: reg.Public, Possession: reg.Possession, Zone: o.zone, Strict: o.strictTime,
 		ReadToken: f.token,
 	}).Encode()
 	if err != nil {
@@ -160,7 +161,7 @@ func (f *founding) create(ctx context.Context, w *cmdenv.Actor, o tenantOptions)
 	default:
 		created := new(ledger.TenantCreated)
 		if err := canon.Unmarshal(r.Detail, created); err != nil {
-			return nil, fmt.Errorf("read answer: %w", err)
+			return nil, fmt.Errorf("decode response: %w", err)
 		}
 		v.Slot, v.Index = created.Slot, cmdenv.Count(r.Index)
 	}
@@ -175,6 +176,9 @@ func (f *founding) create(ctx context.Context, w *cmdenv.Actor, o tenantOptions)
 	}
 	if _, err := auth.Do(ctx, registry.KindRegister, raw, cmdenv.NameAddendum(o.name)...); err != nil && !(o.resume && registeredAlready(err)) {
 		return nil, fmt.Errorf("tenant %s exists, but its authority could not register itself: %w", tenant, err)
+	}
+	if o.strict {
+		return v, makeStrict(ctx, env, w.Client, auth)
 	}
 	return v, nil
 }
@@ -195,11 +199,17 @@ func registeredAlready(err error) bool {
 // unfinished says how to go on after an error: the tenant may exist, and then nobody else has its authority's key. What was
 // refused leaves no files, so that the command can be repeated.
 func (f *founding) unfinished(err error, o tenantOptions) error {
-	next := "the tenant may exist, and its files stay: `creto tenant create --resume --dir " + cmdenv.ShellQuote(o.dir)
+	next := "the tenant may exist, so its files were kept; finish with `creto tenant create --resume --dir " + cmdenv.ShellQuote(o.dir)
 	if o.zone != "UTC" {
 		next += " --zone " + cmdenv.ShellQuote(o.zone)
 	}
-	next += "` goes on with them"
+	if o.strict {
+		next += " --strict"
+	}
+	if o.strictTime != o.strict {
+		next += fmt.Sprintf(" --strict-time=%t", o.strictTime)
+	}
+	next += "`"
 	if f.made || o.resume {
 		e := cmdenv.Explain(err)
 		e.Hints = append(e.Hints, next)

@@ -46,7 +46,7 @@ func hasZone(ctx context.Context, w *cmdenv.Actor, zone string) (bool, error) {
 	for {
 		r, err := rpc.ListEvents(ctx, req)
 		if err != nil {
-			return false, fmt.Errorf("read the zones of the system log: %w", err)
+			return false, fmt.Errorf("list time zones in the system log: %w", err)
 		}
 		for _, e := range r.GetEvents() {
 			ev, err := nhi.DecodeEvent(e.GetPayload())

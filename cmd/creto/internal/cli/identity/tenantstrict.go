@@ -1,0 +1,65 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+func newTenantSetCmd(env *cmdenv.Env) *cobra.Command {
+	var b ledger.TenantStrictBody
+	c := &cobra.Command{
+		Use: "set", Short: "Turn least-privilege defaults on or off",
+		Long: `Turn a tenant's least-privilege defaults on or off. Sign as the tenant's authority or a
+tenant-admin (--as). Requires feature level 3.
+
+In a strict tenant, identities default to the agent role instead of developer. Agents and services
+then read only their own data, with an SVID or an agent token. New read tokens need --role.
+Explicitly granted roles, existing read tokens and the --strict-time setting do not change.`,
+		Example: "  creto tenant set --strict\n  creto tenant set --strict=false --as acme/authority.key",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if !c.Flags().Changed("strict") {
+				return cmdenv.UsageError(errors.New("no setting given"), "use --strict or --strict=false")
+			}
+			body, err := b.Encode()
+			if err != nil {
+				return err
+			}
+			return env.Do(c.Context(), cmdenv.ByAuthority, ledger.KindTenantStrict, body)
+		},
+	}
+	c.Flags().BoolVar(&b.Strict, "strict", false, "use least-privilege defaults")
+	return c
+}
+
+// makeStrict turns on least privilege in a new tenant. On a cluster that lacks the feature it only
+// warns, because --strict is valid there and means --strict-time.
+func makeStrict(ctx context.Context, env *cmdenv.Env, client *creto.Client, authority *creto.Agent) error {
+	body, err := (&ledger.TenantStrictBody{Strict: true}).Encode()
+	if err != nil {
+		return err
+	}
+	if _, err = authority.Do(ctx, ledger.KindTenantStrict, body); err == nil {
+		return nil
+	}
+	if status.Code(err) == codes.InvalidArgument {
+		cluster, err := cretov1.NewClusterServiceClient(client).Status(ctx, &cretov1.StatusRequest{})
+		if err == nil && cluster.GetActiveLevel() < level.StrictTenants {
+			env.Infof("warning: least privilege is off because it requires feature level %d; "+
+				"upgrade the cluster, run `creto cluster finalize`, then `creto tenant set --strict`", level.StrictTenants)
+			return nil
+		}
+	}
+	return fmt.Errorf("tenant %s exists but is not strict yet: %w", authority.Tenant(), err)
+}
