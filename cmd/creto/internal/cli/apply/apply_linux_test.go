@@ -14,7 +14,7 @@ func TestApplyTakesYesForAnAnswer(t *testing.T) {
 		if _, err := person.WriteString(typed); err != nil {
 			t.Fatal(err)
 		}
-		if err := agreed(t.Context(), &cmdenv.Env{In: program, Err: new(bytes.Buffer)}, 1); (err == nil) != want {
+		if err := confirm(t.Context(), &cmdenv.Env{In: program, Err: new(bytes.Buffer)}, 1); (err == nil) != want {
 			t.Errorf("%q: got %v, want agreement %v", typed, err, want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -68,7 +69,7 @@ Signed by a human with the role billing, or by the tenant's authority (--as).`,
 			if err != nil {
 				return err
 			}
-			body, err := cmdenv.BookBody(book)
+			body, err := invoicing.BookBody(book)
 			if err != nil {
 				return err
 			}
@@ -105,7 +106,7 @@ Signed by a human with the role billing who did not propose it (--as).`,
 				if err != nil {
 					return err
 				}
-				if read, err = cmdenv.BookBody(book); err != nil {
+				if read, err = invoicing.BookBody(book); err != nil {
 					return err
 				}
 				hash = read.SHA256

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -106,7 +107,7 @@ Signed by the tenant's authority (--as), or under a link that allows customer.se
 
 // setCustomer signs a customer with the external ids that it has and those that are new.
 func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *cmdenv.Personal, known []nhi.Digest) error {
-	b.Externals = cmdenv.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
+	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
 	body, err := b.Encode()
 	if err != nil {
 		return cmdenv.UsageError(err)
@@ -154,7 +155,7 @@ Ids of other systems go on counting until they are dropped. Account and currency
 				was, err := cmdenv.FetchPersonal(ctx, w.Client, tenant[:], old.GetSinceIndex(), nil)
 				switch status.Code(err) {
 				case codes.PermissionDenied:
-					err = cmdenv.RefuseToDrop(ctx, w.Client, tenant[:], old.GetSinceIndex(), id.String())
+					err = cmdenv.CustomerError(invoicing.CheckNoPersonalData(ctx, w.Client, tenant[:], old.GetSinceIndex(), id.String()))
 				case codes.NotFound, codes.OutOfRange:
 					err = nil // pruned
 				}
@@ -170,7 +171,7 @@ Ids of other systems go on counting until they are dropped. Account and currency
 				keep("email", &p.Email, was.Email)
 				keep("address", &p.Address, was.Address)
 				keep("tax-id", &p.TaxID, was.TaxID)
-				gone := cmdenv.ExternalDigests(tenant, drop)
+				gone := invoicing.ExternalDigests(tenant, drop)
 				var known []nhi.Digest
 				for _, e := range old.GetExternalIds() {
 					if d := (nhi.Digest{}); copy(d[:], e) == len(d) && !slices.Contains(gone, nhi.Digest(e)) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -23,9 +24,9 @@ type usageLine struct {
 
 // readUsage reads a list of usage, YAML or JSON.
 func readUsage(env *cmdenv.Env, path string) ([]price.Usage, error) {
-	b, err := env.ReadText(path, cmdenv.MaxPriceFile)
+	b, err := env.ReadText(path, yamlfile.MaxSize)
 	if err == nil {
-		b, err = cmdenv.AsJSON(b)
+		b, err = yamlfile.ToJSON(b)
 	}
 	var lines []usageLine
 	if err == nil {

@@ -1,4 +1,4 @@
-package cmdenv
+package yamlfile
 
 import (
 	"bytes"
@@ -6,21 +6,31 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/price"
 )
 
-// MaxPriceFile bounds price books, lists of usage, and price lists of others.
-const MaxPriceFile = 4 << 20
+// MaxSize is the size limit, in bytes, of a price book, usage list or manifest file.
+const MaxSize = 4 << 20
 
-// AsJSON makes JSON of YAML, and passes JSON on. Numbers keep the digits they are written with, which a decoder into floats would
-// lose.
-func AsJSON(b []byte) ([]byte, error) {
+// Read returns the contents of a file of at most MaxSize bytes.
+func Read(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
+	if len(b) > MaxSize {
+		return nil, fmt.Errorf("%s is larger than %d bytes", name, MaxSize)
+	}
+	return b, err
+}
+
+// ToJSON converts one YAML document to JSON. JSON input is returned unchanged.
+func ToJSON(b []byte) ([]byte, error) {
 	if t := bytes.TrimSpace(b); len(t) > 0 && (t[0] == '{' || t[0] == '[') {
 		return b, nil
 	}
@@ -33,7 +43,7 @@ func AsJSON(b []byte) ([]byte, error) {
 		return nil, err
 	}
 	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return nil, errors.New("a second document follows")
+		return nil, errors.New("the file has more than one YAML document")
 	}
 	var out bytes.Buffer
 	if err := nodeJSON(&out, &doc); err != nil {
@@ -53,7 +63,7 @@ func nodeJSON(out *bytes.Buffer, n *yaml.Node) error {
 				out.WriteByte(',')
 			}
 			if n.Content[i].Kind != yaml.ScalarNode {
-				return fmt.Errorf("line %d: a key is no plain word", n.Content[i].Line)
+				return fmt.Errorf("line %d: a key must be a scalar", n.Content[i].Line)
 			}
 			writeText(out, n.Content[i].Value)
 			out.WriteByte(':')
@@ -91,7 +101,7 @@ func nodeJSON(out *bytes.Buffer, n *yaml.Node) error {
 			writeText(out, value)
 		}
 	default: // an alias could stand for gigabytes
-		return fmt.Errorf("line %d: aliases are not read", n.Line)
+		return fmt.Errorf("line %d: YAML aliases are not supported", n.Line)
 	}
 	return nil
 }
@@ -101,30 +111,52 @@ func writeText(out *bytes.Buffer, s string) {
 	out.Write(b)
 }
 
-// ReadBook reads a price book, YAML or JSON.
-func (env *Env) ReadBook(path string) (*price.Book, error) {
-	b, err := env.ReadText(path, MaxPriceFile)
-	if err == nil {
-		b, err = AsJSON(b)
-	}
+// Marshal encodes v as block-style YAML with the field names and order of its JSON encoding.
+func Marshal(v any) ([]byte, error) {
+	text, err := json.Marshal(v)
 	if err != nil {
-		return nil, LocalError(fmt.Errorf("read price book: %w", err))
+		return nil, err
 	}
-	book, err := price.ParseBook(b)
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	n, err := readNode(d)
 	if err != nil {
-		return nil, LocalError(err)
+		return nil, err
 	}
-	return book, nil
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	err = errors.Join(e.Encode(n), e.Close())
+	return out.Bytes(), err
 }
 
-// BookBody is what two people sign about a price book.
-func BookBody(b *price.Book) (*kind.BookBody, error) {
-	body := &kind.BookBody{SHA256: b.Hash(), ID: b.ID, Currency: b.Currency, Effective: b.Effective.UnixNano()}
-	if !time.Unix(0, body.Effective).Equal(b.Effective) {
-		return nil, LocalError(fmt.Errorf("effective %s is too far away", b.Effective.Format(time.RFC3339)))
+// readNode converts the next JSON value to a YAML node.
+func readNode(d *json.Decoder) (*yaml.Node, error) {
+	token, err := d.Token()
+	if err != nil {
+		return nil, err
 	}
-	if err := body.Check(); err != nil {
-		return nil, LocalError(err)
+	n := &yaml.Node{Kind: yaml.ScalarNode}
+	switch t := token.(type) {
+	case nil:
+		n.Value = "null"
+	case string:
+		n.Tag, n.Value = "!!str", t
+	case json.Delim:
+		n.Kind = yaml.SequenceNode
+		if t == '{' {
+			n.Kind = yaml.MappingNode
+		}
+		for d.More() {
+			child, err := readNode(d)
+			if err != nil {
+				return nil, err
+			}
+			n.Content = append(n.Content, child)
+		}
+		_, err = d.Token()
+	default:
+		n.Value = fmt.Sprint(t)
 	}
-	return body, nil
+	return n, err
 }

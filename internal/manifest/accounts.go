@@ -1,0 +1,87 @@
+package manifest
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"maps"
+	"path"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+func planAccounts(tenant nhi.ID, spec *Manifest, ids map[string]nhi.ID, current map[nhi.ID]*cretov1.Account) (plan []Change, err error) {
+	for _, name := range slices.Sorted(maps.Keys(spec.Accounts)) { // parents come before those below them
+		id := ids[name]
+		parent := func() nhi.ID {
+			if up := path.Dir(name); up != "." {
+				return ids[up]
+			}
+			return tenant
+		}
+		if a := current[id]; !id.IsZero() && a != nil {
+			if a.GetType() != spec.Accounts[name].Type {
+				plan = append(plan, Change{Diff: Diff{Extra, "account type", name, a.GetType(), spec.Accounts[name].Type + " (an account keeps its type)"}})
+			}
+			if up := parent(); !bytes.Equal(a.GetParent(), up[:]) {
+				plan = append(plan, Change{Diff: Diff{Update, "account", name, "below " + idString(a.GetParent()), "below " + path.Dir("/"+name)}, kind: kind.MoveAccount, body: func() ([]byte, error) {
+					return kind.MoveAccountBody{Account: id, Parent: parent()}.Encode()
+				}})
+			}
+			continue
+		}
+		if id.IsZero() { // one that is in the file was asked for before, and nobody knows with what answer
+			if id, err = nhi.NewID(rand.Reader); err != nil {
+				return nil, err
+			}
+		}
+		plan = append(plan, Change{Diff: Diff{Create, "account", name, "", spec.Accounts[name].Type}, kind: kind.Account, body: func() ([]byte, error) {
+			return kind.AccountBody{ID: id, Type: spec.Accounts[name].Type, Parent: parent()}.Encode()
+		}, assignID: func() { ids[name] = id }, options: (&names.Personal{Name: path.Base(name)}).Addendum()})
+	}
+	for _, name := range slices.Sorted(maps.Keys(ids)) {
+		if id := ids[name]; spec.Accounts[name] == nil && current[id] != nil {
+			plan = append(plan, Change{Diff: Diff{Extra, "account", name, id.String(), ""}})
+		}
+	}
+	return plan, nil
+}
+
+// planClosings closes accounts and opens none: somebody may have closed one to stop its agents.
+func planClosings(spec *Manifest, ids map[string]nhi.ID, current map[nhi.ID]*cretov1.Account) (plan []Change) {
+	for _, name := range slices.Sorted(maps.Keys(spec.Accounts)) {
+		switch closed := current[ids[name]].GetClosedIndex() != 0; {
+		case closed == spec.Accounts[name].Closed:
+		case closed:
+			plan = append(plan, Change{Diff: Diff{Extra, "account", name, "closed", "open"}})
+		default:
+			plan = append(plan, Change{Diff: Diff{Update, "account", name, "open", "closed"}, kind: kind.CloseAccount, body: func() ([]byte, error) {
+				return kind.CloseAccountBody{Account: ids[name]}.Encode()
+			}})
+		}
+	}
+	return plan
+}
+
+func listAccounts(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (map[nhi.ID]*cretov1.Account, error) {
+	out := make(map[nhi.ID]*cretov1.Account)
+	req := &cretov1.ListAccountsRequest{Tenant: tenant[:], PageSize: 1000}
+	for {
+		r, err := cretov1.NewMeterServiceClient(conn).ListAccounts(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range r.GetAccounts() {
+			out[nhi.ID(a.GetId())] = a
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			return out, nil
+		}
+	}
+}

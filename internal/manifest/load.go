@@ -1,0 +1,126 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// IDsFile is the file in a manifest directory that maps account paths to their random IDs.
+const IDsFile = "creto.ids.yaml"
+
+// Load merges and validates the *.yaml and *.yml files in dir.
+func Load(dir string) (*Manifest, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, e := range entries {
+		if ext := filepath.Ext(e.Name()); (ext == ".yaml" || ext == ".yml") && e.Name() != "."+IDsFile { // which an interrupted SaveIDs leaves
+			names = append(names, filepath.Join(dir, e.Name()))
+		}
+	}
+	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter)}, make(map[string]nhi.ID)
+	for _, name := range names {
+		b, err := yamlfile.Read(name)
+		if err != nil {
+			return nil, err
+		}
+		into := any(new(Manifest))
+		if filepath.Base(name) == IDsFile {
+			into = &ids
+		}
+		if err := decodeStrict(b, into); err != nil {
+			return nil, fmt.Errorf("read %s: %w", name, err)
+		}
+		if part, ok := into.(*Manifest); ok {
+			if err := spec.add(part); err != nil {
+				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("no *.yaml or *.yml files in %s", dir)
+	}
+	if ids == nil { // the file says null
+		ids = make(map[string]nhi.ID)
+	}
+	spec.IDs = ids
+	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir)); err != nil {
+		return nil, err
+	}
+	return spec, nil
+}
+
+// decodeStrict reads YAML or JSON of which nothing is passed over: of two lists under one key the decoder would make a mixture.
+func decodeStrict(text []byte, into any) error {
+	b, err := yamlfile.ToJSON(text)
+	if err != nil {
+		return err
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(into); err != nil {
+		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return fmt.Errorf("%s: unexpected %s", cmp.Or(e.Field, "top level"), e.Value)
+		}
+		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
+	}
+	if len(bytes.TrimSpace(b[d.InputOffset():])) > 0 {
+		return errors.New("unexpected content after the document")
+	}
+	d = json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	if key := price.RepeatedKey(d); key != "" {
+		return fmt.Errorf("duplicate key %s", key)
+	}
+	return nil
+}
+
+func (spec *Manifest) add(part *Manifest) error {
+	for name, a := range part.Accounts {
+		if spec.Accounts[name] != nil {
+			return fmt.Errorf("account %s is defined in two files", name)
+		}
+		spec.Accounts[name] = a
+	}
+	for name, m := range part.Meters {
+		if spec.Meters[name] != nil {
+			return fmt.Errorf("meter %s is defined in two files", name)
+		}
+		spec.Meters[name] = m
+	}
+	if slices.Contains(part.Quotas, nil) || slices.Contains(part.Customers, nil) || slices.Contains(part.Prices, nil) {
+		return errors.New("a list has an empty entry")
+	}
+	spec.Quotas = append(spec.Quotas, part.Quotas...)
+	spec.Customers = append(spec.Customers, part.Customers...)
+	spec.Prices = append(spec.Prices, part.Prices...)
+	return nil
+}
+
+func (spec *Manifest) readPrices(dir string) error {
+	seen := make(map[string]bool)
+	for _, b := range spec.Prices {
+		if err := b.read(dir); err != nil {
+			return fmt.Errorf("price book %s: %w", cmp.Or(b.File, b.ID), err)
+		}
+		name := bookName(b.body.ID, b.body.Effective)
+		if seen[name] {
+			return fmt.Errorf("price book %s is listed twice", name)
+		}
+		seen[name] = true
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package manifest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/nhi"
+)
+
+func TestFilesAreReadStrictly(t *testing.T) {
+	id := nhi.ID{1}.String()
+	for _, tt := range []struct{ text, ids, want string }{
+		{"quotas: [{meter: x, period: day, limit: 0}]", "null", ""},
+		{"quotas: [{meter: x, period: day}]", "{}", "limit is required"},
+		{"quotas: [{meter: x, period: day, limit: -1}]", "{}", "limit: unexpected number -1"},
+		{"quotas: [{meter: x, period: day, limit: 1, mode: notify}]\nquotas: [{meter: y, period: day, limit: 5}]", "{}", "duplicate key quotas"},
+		{`{"accounts": {}} {"quotas": []}`, "{}", "unexpected content"},
+		{"quotas: [{meter: x, period: 24h, limit: 1}, {meter: x, period: 12h, limit: 1}]", "{}", "conflicts with :x/24h"},
+		{"quotas: [{meter: x, period: 07d, limit: 1}]", "{}", "unknown period"},
+		{"accounts: {a: {type: No Type}}", "{}", "account a: type"},
+		{"accounts: {a: {type: org}, b: {type: org}}", "a: " + id + "\nb: " + id, "a and b have the same ID"},
+	} {
+		dir := filepath.Join(t.TempDir(), "no[pattern]")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for name, text := range map[string]string{"a.yaml": tt.text, IDsFile: tt.ids, "." + IDsFile: "left by a crash"} {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m, err := Load(dir)
+		if tt.want == "" && (err != nil || m.IDs == nil) || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			t.Errorf("%s: got %+v and %v, want error %q", tt.text, m, err, tt.want)
+		}
+	}
+}

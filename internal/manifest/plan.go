@@ -1,0 +1,111 @@
+package manifest
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Action says how a difference is resolved. The values appear in machine-readable output.
+type Action string
+
+// The actions of a plan.
+const (
+	Create  Action = "create"
+	Update  Action = "change"
+	Propose Action = "propose" // a price book, which a second person must approve
+	Pending Action = "pending" // a price book that is waiting for approval
+	Extra   Action = "extra"   // reported, but left unchanged
+)
+
+// Diff describes one difference between a manifest and the ledger. It holds no personal data.
+type Diff struct {
+	Action   Action
+	Resource string // for example "account", "quota" or "price book"
+	Name     string
+	From, To string
+}
+
+// Approval identifies a price book that a second person must approve.
+type Approval struct {
+	BookID string
+	Source string // the book's file, or its SHA-256 if the manifest names no file
+}
+
+// Change is a difference and the event, if any, that resolves it.
+type Change struct {
+	Diff
+	Approval *Approval // set for Propose and Pending
+
+	kind     string                 // empty if there is no event to submit
+	body     func() ([]byte, error) // called after earlier steps have assigned their IDs
+	assignID func()                 // records the ID of a new account
+	options  []creto.EventOption
+	refusal  error // why this caller must not apply the change
+}
+
+// Plan lists the differences between a manifest and the ledger in dependency order.
+type Plan struct {
+	Changes  []Change
+	Warnings []string // fields that could not be compared
+
+	ids map[string]nhi.ID
+}
+
+// Config names the ledger to plan against.
+type Config struct {
+	Conn   grpc.ClientConnInterface
+	Tenant nhi.ID
+	Reason string // recorded with each quota change; optional
+}
+
+// NewPlan compares a manifest from Load or Export with the ledger. It changes neither.
+func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
+	p := &Plan{ids: spec.IDs}
+	current, err := listAccounts(ctx, cfg.Conn, cfg.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	accounts, err := planAccounts(cfg.Tenant, spec, spec.IDs, current)
+	if err != nil {
+		return nil, err
+	}
+	meters, err := planMeters(ctx, cfg.Conn, cfg.Tenant, spec)
+	if err != nil {
+		return nil, err
+	}
+	quotas, err := planQuotas(ctx, cfg.Conn, cfg.Tenant, spec, spec.IDs, current, cfg.Reason)
+	if err != nil {
+		return nil, err
+	}
+	customers, err := p.planCustomers(ctx, cfg.Conn, cfg.Tenant, spec, spec.IDs)
+	if err != nil {
+		return nil, err
+	}
+	prices, err := planPrices(ctx, cfg.Conn, cfg.Tenant, spec)
+	if err != nil {
+		return nil, err
+	}
+	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current))
+	return p, nil
+}
+
+// idString formats an ID from an API response. It returns "" for a zero or malformed ID.
+func idString(b []byte) string {
+	if len(b) != len(nhi.ID{}) || nhi.ID(b).IsZero() {
+		return ""
+	}
+	return nhi.ID(b).String()
+}
+
+func mapSlice[S, T any](in []S, f func(S) T) []T {
+	out := make([]T, len(in))
+	for i, v := range in {
+		out[i] = f(v)
+	}
+	return out
+}
