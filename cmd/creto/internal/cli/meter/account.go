@@ -17,7 +17,7 @@ import (
 type accountView struct {
 	ID     string       `json:"id"`
 	Name   string       `json:"name,omitempty"`
-	Parent string       `json:"parent,omitempty"`
+	Parent string       `json:"parent,omitempty" table:"account"`
 	Type   string       `json:"type"`
 	Depth  uint32       `json:"depth"`
 	Index  cmdenv.Count `json:"index"`
@@ -28,25 +28,30 @@ func (v accountView) QuietID() string { return v.ID }
 
 type accountCreated struct {
 	ID     string       `json:"id"`
-	Parent string       `json:"parent"`
+	Parent string       `json:"parent" table:"account"`
 	Type   string       `json:"type"`
 	Index  cmdenv.Count `json:"index"`
 }
 
 func (v accountCreated) QuietID() string { return v.ID }
 
+// NewAccountCmd returns the "creto account" command group.
 func NewAccountCmd(env *cmdenv.Env) *cobra.Command {
 	var parent, typ, name string
 	create := &cobra.Command{
-		Use: "create", Short: "Make an account below another one",
-		Long:    "Make an account below another one. The tenant's own id is its root account.\n\nSigned by the tenant's authority (--as), or under a link that allows quota.account on the parent.",
-		Example: "  creto account create --type team --name Search\n  creto account create --type project --parent ACCOUNT -q",
-		Args:    cmdenv.NoArgs,
+		Use: "create", Short: "Create an account",
+		Long: `Create an account under a parent account. The root account is "/"; its ID is the tenant's ID.
+
+Sign as the tenant authority (--as), or use a delegation that allows quota.account on the
+parent.`,
+		Example: `  creto account create --type team --name search
+  creto account create --type project --name ranking --parent search`,
+		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			b := kind.AccountBody{Type: typ}
 			var opts []creto.EventOption
 			if parent != "" {
-				p, err := cmdenv.ParseID("--parent", parent)
+				p, err := env.ResolveAccount(c.Context(), parent)
 				if err != nil {
 					return err
 				}
@@ -68,14 +73,14 @@ func NewAccountCmd(env *cmdenv.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(accountCreated{b.ID.String(), cmp.Or(parent, w.Tenant().String()), typ, cmdenv.Count(r.Index)})
+				return env.PrintObject(accountCreated{b.ID.String(), cmp.Or(b.Parent, w.Tenant()).String(), typ, cmdenv.Count(r.Index)})
 			})
 		},
 	}
 	f := create.Flags()
-	f.StringVar(&parent, "parent", "", "account above it (default: the tenant's root account)")
-	f.StringVar(&typ, "type", "team", "what it stands for: org, team, project, agent, run, …")
-	f.StringVar(&name, "name", "", "what it is called; kept erasable, beside the log")
+	f.StringVar(&parent, "parent", "", "parent account (default: the root account)")
+	f.StringVar(&typ, "type", "team", "account type, such as org, team, project, agent or run")
+	f.StringVar(&name, "name", "", "account name; stored outside the log so that it can be erased")
 	var limit uint32
 	lst := &cobra.Command{
 		Use: "list", Short: "List the tenant's accounts", Args: cmdenv.NoArgs, Example: "  creto account list\n  creto account list -o json",
@@ -98,31 +103,32 @@ func NewAccountCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	lst.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
-	return cmdenv.Group("account", "The tree of accounts that usage is charged to", "", create, lst, env.CompleteFirst(newAccountMoveCmd(env), cmdenv.CompleteAccounts),
+	lst.Flags().Uint32Var(&limit, "limit", 0, "maximum number of results (default: all)")
+	return cmdenv.Group("account", "Manage the accounts that usage is charged to", "", create, lst, env.CompleteFirst(newAccountMoveCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newAccountCloseCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newAccountReopenCmd(env), cmdenv.CompleteAccounts))
 }
 
 func newAccountMoveCmd(env *cmdenv.Env) *cobra.Command {
 	var to string
 	c := &cobra.Command{
-		Use: "move ACCOUNT", Short: "Put an account, with all that is below it, below another one",
-		Long: `Put an account, with all that is below it, below another one. What was used, and the leases that were granted, stay charged where they
-were; what is asked from now on is held against the quotas above the new place.
+		Use: "move ACCOUNT", Short: "Move an account and its subaccounts to a new parent",
+		Long: `Move an account and its subaccounts to a new parent. Past usage and existing leases stay charged
+to the old parents. New requests are checked against the quotas of the new parents.
 
-Signed by the tenant's authority (--as), or under a link that allows quota.account.move on both parents.`,
-		Example: "  creto account move ACCOUNT --to PARENT",
+Sign as the tenant authority (--as), or use a delegation that allows quota.account.move on both
+parents.`,
+		Example: `  creto account move search/ranking --to research`,
 		Args:    cmdenv.ExactArgs("ACCOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := kind.MoveAccountBody{}
 			var err error
-			if b.Account, err = cmdenv.ParseID("account", args[0]); err != nil {
+			if b.Account, err = env.ResolveAccount(c.Context(), args[0]); err != nil {
 				return err
 			}
 			if to == "" {
-				return cmdenv.UsageError(errors.New("no parent"), "name the account above it with --to; the tenant's own id is the root")
+				return cmdenv.UsageError(errors.New("--to is required"), "pass the new parent account, or / for the root account")
 			}
-			if b.Parent, err = cmdenv.ParseID("--to", to); err != nil {
+			if b.Parent, err = env.ResolveAccount(c.Context(), to); err != nil {
 				return err
 			}
 			body, err := b.Encode()
@@ -132,16 +138,17 @@ Signed by the tenant's authority (--as), or under a link that allows quota.accou
 			return env.Do(c.Context(), cmdenv.ByAuthority, kind.MoveAccount, body, creto.WithAccount(b.Parent))
 		},
 	}
-	c.Flags().StringVar(&to, "to", "", "account above it from now on")
+	c.Flags().StringVar(&to, "to", "", "new parent account")
 	return c
 }
 
 func newAccountCloseCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "close ACCOUNT", Short: "Let nothing new be spent at an account and below it",
-		Long: `Let nothing new be spent, set aside or created at an account and below it. Its history stays, and what has happened is still recorded:
-leases are settled and closed as ever. It can be opened again.`,
-		Example: "  creto account close ACCOUNT",
+		Use: "close ACCOUNT", Short: "Close an account to new spending",
+		Long: `Block new spending, leases and subaccounts in an account and its subaccounts. The history is
+kept, and existing leases can still be settled and closed. Undo this with "creto account
+reopen".`,
+		Example: `  creto account close search`,
 		Args:    cmdenv.ExactArgs("ACCOUNT"),
 		RunE:    func(c *cobra.Command, args []string) error { return closeAccount(c.Context(), env, args[0], false) },
 	}
@@ -149,15 +156,15 @@ leases are settled and closed as ever. It can be opened again.`,
 
 func newAccountReopenCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "reopen ACCOUNT", Short: "Open a closed account again",
-		Example: "  creto account reopen ACCOUNT",
+		Use: "reopen ACCOUNT", Short: "Reopen a closed account",
+		Example: `  creto account reopen search`,
 		Args:    cmdenv.ExactArgs("ACCOUNT"),
 		RunE:    func(c *cobra.Command, args []string) error { return closeAccount(c.Context(), env, args[0], true) },
 	}
 }
 
 func closeAccount(ctx context.Context, env *cmdenv.Env, account string, reopen bool) error {
-	id, err := cmdenv.ParseID("account", account)
+	id, err := env.ResolveAccount(ctx, account)
 	if err != nil {
 		return err
 	}

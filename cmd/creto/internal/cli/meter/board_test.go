@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 

@@ -49,17 +49,18 @@ func meterOf(p *cretov1.Meter) meterView {
 	}
 }
 
+// NewMeterCmd returns the "creto meter" command group.
 func NewMeterCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("meter", "What the names of meters mean",
-		`The catalogue of meters: their unit, scale and aggregation. Names that are not in it can be used all the same; a definition adds
-meaning from its own leaf on. Standard meters are there without one.`,
+	return cmdenv.Group("meter", "Define and query meters",
+		`A meter definition gives a meter its unit, scale and aggregation. It applies to events recorded
+after it. Standard meters are predefined. You can also record usage for an undefined meter.`,
 		newMeterListCmd(env), newMeterShowCmd(env), newMeterQueryCmd(env), newMeterDefineCmd(env), newMeterRetireCmd(env))
 }
 
 func newMeterListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "list", Short: "List the standard meters and the tenant's own", Args: cmdenv.NoArgs, Example: "  creto meter list\n  creto meter list -o json",
+		Use: "list", Short: "List standard and custom meters", Args: cmdenv.NoArgs, Example: "  creto meter list\n  creto meter list -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewCatalogServiceClient(cl)
@@ -73,14 +74,14 @@ func newMeterListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of results (default: all)")
 	return c
 }
 
 func newMeterShowCmd(env *cmdenv.Env) *cobra.Command {
 	var at string
 	c := &cobra.Command{
-		Use: "show NAME", Short: "Show what a name means, or meant at a leaf", Args: cmdenv.ExactArgs("NAME"),
+		Use: "show NAME", Short: "Show a meter's definition", Args: cmdenv.ExactArgs("NAME"),
 		Example: "  creto meter show llm_tokens_input\n  creto meter show gpu_hours --at 1200",
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.GetMeterRequest{Name: args[0]}
@@ -104,7 +105,7 @@ func newMeterShowCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&at, "at", "", "as of the leaf of this index (default: now)")
+	c.Flags().StringVar(&at, "at", "", "show the definition at this log index (default: the latest)")
 	return c
 }
 
@@ -115,22 +116,24 @@ func newMeterDefineCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	var b kind.MeterBody
 	c := &cobra.Command{
-		Use: "define NAME", Short: "Say what a meter's name means from now on",
-		Long: `Say what a meter's name means. What was recorded before keeps the meaning it had; a definition of the same name as a standard meter's
-stands in its place. Quantities are whole numbers at the scale: with --scale 3, 1500 are 1.5 units.
+		Use: "define NAME", Short: "Create or update a meter definition",
+		Long: `Create or update a meter definition. Earlier events keep their earlier definition. A custom
+meter overrides a standard meter of the same name. Quantities are scaled integers: with --scale
+3, the quantity 1500 means 1.5 units.
 
-A meter is made of the events of --kind that pass every --filter. --property names the quantity of those events that counts (default:
-the meter's own name), or for unique_count the dimension whose values are counted. A --kind that the ledger does not know is the type of events that
-programs send over HTTP, and --property one of theirs.
+A meter aggregates the events of --kind that match every --filter. --property selects the
+quantity to aggregate or, for unique_count, the dimension whose distinct values are counted. For
+events sent over HTTP, set --kind to the event type and --property to one of its properties.
 
-Signed by the tenant's authority (--as), or under a link that allows meter.define on the tenant's root account.`,
+Sign as the tenant authority (--as), or use a delegation that allows meter.define on the root
+account.`,
 		Example: "  creto meter define gpu_hours --unit h --scale 2 --group-by model\n  creto meter define users --unit user --aggregation unique_count --property user\n  creto meter define prompt_tokens --unit token --kind prompt --property tokens",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Name, b.Version = args[0], 1
 			var ok bool
 			if b.Aggregation, ok = kind.ParseAggregation(o.aggregation); !ok {
-				return cmdenv.UsageError(fmt.Errorf("--aggregation %q is none of %s", o.aggregation, strings.Join(aggregations(), ", ")))
+				return cmdenv.UsageError(fmt.Errorf("invalid --aggregation %q: use one of %s", o.aggregation, strings.Join(aggregations(), ", ")))
 			}
 			slices.Sort(b.GroupBy)
 			var err error
@@ -159,14 +162,14 @@ Signed by the tenant's authority (--as), or under a link that allows meter.defin
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&b.Unit, "unit", "", "what one unit is: token, s, GiB.s, …")
+	f.StringVar(&b.Unit, "unit", "", "unit of measure, such as token, s or GiB.s")
 	f.Uint8Var(&b.Scale, "scale", 0, "decimal places of a quantity")
-	f.StringVar(&o.aggregation, "aggregation", "sum", "what the quantities of a period come to: "+strings.Join(aggregations(), ", "))
-	f.StringVar(&b.Kind, "kind", "", "kind of the events that it is made of (default: all that report usage)")
-	f.StringVar(&b.Property, "property", "", "quantity, or for unique_count dimension, of those events (default: the meter's name)")
-	f.StringArrayVar(&o.filters, "filter", nil, "DIMENSION=VALUE,…: only events that have one of these values; repeat it")
-	f.StringArrayVar(&b.GroupBy, "group-by", nil, "dimension that prices and queries may tell apart; repeat it")
-	f.StringVar(&b.Description, "description", "", "what it is, in the log for everybody who reads it")
+	f.StringVar(&o.aggregation, "aggregation", "sum", "aggregation function: "+strings.Join(aggregations(), ", "))
+	f.StringVar(&b.Kind, "kind", "", "event kind to aggregate (default: all usage events)")
+	f.StringVar(&b.Property, "property", "", "quantity to aggregate, or the dimension for unique_count (default: the meter's name)")
+	f.StringArrayVar(&o.filters, "filter", nil, "include only events that match DIMENSION=VALUE,… (repeatable)")
+	f.StringArrayVar(&b.GroupBy, "group-by", nil, "dimension that prices and queries can group by (repeatable)")
+	f.StringVar(&b.Description, "description", "", "description; visible to everyone who can read the log")
 	cmdenv.OneOf(c, "aggregation", aggregations()...)
 	return c
 }
@@ -187,8 +190,9 @@ func meterVersion(ctx context.Context, w *cmdenv.Actor, name string) (uint32, er
 
 func newMeterRetireCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "retire NAME", Short: "End the tenant's definition of a meter",
-		Long:    "End the tenant's definition of a meter. Nothing that was recorded changes, and the name can still be used.",
+		Use: "retire NAME", Short: "Retire a custom meter definition",
+		Long: `Retire a custom meter definition. Recorded usage does not change, and you can still record usage
+under the name.`,
 		Example: "  creto meter retire gpu_hours",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -201,7 +205,7 @@ func newMeterRetireCmd(env *cmdenv.Env) *cobra.Command {
 					return err
 				}
 				if v == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the tenant has not defined a meter %s", args[0]), Hints: []string{"see: creto meter list"}}
+					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no custom meter is named %s", args[0]), Hints: []string{"see: creto meter list"}}
 				}
 				body, err := kind.RetireBody{Name: args[0], Version: v}.Encode()
 				if err != nil {
@@ -253,9 +257,10 @@ func newMeterQueryCmd(env *cmdenv.Env) *cobra.Command {
 		stale                         bool
 	}
 	c := &cobra.Command{
-		Use: "query NAME", Short: "Add up what a meter comes to, by the dimensions of its events",
-		Long: `Add up what a meter comes to, as its definition says, at --account and below it (default: the whole tenant). It reads the events themselves,
-however many: "creto usage query" is faster where sums by account and agent are enough.`,
+		Use: "query NAME", Short: "Aggregate a meter by event dimensions",
+		Long: `Aggregate a meter according to its definition, for --account and its subaccounts (default: the
+whole tenant). This command scans individual events. If you only need sums by account or agent,
+"creto usage query" is faster.`,
 		Example: "  creto meter query llm_tokens_input --from 24h --group-by model\n  creto meter query gpu_seconds --from 2026-11-01 --window day --filter model=a,b",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -277,7 +282,7 @@ however many: "creto usage query" is faster where sums by account and agent are 
 				}),
 			}
 			if o.agent != "" {
-				id, err := cmdenv.ParseID("--agent", o.agent)
+				id, err := env.ResolveIdentity(c.Context(), o.agent)
 				if err != nil {
 					return err
 				}
@@ -296,7 +301,7 @@ however many: "creto usage query" is faster where sums by account and agent are 
 				return err
 			}
 			if !r.GetWhole() {
-				env.Infof("events of this time have been pruned: their usage is missing here, and stands in creto usage query")
+				env.Infof("some events in this range were pruned and are not counted; `creto usage query` still includes their usage")
 			}
 			env.SayRead(r.GetRead())
 			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.MeterRow) meterRow {
@@ -314,13 +319,13 @@ however many: "creto usage query" is faster where sums by account and agent are 
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
-	f.StringVar(&o.to, "to", "", "before this commit time")
-	f.StringVar(&o.window, "window", "", "a row for each minute, hour, day, week or month")
-	f.StringVar(&o.agent, "agent", "", "only what this agent reported")
-	f.StringVar(&o.zone, "zone", "", "time zone by whose clocks these begin (default: the tenant's)")
-	f.StringArrayVar(&o.groupBy, "group-by", nil, "dimension of the events, such as model; repeat it")
-	f.StringArrayVar(&o.filters, "filter", nil, "DIMENSION=VALUE,…: only events that have one of these values; repeat it")
+	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, or a duration ago such as 24h")
+	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
+	f.StringVar(&o.window, "window", "", "time window of each row: minute, hour, day, week or month")
+	f.StringVar(&o.agent, "agent", "", "include only usage reported by this agent")
+	f.StringVar(&o.zone, "zone", "", "time zone of the window boundaries (default: the tenant's)")
+	f.StringArrayVar(&o.groupBy, "group-by", nil, "event dimension to group by, such as model (repeatable)")
+	f.StringArrayVar(&o.filters, "filter", nil, "include only events that match DIMENSION=VALUE,… (repeatable)")
 	cmdenv.StaleFlag(c, &o.stale)
 	cmdenv.OneOf(c, "window", "minute", "hour", "day", "week", "month")
 	return c

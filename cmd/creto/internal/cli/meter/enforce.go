@@ -31,28 +31,31 @@ type enforceOptions struct {
 	log    datadir.LogConfig
 }
 
+// NewEnforceCmd returns the "creto enforce" command.
 func NewEnforceCmd(env *cmdenv.Env) *cobra.Command {
 	var o enforceOptions
 	c := &cobra.Command{
-		Use: "enforce", Short: "Decide and spend beside a program, at memory speed",
-		Long: `Serve the programs on this machine that act as one agent (--as, --link, --account): may this be done, and is there budget for it? Answers come
-from leases and policies that are kept here, so they take microseconds, hold when the cluster is away for a moment, and never go above a
-limit. What was spent is signed and sent to the ledger.
+		Use: "enforce", Short: "Run the quota and policy sidecar",
+		Long: `Run a sidecar that checks quotas and policies for local programs that act as one agent (--agent,
+or --as, --link and --account). The sidecar answers from cached leases and policies, so it keeps
+enforcing limits during a short cluster outage. It signs the usage and reports it to the ledger.
 
-Programs speak JSON over HTTP to DIR/enforcer.sock; --listen 127.0.0.1:PORT serves those that cannot use a unix socket, with the token in
-DIR/token. DIR keeps the journal: start the enforcer with it again after a crash. SIGTERM ends it in order. ` + "`creto enforce status`" + ` says how
-much waits for the cluster.`,
-		Example: `  creto enforce --dir enforcer --as bot.key --link LINK --account ACCOUNT &
+Programs send JSON over HTTP to the Unix socket DIR/enforcer.sock. With --listen they can also
+use a loopback port and the token in DIR/token.
+
+DIR also holds the journal: after a crash, restart the sidecar with the same directory. SIGTERM
+shuts it down gracefully. "creto enforce status" shows the reports not yet sent.`,
+		Example: `  creto enforce --dir enforcer --agent bot &
   curl --unix-socket enforcer/enforcer.sock http://creto/v1/spend -d '{"meter":"tokens","n":1200}'
   curl --unix-socket enforcer/enforcer.sock http://creto/v1/allow -d '{"operation":"pay","context":{"amount":30},"charges":{"eur":30}}'`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return runEnforce(c.Context(), env, o) },
 	}
 	f := c.Flags()
-	f.StringVar(&o.dir, "dir", "creto-enforcer", "directory of journal, socket and token; made if it is missing")
-	f.StringVar(&o.listen, "listen", "", "also serve HTTP on this address of this machine, such as 127.0.0.1:8787; port 0 is any")
-	f.DurationVar(&o.lease, "lease", enforce.DefaultTTL, "how long to go on without the cluster, and at most after authority has gone")
-	f.Int64Var(&o.spool, "spool", enforce.DefaultSpool>>20, "how many MiB of reports may wait for the cluster")
+	f.StringVar(&o.dir, "dir", "creto-enforcer", "directory for the journal, socket and token; created if missing")
+	f.StringVar(&o.listen, "listen", "", "also serve HTTP on this loopback address, such as 127.0.0.1:8787; port 0 picks a free port")
+	f.DurationVar(&o.lease, "lease", enforce.DefaultTTL, "lease lifetime: the longest that spending continues during an outage or after a revocation")
+	f.Int64Var(&o.spool, "spool", enforce.DefaultSpool>>20, "maximum size of unsent reports, in MiB")
 	f.StringVar(&o.log.Level, "log-level", "info", "debug, info, warn or error")
 	f.StringVar(&o.log.Format, "log-format", "text", "text or json")
 	c.AddCommand(newEnforceStatusCmd(env))
@@ -61,10 +64,10 @@ much waits for the cluster.`,
 
 func runEnforce(ctx context.Context, env *cmdenv.Env, o enforceOptions) error {
 	if o.spool < 1 || o.spool > 1<<20 {
-		return cmdenv.UsageError(errors.New("--spool is not between 1 and 1048576 MiB"))
+		return cmdenv.UsageError(errors.New("--spool must be between 1 and 1048576 MiB"))
 	}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("make directory: %w", err))
+		return cmdenv.LocalError(fmt.Errorf("create directory: %w", err))
 	}
 	k, signer, err := env.Signer(ctx, cmdenv.ByActor)
 	if err != nil {
@@ -145,7 +148,7 @@ func (o *enforceOptions) serve(cfg sidecar.Config) ([]*enforceServer, error) {
 	}
 	host, _, err := net.SplitHostPort(o.listen)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return nil, errors.Join(fmt.Errorf("--listen %q is not an address of this machine alone, such as 127.0.0.1:8787", o.listen), l.Close())
+		return nil, errors.Join(fmt.Errorf("--listen %q must be a loopback address, such as 127.0.0.1:8787", o.listen), l.Close())
 	}
 	if l, err = net.Listen("tcp", o.listen); err != nil {
 		return nil, errors.Join(err, out[0].l.Close())

@@ -33,16 +33,19 @@ func (r enforcerRow) QuietID() string { return fmt.Sprint(r.Reports) }
 func newEnforceStatusCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
-		Use: "status", Short: "Say how much an enforcer has still to tell the cluster",
-		Long: "Ask the enforcer that runs in --dir how many reports wait for the cluster, and since when. Reports that the cluster has refused stand in its\n" +
-			"log and in the enforcer's. It also says whether it is listening for recalls, as it does from its first lease on, and how many leases were recalled.",
+		Use: "status", Short: "Show the sidecar's connection and unsent reports",
+		Long: `Show how many reports the sidecar in --dir has not yet sent, and the age of the oldest. Reports
+that the cluster refused appear in the ledger and in the sidecar's log.
+
+The output also shows how many leases were recalled and whether the sidecar is listening for
+recalls. It starts listening when it takes its first lease.`,
 		Example:     "  creto enforce status --dir enforcer",
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "yes"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := askEnforcer(c.Context(), filepath.Join(dir, "enforcer.sock"))
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("ask enforcer: %w", err), "is `creto enforce --dir "+dir+"` running?")
+				return cmdenv.LocalError(fmt.Errorf("query the sidecar: %w", err), "is `creto enforce --dir "+dir+"` running?")
 			}
 			r := enforcerRow{"reached", s.Reports, s.ReportBytes, time.Duration(s.OldestSeconds * float64(time.Second)).Round(time.Second).String(), s.Refused, s.Listening, s.Recalled}
 			if s.Away {
@@ -51,7 +54,7 @@ func newEnforceStatusCmd(env *cmdenv.Env) *cobra.Command {
 			return env.PrintObject(r)
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "creto-enforcer", "directory of the enforcer")
+	c.Flags().StringVar(&dir, "dir", "creto-enforcer", "the sidecar's directory")
 	return c
 }
 

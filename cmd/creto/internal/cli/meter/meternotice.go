@@ -31,7 +31,7 @@ func sayUnknown(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, used []ve
 		}
 		_, err = cretov1.NewCatalogServiceClient(w.Client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: q.Meter})
 		if status.Code(err) == codes.NotFound {
-			env.Infof("no quota and no catalogue knows a meter %s: this is recorded, and nothing limits it; `creto meter list` has the names", q.Meter)
+			env.Infof("meter %s has no definition and no quota: the usage was recorded, but nothing limits it; check the name with `creto meter list`", q.Meter)
 		}
 	}
 }
@@ -57,5 +57,5 @@ func sayEarlier(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.Q
 	if err != nil || len(u.GetRows()) == 0 || u.GetRows()[0].GetSum() == 0 {
 		return
 	}
-	env.Infof("%d %s were used in this period before: they do not count against the quota, which begins now", u.GetRows()[0].GetSum(), b.Meter)
+	env.Infof("the quota starts now: %d %s used earlier in this period do not count against it", u.GetRows()[0].GetSum(), b.Meter)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 type counterView struct {
-	Account   string         `json:"account,omitempty"`
+	Account   string         `json:"account,omitempty" table:"account"`
 	Link      string         `json:"link_id,omitempty" table:"-"`
 	Meter     string         `json:"meter"`
 	Period    string         `json:"period"`
@@ -88,10 +88,11 @@ type closedView struct {
 
 func (c closedView) QuietID() string { return c.Lease.String() }
 
+// NewQuotaCmd returns the "creto quota" command group.
 func NewQuotaCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("quota", "Limits, and leases on what is left of them",
-		`A quota limits a meter at an account, and everything below it, for a period. A lease sets an amount aside for one holder to
-spend without asking again.`,
+	return cmdenv.Group("quota", "Manage quotas and leases",
+		`A quota limits how much of a meter an account and its subaccounts can use in a period. A lease
+reserves part of a quota, so that its holder can spend without contacting the cluster each time.`,
 		env.CompleteFirst(newQuotaSetCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaGetCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaWatchCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newQuotaRaiseCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaRequestCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newQuotaGrantCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaShareCmd(env), cmdenv.CompleteAccounts),
@@ -106,23 +107,29 @@ func newQuotaSetCmd(env *cmdenv.Env) *cobra.Command {
 		thresholds                                                          []uint
 	}
 	c := &cobra.Command{
-		Use: "set ACCOUNT METER LIMIT", Short: "Set the limit of a meter at an account",
-		Long: `Set the limit of a meter at an account for a period. It counts from its own leaf on; set anew, its counters go on.
+		Use: "set ACCOUNT METER LIMIT", Short: "Set an account's quota for a meter",
+		Long: `Set an account's quota for a meter and period. A new quota counts usage from now on. Updating a
+quota keeps its counters. Calendar periods use the tenant's time zone. Periods such as 24h and
+7d are rolling windows that advance every hour or day.
 
-Periods follow the tenant's time zone. 24h and 7d are the last 24 hours and the last 7 days: they move on with every hour or day.
+--mode selects what happens at the limit:
 
-Modes: block refuses what does not fit; overage and notify let it pass and count it as excess; observe records what would have
-been refused; throttle takes the limit for a rate, and says when to try again.
+  block            refuse the usage
+  overage, notify  accept the usage and count it as excess
+  observe          accept the usage and record that it would have been refused
+  throttle         treat the limit as a rate and report when to retry
 
-Accounts below share the limit, each within its own. With --each every account right below has that much for itself unless it has a
-quota of its own; with --each 0 it then gets nothing. Signed by the tenant's authority (--as), or under a link that allows quota.set on the account.`,
-		Example: `  creto quota set ACCOUNT tokens 1_000_000 --period month --threshold 80 --threshold 100
-  creto quota set ACCOUNT tokens 50_000 --period 24h --each 5_000
-  creto quota set ACCOUNT calls 3_600 --period hour --mode throttle --burst 20
-  creto quota set ACCOUNT minutes 600 --period month --carry 200 --reason 'contract 17, from May on'`,
+Subaccounts share the limit, and their own quotas also apply. --each sets a default limit for
+every direct subaccount that has no quota; --each 0 blocks those subaccounts.
+
+Sign as the tenant authority (--as), or use a delegation that allows quota.set on the account.`,
+		Example: `  creto quota set bot tokens 1_000_000 --period month --threshold 80 --threshold 100
+  creto quota set search tokens 50_000 --period 24h --each 5_000
+  creto quota set search/ranking calls 3_600 --period hour --mode throttle --burst 20
+  creto quota set / minutes 600 --period month --carry 200 --reason 'contract 17'`,
 		Args: cmdenv.ExactArgs("ACCOUNT", "METER", "LIMIT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("account", args[0])
+			id, err := env.ResolveAccount(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -167,7 +174,7 @@ quota of its own; with --each 0 it then gets nothing. Signed by the tenant's aut
 			if o.until != "" {
 				t, err := time.Parse(time.RFC3339, o.until)
 				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--until %q is not a time in RFC 3339", o.until))
+					return cmdenv.UsageError(fmt.Errorf("--until %q is not an RFC 3339 time", o.until))
 				}
 				b.Until = t.UnixNano()
 			}
@@ -189,19 +196,19 @@ quota of its own; with --each 0 it then gets nothing. Signed by the tenant's aut
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.period, "period", "month", "hour, day, week, month, total, or as 24h and 7d")
+	f.StringVar(&o.period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
 	f.StringVar(&o.mode, "mode", "block", "block, overage, notify, observe or throttle")
 	cmdenv.OneOf(c, "period", cmdenv.Periods...)
 	cmdenv.OneOf(c, "mode", "block", "overage", "notify", "observe", "throttle")
-	f.Uint8Var(&o.anchor, "anchor", 0, "first day of a month (default 1)")
-	f.UintSliceVar(&o.thresholds, "threshold", nil, "percent of the limit at which the log gets a notice; repeat it")
-	f.StringVar(&o.until, "until", "", "observe only: from this time on, block")
-	f.StringVar(&o.each, "each", "", "what an account right below gets that has no quota of its own (default: it shares this one)")
-	f.StringVar(&o.burst, "burst", "", "throttle only: at most this much at a time (default: the limit)")
-	f.StringVar(&o.carry, "carry", "", "carry what is left over into the next period, up to this much")
-	f.StringVar(&o.carryLeast, "carry-least", "", "and no less than this")
+	f.Uint8Var(&o.anchor, "anchor", 0, "day of the month on which a monthly period starts (default 1)")
+	f.UintSliceVar(&o.thresholds, "threshold", nil, "record a notice when usage reaches this percentage of the limit (repeatable)")
+	f.StringVar(&o.until, "until", "", "with --mode observe, start blocking at this time (RFC 3339)")
+	f.StringVar(&o.each, "each", "", "default limit for each direct subaccount without a quota (default: none)")
+	f.StringVar(&o.burst, "burst", "", "with --mode throttle, the maximum burst (default: the limit)")
+	f.StringVar(&o.carry, "carry", "", "maximum unused amount to carry over to the next period")
+	f.StringVar(&o.carryLeast, "carry-least", "", "minimum amount to carry over to the next period")
 	cmdenv.ReasonFlag(c, &o.reason)
-	f.StringVar(&o.beyond, "beyond", "", "while the ledger cannot be reached, each holder of a lease may spend this much beyond it (default: nothing)")
+	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default 0)")
 	return c
 }
 
@@ -209,10 +216,13 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 	var meter string
 	var stale bool
 	c := &cobra.Command{
-		Use: "get [ACCOUNT]", SuggestFor: []string{"list", "show"}, Short: "Show what is left, at every level that a spend would touch",
-		Long:    "Show every counter that a spend at this account would touch: its own, those above it, and with --link the budgets of a chain. Without ACCOUNT it is the one of --account, or the tenant's root account.",
-		Example: "  creto quota get ACCOUNT\n  creto quota get ACCOUNT --meter tokens --link LINK -o json",
-		Args:    cmdenv.OptionalArg,
+		Use: "get [ACCOUNT]", SuggestFor: []string{"list", "show"}, Short: "Show an account's quotas and remaining amounts",
+		Long: `Show every quota that applies to an account: its own and those of its ancestors. With --agent or
+--link, also show the budgets of the delegation chain. ACCOUNT defaults to the account of
+--account or --agent, or else the root account.`,
+		Example: `  creto quota get bot
+  creto quota get --agent bot --meter tokens -o json`,
+		Args: cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				req := &cretov1.GetQuotaRequest{Tenant: tenant, Account: tenant, Meter: meter, Consistency: cmdenv.Consistency(stale)}
@@ -220,7 +230,7 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 					req.Account = env.Settings.Account[:]
 				}
 				if len(args) == 1 {
-					id, err := cmdenv.ParseID("account", args[0])
+					id, err := env.ResolveAccount(c.Context(), args[0])
 					if err != nil {
 						return err
 					}
@@ -248,9 +258,11 @@ func newQuotaReserveCmd(env *cmdenv.Env) *cobra.Command {
 	var least string
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "reserve METER AMOUNT", Short: "Set an amount aside",
-		Long:    "Set an amount of a meter aside, at --account and every level above it, whole or not at all (or down to --least). Refused with exit code 4, naming the level that has too little left.",
-		Example: "  creto quota reserve tokens 50000 --as agent.key --link LINK --account ACCOUNT --ttl 1m",
+		Use: "reserve METER AMOUNT", Short: "Reserve part of a quota as a lease",
+		Long: `Reserve an amount against the quotas of --account and all its ancestors. The lease covers the
+full amount unless --least allows less. If a quota has too little left, the command names it and
+exits with code 4.`,
+		Example: "  creto quota reserve tokens 50000 --agent bot --ttl 1m",
 		Args:    cmdenv.ExactArgs("METER", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			want, err := cmdenv.ParseAmount("amount", args[1])
@@ -272,16 +284,16 @@ func newQuotaReserveCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&least, "least", "", "be content with this much (default: all)")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "how long it may be spent from (default 15s)")
+	c.Flags().StringVar(&least, "least", "", "smallest amount to accept (default: the full amount)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lease lifetime (default 15s)")
 	return c
 }
 
 func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 	var from, to uint64
 	c := &cobra.Command{
-		Use: "settle LEASE AMOUNT", Short: "Say what a range of a lease's spends came to",
-		Example: "  creto quota settle 120 1500 --from 0 --to 3 --as agent.key --link LINK --account ACCOUNT",
+		Use: "settle LEASE AMOUNT", Short: "Report the amount spent from a lease",
+		Example: "  creto quota settle 120 1500 --from 0 --to 3 --agent bot",
 		Args:    cmdenv.ExactArgs("LEASE", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			lease, err := cmdenv.ParseIndex("lease", args[0])
@@ -301,15 +313,15 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint64Var(&from, "from", 0, "first of the spends")
-	c.Flags().Uint64Var(&to, "to", 1, "one past the last of the spends")
+	c.Flags().Uint64Var(&from, "from", 0, "sequence number of the first spend")
+	c.Flags().Uint64Var(&to, "to", 1, "sequence number after the last spend")
 	return c
 }
 
 func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "close LEASE SPENT", Short: "End a lease; the rest goes back",
-		Example: "  creto quota close 120 1500 --as agent.key --link LINK --account ACCOUNT",
+		Use: "close LEASE SPENT", Short: "Close a lease and release the unspent amount",
+		Example: "  creto quota close 120 1500 --agent bot",
 		Args:    cmdenv.ExactArgs("LEASE", "SPENT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			lease, err := cmdenv.ParseIndex("lease", args[0])

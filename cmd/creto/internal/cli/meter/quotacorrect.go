@@ -29,13 +29,15 @@ func (c correctedView) QuietID() string { return c.Index.String() }
 func newQuotaCorrectCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct{ period, start, excess, over, reason string }
 	c := &cobra.Command{
-		Use: "correct ACCOUNT METER", Short: "Take excess back that does not stand",
-		Long: `Take back what an account's counter has beyond its quota: --excess makes room again, --over only comes off the bill. Both as
-"creto quota get" shows them. The reason stands in the log. Signed by the tenant's authority (--as), or by who set the quota.`,
-		Example: "  creto quota correct ACCOUNT tokens --period total --over 9_000 --reason 'stolen key, see case 12'",
+		Use: "correct ACCOUNT METER", Short: "Reverse incorrect overage",
+		Long: `Reduce the EXCESS or OVER amount that "creto quota get" shows. Reducing --excess frees quota.
+Reducing --over only lowers the bill. The reason is recorded in the log.
+
+Sign as the tenant authority (--as) or as the identity that set the quota.`,
+		Example: "  creto quota correct bot tokens --period total --over 9_000 --reason 'stolen key, see case 12'",
 		Args:    cmdenv.ExactArgs("ACCOUNT", "METER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("account", args[0])
+			id, err := env.ResolveAccount(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -58,7 +60,7 @@ func newQuotaCorrectCmd(env *cmdenv.Env) *cobra.Command {
 			if o.start != "" {
 				t, err := time.Parse(time.RFC3339Nano, o.start)
 				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--start %q is not a time in RFC 3339", o.start))
+					return cmdenv.UsageError(fmt.Errorf("--start %q is not an RFC 3339 time", o.start))
 				}
 				b.Start = t.UnixNano()
 			}
@@ -81,19 +83,19 @@ func newQuotaCorrectCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				k, err := kind.DecodeCorrected(r.Detail)
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("decode response: %w", err)
 				}
 				return env.PrintObject(correctedView{cmdenv.Count(r.Index), cmdenv.Count(k.Charged), cmdenv.Count(k.Open), cmdenv.Count(k.Excess), cmdenv.Count(k.Over)})
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.period, "period", "month", "hour, day, week, month, total, or as 24h and 7d")
+	f.StringVar(&o.period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
 	cmdenv.OneOf(c, "period", cmdenv.Periods...)
-	f.StringVar(&o.start, "start", "", "when the period began, as shown by quota get (default: the current one)")
-	f.StringVar(&o.excess, "excess", "", "this much of what takes room")
-	f.StringVar(&o.over, "over", "", "this much of what takes none")
-	f.StringVar(&o.reason, "reason", "", "why, for whoever reads the log")
+	f.StringVar(&o.start, "start", "", "start of the period, as shown by quota get -o json (default: the current period)")
+	f.StringVar(&o.excess, "excess", "", "amount to subtract from EXCESS, which counts against the quota")
+	f.StringVar(&o.over, "over", "", "amount to subtract from OVER, which does not count against the quota")
+	f.StringVar(&o.reason, "reason", "", "reason, recorded in the log")
 	return c
 }
 
@@ -111,7 +113,7 @@ func periodStart(ctx context.Context, w *cmdenv.Actor, b *kind.CorrectBody) (int
 		}
 	}
 	return 0, &cmdenv.Failure{
-		Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no quota of %s for a period of a %s", b.Account, b.Meter, b.Period),
+		Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no %s quota with period %s", b.Account, b.Meter, b.Period),
 		Hints: []string{"see: creto quota get " + b.Account.String()},
 	}
 }

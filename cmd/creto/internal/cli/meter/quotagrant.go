@@ -37,22 +37,23 @@ func newQuotaGrantCmd(env *cmdenv.Env) *cobra.Command {
 		void            uint64
 	}
 	c := &cobra.Command{
-		Use: "grant QUOTA +N", Short: "Give units on top of a limit",
-		Long: `Give units on top of a limit, such as those of a package that was bought. They are used once the limit of the period is used up: the
-lowest --priority first, then what expires first, then what was given first. What is left outlives the period.
+		Use: "grant QUOTA +N", Short: "Grant extra units on top of a quota",
+		Long: `Grant extra units, such as a prepaid package. Grants are used after the period's limit is
+exhausted: lowest --priority first, then earliest expiry, then oldest. Unused units carry over
+to later periods. --void cancels the remainder of an earlier grant.
 
---void INDEX takes back what is left of an earlier one. QUOTA is ACCOUNT/METER/PERIOD; ACCOUNT alone is enough if it has one quota.
-Signed by the tenant's authority (--as), or under a link that allows quota.set or quota.grant on the account.`,
-		Example: `  creto quota grant ACCOUNT/tokens/month +500_000 --expires 2027-01-01 --reason 'order 17'
-  creto quota grant ACCOUNT/tokens/month --void 120 --reason 'order 17 was cancelled'`,
+Sign as the tenant authority (--as), or use a delegation that allows quota.set or quota.grant on
+the account.` + quotaPathHelp,
+		Example: `  creto quota grant bot/tokens/month +500_000 --expires 2027-01-01 --reason 'order 17'
+  creto quota grant bot/tokens/month --void 120 --reason 'order 17 was cancelled'`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if want := 2; len(args) == want || o.void != 0 && len(args) == want-1 {
 				return nil
 			}
-			return cmdenv.UsageError(errors.New("give QUOTA and +N, or QUOTA and --void INDEX"), "creto quota grant --help has examples")
+			return cmdenv.UsageError(errors.New("expected QUOTA +N, or QUOTA --void INDEX"), "see: creto quota grant --help")
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			q, err := parseQuotaPath(args[0])
+			q, err := parseQuotaPath(c.Context(), env.ResolveAccount, args[0])
 			if err != nil {
 				return err
 			}
@@ -84,17 +85,17 @@ Signed by the tenant's authority (--as), or under a link that allows quota.set o
 				}
 				d, err := kind.DecodeCredited(r.Detail)
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("decode response: %w", err)
 				}
 				return env.PrintObject(creditedView{cmdenv.Count(r.Index), cmdenv.Count(d.Left)})
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.expires, "expires", "", "when what is left of it is gone: RFC 3339, a date, or after how long, as 720h (default: never)")
-	f.Uint8Var(&o.priority, "priority", 0, "the lowest is used first")
-	f.Uint64Var(&o.void, "void", 0, "instead: take back what is left of the one that this leaf gave")
-	f.StringVar(&o.reason, "reason", "", "why; it stands in the log")
+	f.StringVar(&o.expires, "expires", "", "expiry: an RFC 3339 time, a date, or a duration such as 720h (default: never)")
+	f.Uint8Var(&o.priority, "priority", 0, "order of use; the lowest is used first")
+	f.Uint64Var(&o.void, "void", 0, "cancel the remainder of the grant at this log index")
+	f.StringVar(&o.reason, "reason", "", "reason, recorded in the log")
 	return c
 }
 
@@ -108,5 +109,5 @@ func parseEnd(what, s string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, cmdenv.UsageError(fmt.Errorf("%s %q is no time ahead", what, s), "2027-01-01T08:00:00Z, 2027-01-01, or after how long: 720h")
+	return time.Time{}, cmdenv.UsageError(fmt.Errorf("%s %q is not a future time", what, s), "use a time (2027-01-01T08:00:00Z), a date (2027-01-01) or a duration (720h)")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,31 +25,10 @@ type quotaPath struct {
 	period  kind.Period
 }
 
-func parseQuotaPath(s string) (p quotaPath, err error) {
-	parts := strings.Split(s, "/")
-	if p.account, err = cmdenv.ParseID("account", parts[0]); err != nil {
-		return p, err
-	}
-	if len(parts) > 1 {
-		if p.meter = parts[1]; kind.CheckMeter(p.meter) != nil {
-			return p, cmdenv.UsageError(fmt.Errorf("%q is not the name of a meter", p.meter), "a quota is ACCOUNT/METER/PERIOD, such as "+parts[0]+"/tokens/month")
-		}
-	}
-	if len(parts) > 2 {
-		if p.period, _, err = parsePeriod("period", parts[2]); err != nil {
-			return p, err
-		}
-	}
-	if len(parts) > 3 {
-		return p, cmdenv.UsageError(fmt.Errorf("%q is not ACCOUNT/METER/PERIOD", s))
-	}
-	return p, nil
-}
-
 func parsePeriod(what, s string) (p kind.Period, last uint8, err error) {
 	p, last, ok := kind.ParseSpan(s)
 	if !ok {
-		return 0, 0, cmdenv.UsageError(fmt.Errorf("%s %q is not hour, day, week, month or total, nor 2h to 32h or 2d to 32d", what, s))
+		return 0, 0, cmdenv.UsageError(fmt.Errorf("invalid %s %q: use hour, day, week, month, total, 2h to 32h, or 2d to 32d", what, s))
 	}
 	return p, last, nil
 }
@@ -79,7 +59,7 @@ func (p *quotaPath) find(ctx context.Context, cl *creto.Client, tenant nhi.ID) e
 	case 1:
 		return nil
 	}
-	return cmdenv.UsageError(fmt.Errorf("account %s has %d quotas", p.account, len(found)), "name one: "+strings.Join(found, ", "))
+	return cmdenv.UsageError(fmt.Errorf("account %s has %d quotas", p.account, len(found)), "choose one: "+strings.Join(found, ", "))
 }
 
 // raiseFlags are what a raise is about, whoever decides it.
@@ -89,12 +69,12 @@ type raiseFlags struct {
 }
 
 func (o *raiseFlags) add(c *cobra.Command) {
-	c.Flags().DurationVar(&o.last, "for", 0, "how long, up to 2160h; then the limit is what it was")
-	c.Flags().StringVar(&o.reason, "reason", "", "why; it stands in the log and beside the limit")
+	c.Flags().DurationVar(&o.last, "for", 0, "duration of the raise, at most 2160h")
+	c.Flags().StringVar(&o.reason, "reason", "", "reason, recorded in the log and shown by quota get")
 }
 
-func (o *raiseFlags) parse(args []string) (p quotaPath, by uint64, err error) {
-	if p, err = parseQuotaPath(args[0]); err != nil {
+func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) (p quotaPath, by uint64, err error) {
+	if p, err = parseQuotaPath(ctx, env.ResolveAccount, args[0]); err != nil {
 		return p, 0, err
 	}
 	if by, err = cmdenv.ParseAmount("amount", strings.TrimPrefix(args[1], "+")); err != nil {
@@ -102,9 +82,9 @@ func (o *raiseFlags) parse(args []string) (p quotaPath, by uint64, err error) {
 	}
 	switch {
 	case o.last < time.Second || o.last > kind.MaxRaiseTime || o.last%time.Second != 0:
-		return p, 0, cmdenv.UsageError(errors.New("--for is not whole seconds up to 2160h"), "such as --for 4h")
+		return p, 0, cmdenv.UsageError(errors.New("--for must be a whole number of seconds between 1s and 2160h"), "example: --for 4h")
 	case o.reason == "":
-		return p, 0, cmdenv.UsageError(errors.New("no reason"), "say why with --reason")
+		return p, 0, cmdenv.UsageError(errors.New("--reason is required"), "example: --reason 'launch day'")
 	}
 	return p, by, nil
 }
@@ -120,15 +100,16 @@ func (v raisedView) QuietID() string { return v.Index.String() }
 func newQuotaRaiseCmd(env *cmdenv.Env) *cobra.Command {
 	var o raiseFlags
 	c := &cobra.Command{
-		Use: "raise QUOTA +N", Short: "Raise a limit for a time",
-		Long: `Raise a limit for a time. It falls back by itself, and at once if the limit is set anew. Accounts above keep their own limits.
+		Use: "raise QUOTA +N", Short: "Raise a quota temporarily",
+		Long: `Raise a quota temporarily. The raise ends after --for, or when the quota is set again. The
+quotas of parent accounts still apply.
 
-QUOTA is ACCOUNT/METER/PERIOD; ACCOUNT alone is enough if it has one quota. Signed by the tenant's authority (--as), or under a link
-that allows quota.set or quota.raise on the account. Who may not asks: creto quota request.`,
-		Example: "  creto quota raise ACCOUNT/tokens/month +200_000 --for 4h --reason 'launch day'",
+Sign as the tenant authority (--as), or use a delegation that allows quota.set or quota.raise on
+the account. Without that permission, use "creto quota request".` + quotaPathHelp,
+		Example: "  creto quota raise bot/tokens/month +200_000 --for 4h --reason 'launch day'",
 		Args:    cmdenv.ExactArgs("QUOTA", "+N"),
 		RunE: func(c *cobra.Command, args []string) error {
-			q, by, err := o.parse(args)
+			q, by, err := o.parse(c.Context(), env, args)
 			if err != nil {
 				return err
 			}
@@ -147,7 +128,7 @@ that allows quota.set or quota.raise on the account. Who may not asks: creto quo
 				}
 				d, err := kind.DecodeRaised(r.Detail)
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("decode response: %w", err)
 				}
 				return env.PrintObject(raisedView{cmdenv.Count(r.Index), cmdenv.Count(d.Limit), cmdenv.InstantNs(d.Until)})
 			})
@@ -161,15 +142,17 @@ func newQuotaRequestCmd(env *cmdenv.Env) *cobra.Command {
 	var o raiseFlags
 	var wait bool
 	c := &cobra.Command{
-		Use: "request QUOTA +N", Short: "Ask people to raise a limit for a time",
-		Long: `Ask people to raise a limit for a time. Who decides is said by the tenant's policy: a soft one about the action quota.raise, which
-knows meter, period, by and seconds. Who asked takes the raise with "creto approval claim"; its time begins then, and it ends by itself.
+		Use: "request QUOTA +N", Short: "Request approval for a temporary quota raise",
+		Long: `Request approval for a temporary quota raise. The approvers come from the tenant's soft policy
+for the action quota.raise, which can test meter, period, by and seconds. After approval, the
+requester starts the raise with "creto approval claim".
 
---wait waits for the decision, as long as that takes or for --timeout if it is given, and takes the raise.`,
-		Example: "  creto quota request ACCOUNT/tokens/month +200_000 --for 4h --reason 'launch day' --wait",
+--wait waits for the decision and then claims the raise. It waits indefinitely unless you pass
+--timeout.` + quotaPathHelp,
+		Example: "  creto quota request bot/tokens/month +200_000 --for 4h --reason 'launch day' --wait",
 		Args:    cmdenv.ExactArgs("QUOTA", "+N"),
 		RunE: func(c *cobra.Command, args []string) error {
-			q, by, err := o.parse(args)
+			q, by, err := o.parse(c.Context(), env, args)
 			if err != nil {
 				return err
 			}
@@ -204,7 +187,7 @@ knows meter, period, by and seconds. Who asked takes the raise with "creto appro
 		},
 	}
 	o.add(c)
-	c.Flags().BoolVar(&wait, "wait", false, "wait for the decision, and take the raise")
+	c.Flags().BoolVar(&wait, "wait", false, "wait for the decision and claim the raise")
 	return c
 }
 
@@ -224,8 +207,8 @@ func sayRaises(env *cmdenv.Env, counters []*cretov1.Counter) {
 	}
 	for _, k := range counters {
 		for _, r := range k.GetRaises() {
-			env.Infof("the limit of %s at %s for a %s is raised by %d until %s, by %s: %s",
-				k.GetMeter(), cmdenv.IDOf(k.GetAccount()), k.GetPeriod(), r.GetBy(), cmdenv.InstantNs(r.GetUntilNs()), cmdenv.IDOf(r.GetWho()), r.GetReason())
+			env.Infof("the %s quota of %s (%s) is raised by %d until %s, by %s: %s",
+				k.GetMeter(), env.Label(names.Account, cmdenv.IDOf(k.GetAccount())), k.GetPeriod(), r.GetBy(), cmdenv.InstantNs(r.GetUntilNs()), env.Label(names.Identity, cmdenv.IDOf(r.GetWho())), r.GetReason())
 		}
 	}
 }

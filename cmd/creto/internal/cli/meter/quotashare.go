@@ -20,20 +20,20 @@ type shareView struct {
 func newQuotaShareCmd(env *cmdenv.Env) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
-		Use: "share QUOTA ACCOUNT N", Short: "Keep a part of a limit for one account",
-		Long: `Keep a part of a limit, in each period, for one of the accounts right below that of the quota: others cannot use it up. The account can still use
-more, from what all share. 0 ends it.
+		Use: "share QUOTA ACCOUNT N", Short: "Reserve part of a quota for one subaccount",
+		Long: `Reserve N units of a quota in every period for one direct subaccount. Other accounts cannot use
+them. The subaccount can still use the shared remainder. Set N to 0 to remove the share.
 
-QUOTA is ACCOUNT/METER/PERIOD; ACCOUNT alone is enough if it has one quota. Signed by the tenant's authority (--as), or under a link that allows quota.set or
-quota.share on the account.`,
-		Example: "  creto quota share ORGANISATION/tokens/month TEAM 200_000", Args: cmdenv.ExactArgs("QUOTA", "ACCOUNT", "N"),
+Sign as the tenant authority (--as), or use a delegation that allows quota.set or quota.share on
+the account.` + quotaPathHelp,
+		Example: `  creto quota share search/tokens/month ranking 200_000`, Args: cmdenv.ExactArgs("QUOTA", "ACCOUNT", "N"),
 		RunE: func(c *cobra.Command, args []string) error {
-			q, err := parseQuotaPath(args[0])
+			q, err := parseQuotaPath(c.Context(), env.ResolveAccount, args[0])
 			if err != nil {
 				return err
 			}
 			b := kind.ShareBody{Reason: reason}
-			if b.For, err = cmdenv.ParseID("account", args[1]); err != nil {
+			if b.For, err = env.ResolveAccount(c.Context(), args[1]); err != nil {
 				return err
 			}
 			if b.Amount, err = cmdenv.ParseAmount("amount", args[2]); err != nil {

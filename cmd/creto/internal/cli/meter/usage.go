@@ -21,8 +21,8 @@ import (
 type usageRow struct {
 	From    cmdenv.Instant `json:"from,omitzero"`
 	To      cmdenv.Instant `json:"to,omitzero"`
-	Account string         `json:"account,omitempty"`
-	Agent   string         `json:"agent,omitempty"`
+	Account string         `json:"account,omitempty" table:"account"`
+	Agent   string         `json:"agent,omitempty" table:"identity"`
 	Link    string         `json:"link_id,omitempty"`
 	Meter   string         `json:"meter,omitempty"`
 	Sum     cmdenv.Count   `json:"sum"`
@@ -33,8 +33,9 @@ type usageRow struct {
 
 func (u usageRow) QuietID() string { return u.Sum.String() }
 
+// NewUsageCmd returns the "creto usage" command group.
 func NewUsageCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("usage", "Report and query what was used", "", newUsageAddCmd(env), newUsageReverseCmd(env), newUsageQueryCmd(env), newUsageTreeCmd(env), newUsageCostCmd(env), newUsageProveCmd(env), newUsageWatchCmd(env))
+	return cmdenv.Group("usage", "Record and query usage", "", newUsageAddCmd(env), newUsageReverseCmd(env), newUsageQueryCmd(env), newUsageTreeCmd(env), newUsageCostCmd(env), newUsageProveCmd(env), newUsageWatchCmd(env))
 }
 
 func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
@@ -47,9 +48,15 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 		answer                 string
 	}
 	c := &cobra.Command{
-		Use: "add METER=N…", Short: "Report what was used",
-		Long:    "Report what was used, charged to --account and every level above it. With --lease the lease pays; without one, a quota that blocks may refuse (exit code 4).\n\nWith --external-subscription or --external-customer it is charged to whoever that is; what an unknown id uses is kept until somebody says whose it is. Such usage may concern anybody, so the chain must cover the tenant's root account.",
-		Example: "  creto usage add input_tokens=1200 output_tokens=80 --as agent.key --link LINK --account ACCOUNT --dim model=small",
+		Use: "add METER=N…", Short: "Record usage",
+		Long: `Record usage and charge it to the account of --agent or --account and all its ancestors. With
+--lease, the usage is charged to that lease. Otherwise a blocking quota can refuse it (exit code
+4).
+
+--external-subscription and --external-customer select the customer by an ID from another
+system. Usage for an unknown ID is kept until you map the ID to a customer. These flags require
+a delegation that covers the root account.`,
+		Example: "  creto usage add input_tokens=1200 output_tokens=80 --agent bot --dim model=small",
 		Args: func(c *cobra.Command, args []string) error {
 			if o.answer != "" {
 				return nil
@@ -75,11 +82,11 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 				b.Dims = append(b.Dims, kind.Dim{Name: name, Value: value})
 			}
 			if o.lease == 0 && (o.from != 0 || o.to != 0) {
-				return cmdenv.UsageError(errors.New("--from-seq and --to-seq are a lease's"), "name the lease with --lease")
+				return cmdenv.UsageError(errors.New("--from-seq and --to-seq require --lease"), "create a lease with `creto quota reserve`")
 			}
 			if o.subscription != "" || o.customer != "" {
 				if o.lease != 0 || o.subscription != "" && o.customer != "" {
-					return cmdenv.UsageError(errors.New("usage is of a lease, of an external subscription, or of an external customer"))
+					return cmdenv.UsageError(errors.New("use only one of --lease, --external-subscription and --external-customer"))
 				}
 				return externalUsage(c.Context(), env, &b, o.subscription, o.customer)
 			}
@@ -101,13 +108,13 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringArrayVar(&o.dims, "dim", nil, "NAME=VALUE, recorded and not interpreted; repeat it")
-	f.Uint64Var(&o.lease, "lease", 0, "lease that pays")
-	f.Uint64Var(&o.from, "from-seq", 0, "first of the lease's spends")
-	f.Uint64Var(&o.to, "to-seq", 0, "one past the last of the lease's spends")
-	f.StringVar(&o.answer, "answer", "", "file with a model's answer as its provider sent it, or the gen_ai attributes of its span, - for stdin: its tokens and its model are added")
-	f.StringVar(&o.subscription, "external-subscription", "", "charge the subscription that another system knows by this id")
-	f.StringVar(&o.customer, "external-customer", "", "charge the customer that another system knows by this id, or as this subject")
+	f.StringArrayVar(&o.dims, "dim", nil, "dimension to record, as NAME=VALUE (repeatable)")
+	f.Uint64Var(&o.lease, "lease", 0, "lease to charge")
+	f.Uint64Var(&o.from, "from-seq", 0, "sequence number of the first spend from the lease")
+	f.Uint64Var(&o.to, "to-seq", 0, "sequence number after the last spend from the lease")
+	f.StringVar(&o.answer, "answer", "", "read token counts and the model from a provider response or gen_ai span attributes in this file (- for stdin)")
+	f.StringVar(&o.subscription, "external-subscription", "", "charge the subscription with this external ID")
+	f.StringVar(&o.customer, "external-customer", "", "charge the customer with this external ID or subject")
 	return c
 }
 
@@ -118,11 +125,11 @@ const maxAnswer = 16 << 20
 func addCall(env *cmdenv.Env, b *kind.UsageBody, file string) error {
 	text, err := env.ReadText(file, maxAnswer)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read answer: %w", err))
+		return cmdenv.LocalError(fmt.Errorf("read --answer: %w", err))
 	}
 	c, err := genai.ParseResponse(text)
 	if err != nil {
-		return cmdenv.UsageError(err, "it has to be the JSON that the provider sent, with its usage")
+		return cmdenv.UsageError(err, "pass the provider's JSON response, including its usage field")
 	}
 	b.Quantities, b.Dims = append(b.Quantities, c.Tokens.Quantities()...), append(b.Dims, c.Dims()...)
 	return nil
@@ -140,9 +147,9 @@ func fullHours(text string, ns int64) int64 {
 // inexact says why sums are not those of the period that was asked for.
 func inexact(rows []*cretov1.UsageRow) string {
 	if slices.ContainsFunc(rows, func(r *cretov1.UsageRow) bool { return r.GetSum() == math.MaxUint64 }) {
-		return "one has reached 2^64-1, and is at least that much"
+		return "a sum reached the maximum of 2^64-1; the true value may be higher"
 	}
-	s := "usage is kept by the hour, and all of the hours is counted that the period begins and ends in"
+	s := "usage is stored by the hour, so the range was extended to whole hours"
 	if len(rows) > 0 {
 		from, to := rows[0].GetFromTimeNs(), rows[0].GetToTimeNs()
 		for _, r := range rows {
@@ -160,10 +167,13 @@ func newUsageQueryCmd(env *cmdenv.Env) *cobra.Command {
 		stale                          bool
 	}
 	c := &cobra.Command{
-		Use: "query", Short: "Sum what was used",
-		Long: `Sums and counts of what was used at --account and below it (default: the whole tenant), under --link if one is given, by
-consensus time. They are kept by the hour: a period that begins or ends within an hour is answered with all of that hour, and the
-answer then says that it is not exact. How long ago (90m, 24h) is taken back to the full hour.`,
+		Use: "query", Short: "Show usage totals",
+		Long: `Show usage sums and event counts for --account and its subaccounts (default: the whole tenant).
+--link restricts the result to one delegation.
+
+Usage is stored by the hour of its commit time. A range that starts or ends within an hour
+includes that whole hour, and the result is marked as not exact. Relative times such as 90m or
+24h are rounded down to the hour.`,
 		Example: "  creto usage query --meter tokens --from 2026-11-01 --window day\n  creto usage query --group-by agent --group-by meter -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -176,7 +186,7 @@ answer then says that it is not exact. How long ago (90m, 24h) is taken back to 
 			}
 			req := &cretov1.QueryUsageRequest{Meter: o.meter, FromTimeNs: from, ToTimeNs: to, Window: o.window, GroupBy: o.groupBy}
 			if o.agent != "" {
-				id, err := cmdenv.ParseID("--agent", o.agent)
+				id, err := env.ResolveIdentity(c.Context(), o.agent)
 				if err != nil {
 					return err
 				}
@@ -220,11 +230,11 @@ answer then says that it is not exact. How long ago (90m, 24h) is taken back to 
 	}
 	f := c.Flags()
 	f.StringVar(&o.meter, "meter", "", "only this meter")
-	f.StringVar(&o.agent, "agent", "", "only what this agent used")
-	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
-	f.StringVar(&o.to, "to", "", "before this commit time")
-	f.StringVar(&o.window, "window", "", "a row for each hour or day")
-	f.StringArrayVar(&o.groupBy, "group-by", nil, "account, agent, meter or link; repeat it")
+	f.StringVar(&o.agent, "agent", "", "include only usage reported by this agent")
+	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, or a duration ago such as 24h")
+	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
+	f.StringVar(&o.window, "window", "", "time window of each row: hour or day")
+	f.StringArrayVar(&o.groupBy, "group-by", nil, "group by account, agent, meter or link (repeatable)")
 	cmdenv.StaleFlag(c, &o.stale)
 	cmdenv.OneOf(c, "window", "hour", "day")
 	cmdenv.OneOf(c, "group-by", "account", "agent", "meter", "link")

@@ -55,7 +55,7 @@ type chargeCost struct {
 func (r chargeCost) QuietID() string { return r.Charge }
 
 type accountCost struct {
-	Account string `json:"account"` // drawn as a tree in tables
+	Account string `json:"account" table:"account"` // drawn as a tree in tables
 	Direct  string `json:"direct"`
 	Total   string `json:"total"`
 	Depth   uint32 `json:"depth" table:"-"`
@@ -65,7 +65,7 @@ type accountCost struct {
 func (r accountCost) QuietID() string { return r.Account }
 
 type linkCost struct {
-	Who    string `json:"who"` // drawn as a tree in tables, the subject's id otherwise
+	Who    string `json:"who" table:"identity"` // drawn as a tree in tables, the subject's id otherwise
 	Direct string `json:"direct"`
 	Total  string `json:"total"`
 	Depth  uint32 `json:"depth" table:"-"`
@@ -76,8 +76,9 @@ type linkCost struct {
 
 func (r linkCost) QuietID() string { return r.Link }
 
-const costIsNoBill = `All of the tenant's usage in the window fills one set of tiers, as on an invoice without --customer. A customer's invoice has tiers, included units
-and trials of its own, so the same team can have another amount there: creto invoice show --as csv.`
+const costIsNoBill = `Price tiers apply to the tenant's total usage in the range, as on an invoice without --customer.
+A customer's invoice has its own tiers, included units and trials, so its amounts can differ;
+see "creto invoice show --as csv".`
 
 // costOptions are what both commands ask by.
 type costOptions struct{ book, from, to string }
@@ -85,14 +86,14 @@ type costOptions struct{ book, from, to string }
 func (o *costOptions) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&o.book, "book", "", "price book, YAML or JSON")
-	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
-	f.StringVar(&o.to, "to", "", "before this commit time")
+	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, or a duration ago such as 24h")
+	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
 }
 
 // read returns the book's text and the window.
 func (o *costOptions) read(env *cmdenv.Env) (book string, from, to int64, err error) {
 	if o.book == "" {
-		return "", 0, 0, cmdenv.UsageError(errors.New("no price book"), "name it with --book; `creto price import` makes one")
+		return "", 0, 0, cmdenv.UsageError(errors.New("no price book"), "pass one with --book; `creto price import` creates one")
 	}
 	b, err := env.ReadBook(o.book)
 	if err != nil {
@@ -106,13 +107,15 @@ func newUsageCostCmd(env *cmdenv.Env) *cobra.Command {
 	var o costOptions
 	var stale bool
 	c := &cobra.Command{
-		Use: "cost", Short: "Show what was spent: by product, by account and by delegation",
-		Long: `Price what was used, by the arithmetic of invoices. Each cost stands once in each of three lists: the products, the accounts as they stand now, and the
-delegation chains that it was made under. "direct" is what an account or agent has spent itself, "total" with all below it. Limited to --account and
-below, and to --link, if they are given: then it is their part of what the whole tenant pays.
+		Use: "cost", Short: "Show costs by product, account and delegation",
+		Long: `Price usage with the same arithmetic as invoices. The total is broken down three ways: by
+product, by the current account tree and by delegation chain. DIRECT is the cost of an account
+or agent itself; TOTAL includes its descendants.
+
+--account and --link restrict the result to their share of the tenant's total.
 
 ` + costIsNoBill,
-		Example: "  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --book prices.yaml --account TEAM -o json",
+		Example: "  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --book prices.yaml --account search -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale)}
@@ -137,13 +140,13 @@ below, and to --link, if they are given: then it is their part of what the whole
 			}
 			env.SayRead(r.GetRead())
 			if !r.GetExact() {
-				env.Infof("not all that was spent: %s", r.GetWhy())
+				env.Infof("the cost is incomplete: %s", r.GetWhy())
 			}
 			if n := r.GetReversedLater(); n > 0 {
-				env.Infof("without what was reversed after this time (reports: %d): its invoice and its proof have that, and a later invoice adjusts it", n)
+				env.Infof("excludes usage reversed after this range (reports: %d); the range's invoice and proof include it, and a later invoice adjusts it", n)
 			}
 			if r.GetBookProblem() != "" {
-				env.Infof("caution: %s", r.GetBookProblem())
+				env.Infof("warning: %s", r.GetBookProblem())
 			}
 			return showSpent(env, costOf(r))
 		},
@@ -190,7 +193,7 @@ func showSpent(env *cmdenv.Env, v spentView) error {
 	for i := range v.Links {
 		l := &v.Links[i]
 		if l.Link == "" {
-			l.Who = "(for themselves)"
+			l.Who = "(no delegation)"
 		}
 		l.Who, l.Direct, l.Total = branch(l.Depth, l.Who), places(l.Direct), places(l.Total)
 	}
@@ -232,18 +235,21 @@ func newUsageProveCmd(env *cmdenv.Env) *cobra.Command {
 	var o costOptions
 	var meter, out string
 	c := &cobra.Command{
-		Use: "prove", Short: "Fetch a file that proves what was spent",
-		Long: `Fetch a file that proves one figure of creto usage cost: that of --account and all below it, of --link and all below it, or without them the whole
-tenant's; with --meter, what was used of one. creto verify checks the file offline: that its log is complete, and that the figure follows from it
-and from the price book inside. It holds all events of the window: give it only to who may read them.
+		Use: "prove", Short: "Download a proof of a cost",
+		Long: `Download a proof of one total from "creto usage cost": that of --account or --link with its
+descendants, or else the whole tenant's. --meter restricts it to one meter.
+
+"creto verify" checks offline that the proof's log is complete and that the total follows from
+the log and the included price book. The file contains every event in the range, so share it
+only with people who may read them all.
 
 ` + costIsNoBill,
-		Example: "  creto usage prove --book prices.yaml --account TEAM --meter llm_tokens_input --from 2026-11-01 --to 2026-12-01 --out team.creto-cost\n" +
+		Example: "  creto usage prove --book prices.yaml --account search --meter llm_tokens_input --from 2026-11-01 --to 2026-12-01 --out team.creto-cost\n" +
 			"  creto verify team.creto-cost --trust trust.txt",
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+				return cmdenv.UsageError(errors.New("--out is required"), "example: --out team.creto-cost")
 			}
 			req := &cretov1.GetCostProofRequest{Meter: meter}
 			var err error
@@ -274,6 +280,6 @@ and from the price book inside. It holds all events of the window: give it only 
 	}
 	o.flags(c)
 	c.Flags().StringVar(&meter, "meter", "", "only this meter")
-	c.Flags().StringVar(&out, "out", "", "file to write to; must not exist")
+	c.Flags().StringVar(&out, "out", "", "output file; must not exist")
 	return c
 }

@@ -11,8 +11,8 @@ import (
 
 type chargedView struct {
 	Index        cmdenv.Count `json:"index"`
-	Account      string       `json:"account"`
-	Customer     string       `json:"customer,omitempty"`
+	Account      string       `json:"account" table:"account"`
+	Customer     string       `json:"customer,omitempty" table:"customer"`
 	Subscription string       `json:"subscription,omitempty"`
 }
 
@@ -43,10 +43,10 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 		}
 		c, err := kind.DecodeCharged(r.Detail)
 		if err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("decode response: %w", err)
 		}
 		if c.Customer.IsZero() {
-			env.Infof("nobody knows this id yet: creto customer unassigned lists it")
+			env.Infof("this external ID is not mapped to a customer yet; see `creto customer unassigned`")
 		}
 		return env.PrintObject(chargedView{cmdenv.Count(r.Index), c.Account.String(), cmdenv.IDOf(c.Customer[:]), cmdenv.IDOf(c.Subscription[:])})
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -14,7 +15,7 @@ import (
 type reversalView struct {
 	Index      cmdenv.Count            `json:"index"`
 	Reverses   cmdenv.Count            `json:"reverses"`
-	Account    string                  `json:"account"`
+	Account    string                  `json:"account" table:"account"`
 	Quantities map[string]cmdenv.Count `json:"quantities"`
 	Counters   cmdenv.Count            `json:"counters"` // of quotas and budgets, that got units back
 }
@@ -24,12 +25,16 @@ func (v reversalView) QuietID() string { return v.Index.String() }
 func newUsageReverseCmd(env *cmdenv.Env) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
-		Use: "reverse INDEX", Short: "Take back one wrong report of usage",
-		Long: `Take back what the leaf at INDEX reports as used: all of it, and once. Both leaves stay in the log. The report leaves the sums, meters and costs
-of its time, and its units return to the quotas of its period. If its period has ended, the customer's next invoice has an adjustment
-("creto invoice make --adjust"). To correct an amount, reverse the report and send the right one under a new id.
+		Use: "reverse INDEX", Short: "Reverse an incorrect usage event",
+		Long: `Reverse the usage event at log index INDEX. An event is reversed in full and only once; both
+entries stay in the log. The usage is removed from totals, meters and costs, and returned to the
+quotas of its period. If that period has ended, the customer's next invoice gets an adjustment
+("creto invoice make --adjust").
 
-Signed by the tenant's authority (--as), or under a link that names usage.reverse on the tenant's root account.`,
+To correct an amount, reverse the event and record the right amount under a new ID.
+
+Sign as the tenant authority (--as), or use a delegation that explicitly lists usage.reverse on
+the root account.`,
 		Example: "  creto event list --kind usage --from 1h\n  creto usage reverse 4711 --reason 'bytes were reported as tokens'",
 		Args:    cmdenv.ExactArgs("INDEX"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -38,7 +43,7 @@ Signed by the tenant's authority (--as), or under a link that names usage.revers
 				return err
 			}
 			if err := (&kind.ReverseBody{Index: index, Reason: reason}).Check(); err != nil {
-				return cmdenv.UsageError(err, "say why with --reason")
+				return cmdenv.UsageError(err, "give a reason with --reason")
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				r, err := w.Reverse(ctx, index, reason)
@@ -46,8 +51,8 @@ Signed by the tenant's authority (--as), or under a link that names usage.revers
 					return err
 				}
 				for _, k := range r.Kept {
-					env.Infof("caution: the counter of %s (%s) at %s stays as it is: its quota was set, or it was corrected, after the report. `creto quota grant` makes room",
-						k.Meter, k.Period, cmp.Or(cmdenv.IDOf(k.Account[:]), "a link"))
+					env.Infof("warning: the %s counter (%s) of %s is unchanged because its quota was set or corrected after the event; add units with `creto quota grant`",
+						k.Meter, k.Period, cmp.Or(env.Label(names.Account, cmdenv.IDOf(k.Account[:])), "a delegation"))
 				}
 				v := reversalView{cmdenv.Count(r.Index), cmdenv.Count(index), r.Account.String(), make(map[string]cmdenv.Count), cmdenv.Count(r.Counters)}
 				for _, q := range r.Quantities {
@@ -57,6 +62,6 @@ Signed by the tenant's authority (--as), or under a link that names usage.revers
 			})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why; stays on the ledger for ever, so name no people")
+	c.Flags().StringVar(&reason, "reason", "", "reason, recorded permanently in the log; do not include personal data")
 	return c
 }

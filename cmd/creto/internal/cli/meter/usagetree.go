@@ -14,13 +14,13 @@ import (
 
 // delegatedRow is what was used under one link.
 type delegatedRow struct {
-	Who         string       `json:"who"` // drawn as a tree in tables, the subject's id otherwise
+	Who         string       `json:"who" table:"identity"` // drawn as a tree in tables, the subject's id otherwise
 	Meter       string       `json:"meter"`
 	Direct      cmdenv.Count `json:"direct"`
 	Total       cmdenv.Count `json:"total"`
 	TotalEvents cmdenv.Count `json:"total_events"`
 	Depth       uint32       `json:"depth"`
-	Issuer      string       `json:"issuer"`
+	Issuer      string       `json:"issuer" table:"identity"`
 	Parent      string       `json:"parent,omitempty"`
 	Link        string       `json:"link,omitempty"`
 	Exact       bool         `json:"exact" table:"-"`
@@ -35,10 +35,12 @@ func newUsageTreeCmd(env *cmdenv.Env) *cobra.Command {
 		stale           bool
 	}
 	c := &cobra.Command{
-		Use: "tree", Short: "Show who used what on whose behalf",
-		Long: `Add up usage along the delegation chains that it was used under: for each agent what it used itself (direct), and with all to whom it has delegated
-(total). The totals of the first level are all there is; nothing is counted twice. Chains are those of the time of use, so nothing that was
-revoked or moved since changes them. Limited to --account and below, and to --link, if they are given.`,
+		Use: "tree", Short: "Show usage by delegation chain",
+		Long: `Show usage by delegation chain. DIRECT is an agent's own usage; TOTAL includes the agents it
+delegated to. The top-level totals add up to all usage. Later revocations and moves do not
+change the result.
+
+--account and --link restrict the result to an account or delegation and its descendants.`,
 		Example: "  creto usage tree --meter llm.tokens --from 2026-11-01\n  creto usage tree -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -77,7 +79,7 @@ revoked or moved since changes them. Limited to --account and below, and to --li
 				}
 				switch {
 				case draw && row.Link == "":
-					row.Who = "(for themselves)"
+					row.Who = "(no delegation)"
 				case draw && row.Depth > 0:
 					row.Who = strings.Repeat("  ", int(row.Depth)-1) + "└ " + row.Who
 				}
@@ -87,8 +89,8 @@ revoked or moved since changes them. Limited to --account and below, and to --li
 	}
 	f := c.Flags()
 	f.StringVar(&o.meter, "meter", "", "only this meter")
-	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
-	f.StringVar(&o.to, "to", "", "before this commit time")
+	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, or a duration ago such as 24h")
+	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
 	cmdenv.StaleFlag(c, &o.stale)
 	return c
 }

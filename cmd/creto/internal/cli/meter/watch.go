@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -18,8 +19,8 @@ type watchedView struct {
 	Index     cmdenv.Count            `json:"index"`
 	Time      cmdenv.Instant          `json:"time"`
 	Kind      string                  `json:"kind,omitempty"`
-	Account   string                  `json:"account,omitempty"`
-	Agent     string                  `json:"agent,omitempty"`
+	Account   string                  `json:"account,omitempty" table:"account"`
+	Agent     string                  `json:"agent,omitempty" table:"identity"`
 	Link      string                  `json:"link_id,omitempty" table:"-"`
 	Used      map[string]cmdenv.Count `json:"used,omitempty"`
 	Reverses  *cmdenv.Count           `json:"reverses,omitempty" table:"-"` // used is taken back: this leaf had said so
@@ -85,20 +86,23 @@ type watching struct {
 
 func (o *watching) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringArrayVar(&o.meters, "meter", nil, "only this meter; repeat it")
-	f.Uint64Var(&o.from, "from-index", 0, "begin with this leaf (default: what comes)")
-	f.Uint64Var(&o.limit, "limit", 0, "end after this many changes (default: never)")
+	f.StringArrayVar(&o.meters, "meter", nil, "only this meter (repeatable)")
+	f.Uint64Var(&o.from, "from-index", 0, "start at this log index (default: only new events)")
+	f.Uint64Var(&o.limit, "limit", 0, "exit after this many changes (default: no limit)")
 }
 
-const watchHelp = `On a terminal it is a table that changes; elsewhere, or with -o, one line for each change. It goes on through the loss of a node, without a gap and
-without repetition; --from-index takes it up again behind the last index.`
+const watchHelp = `On a terminal, the output is a live table. Otherwise, or with -o, it is one line per change. If
+a node fails, the stream continues without gaps or duplicates. To resume later, set --from-index
+to the last index plus one.`
 
 func newUsageWatchCmd(env *cmdenv.Env) *cobra.Command {
 	var o watching
 	c := &cobra.Command{
-		Use: "watch", Short: "Follow what is being used",
-		Long:    "Follow what is used at --account and below it (default: the whole tenant), as it is recorded.\n\n" + watchHelp,
-		Example: "  creto usage watch\n  creto usage watch --account ACCOUNT --meter llm.tokens.output -o jsonl",
+		Use: "watch", Short: "Watch usage as it is recorded",
+		Long: `Watch the usage of --account and its subaccounts (default: the whole tenant).
+
+` + watchHelp,
+		Example: "  creto usage watch\n  creto usage watch --account search --meter llm.tokens.output -o jsonl",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			req := &cretov1.WatchRequest{About: "usage"}
@@ -126,7 +130,7 @@ func newUsageWatchCmd(env *cmdenv.Env) *cobra.Command {
 
 // usedRow is what was used of a meter at an account since the command began.
 type usedRow struct {
-	Account string         `json:"account"`
+	Account string         `json:"account" table:"account"`
 	Meter   string         `json:"meter"`
 	Used    cmdenv.Count   `json:"used"`
 	Events  cmdenv.Count   `json:"events"`
@@ -138,12 +142,13 @@ func (r usedRow) QuietID() string { return r.Used.String() }
 func newQuotaWatchCmd(env *cmdenv.Env) *cobra.Command {
 	var o watching
 	c := &cobra.Command{
-		Use: "watch [ACCOUNT]", Short: "Follow what is left",
-		Long: `Follow the quotas that a spend at this account, or below it, touches: what is left at every level, what was refused, and which thresholds were
-reached. Without ACCOUNT it is the one of --account, or the tenant's root account, and with it all there are.
+		Use: "watch [ACCOUNT]", Short: "Watch quotas as they change",
+		Long: `Watch the quotas that apply to an account and its subaccounts: remaining amounts, refusals and
+thresholds reached. ACCOUNT defaults to the account of --account or --agent, or else the root
+account.
 
 ` + watchHelp,
-		Example: "  creto quota watch ACCOUNT\n  creto quota watch --meter tokens -o jsonl",
+		Example: "  creto quota watch bot\n  creto quota watch --meter tokens -o jsonl",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.WatchRequest{About: "quotas"}
@@ -151,7 +156,7 @@ reached. Without ACCOUNT it is the one of --account, or the tenant's root accoun
 				req.Account = env.Settings.Account[:]
 			}
 			if len(args) == 1 {
-				id, err := cmdenv.ParseID("account", args[0])
+				id, err := env.ResolveAccount(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -165,10 +170,10 @@ reached. Without ACCOUNT it is the one of --account, or the tenant's root accoun
 				}
 				v := watchedOf(p)
 				if r := v.Refused; r != nil {
-					b.note(fmt.Sprintf("%s  refused: %s of %s, with %s left at %s", v.Time, r.Want, r.Meter, r.Remaining, r.Account))
+					b.note(fmt.Sprintf("%s  refused: %s of %s, with %s left at %s", v.Time, r.Want, r.Meter, r.Remaining, env.Label(names.Account, r.Account)))
 				}
 				if t := v.Threshold; t != nil {
-					b.note(fmt.Sprintf("%s  %d%% of %s of %s reached at %s", v.Time, t.Percent, t.Limit, t.Meter, t.Account))
+					b.note(fmt.Sprintf("%s  %d%% of %s of %s reached at %s", v.Time, t.Percent, t.Limit, t.Meter, env.Label(names.Account, t.Account)))
 				}
 			})
 		},
