@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -35,7 +36,7 @@ type approvalView struct {
 	Parameters    json.RawMessage         `json:"parameters" table:"-"`
 	Reasons       string                  `json:"agent_reasons,omitempty" table:"-"` // as the agent wrote them; nobody checked them
 	ReasonsState  string                  `json:"agent_reasons_state,omitempty" table:"-"`
-	Agent         string                  `json:"agent"`
+	Agent         string                  `json:"agent" table:"identity"`
 	Link          string                  `json:"link_id,omitempty" table:"-"`
 	Account       string                  `json:"account,omitempty" table:"-"`
 	Chains        []string                `json:"chains"`
@@ -90,13 +91,17 @@ func approvalOf(p *cretov1.Approval) approvalView {
 	return v
 }
 
+// NewApprovalCmd returns the "creto approval" command group.
 func NewApprovalCmd(env *cmdenv.Env) *cobra.Command {
 	in := func(state string, c *cobra.Command) *cobra.Command {
 		return env.CompleteFirst(c, cmdenv.CompleteApprovals(state))
 	}
-	return cmdenv.Group("approval", "Ask people, decide, and use what they approved",
-		`An agent asks for an approval of one exact action. The humans that the tenant's policy names decide with their own keys. What
-they approve can be claimed once, by the key that asked, before it expires; afterwards the agent reports how it ended.`,
+	return cmdenv.Group("approval", "Request, decide and claim approvals",
+		`An agent requests approval for one specific action. The humans listed in the tenant's policy
+vote with their own keys. The agent claims an approval once, before it expires, with the key
+that made the request. It then reports the result.
+
+REQUEST is a request's number (120) or short code (k7f2-4xqp).`,
 		newApprovalRequestCmd(env), newApprovalListCmd(env), in("", newApprovalShowCmd(env)), in("pending", newApprovalAwaitCmd(env)),
 		in("pending", newApprovalVoteCmd(env, "approve", kind.Approve)), in("pending", newApprovalVoteCmd(env, "deny", kind.Deny)),
 		in("approved", newApprovalClaimCmd(env)), in("claimed", newApprovalReportCmd(env)), in("pending", newApprovalCancelCmd(env)))
@@ -110,16 +115,24 @@ func newApprovalRequestCmd(env *cmdenv.Env) *cobra.Command {
 		wait                bool
 	}
 	c := &cobra.Command{
-		Use: "request OPERATION RESOURCE", Short: "Ask people to approve one action",
-		Long: `Ask people to approve one action: an operation on a resource with parameters. Who decides, and by when, is said by the tenant's
-policy. If the policy lets the action happen without approval, nothing is opened, and the exit code is 7: go on and do it.
+		Use: "request OPERATION RESOURCE", Short: "Request approval for an action",
+		Long: `Request approval for an action: an operation, a resource and parameters. A resource of the form
+account:NAME is resolved to account:ID before the request is signed.
 
---wait waits as long as that takes, or for --timeout if it is given: then it ends with exit code 6, and the request stays open.`,
-		Example: `  creto approval request pay account:ID --params '{"amount":120000,"currency":"EUR"}' --reason 'invoice 7' --as agent.key --link LINK --account ID
-  creto approval request mail.send list:all --reserve mails=500 --wait`,
+The tenant's policy sets the approvers and the deadline. If the policy allows the action without
+approval, no request is created and the exit code is 7.
+
+--wait waits for the decision indefinitely unless you pass --timeout. After a timeout the exit
+code is 6 and the request stays open.`,
+		Example: `  creto approval request pay account:bot --agent bot --params '{"amount":120000}' --reason 'invoice 7'
+  creto approval request mail.send list:all --agent bot --reserve mails=500 --wait`,
 		Args: cmdenv.ExactArgs("OPERATION", "RESOURCE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			req := creto.Request{Operation: args[0], Resource: args[1], Run: o.run, Reasoning: o.reason, TTL: o.ttl}
+			resource, err := env.ResolveResource(c.Context(), args[1])
+			if err != nil {
+				return err
+			}
+			req := creto.Request{Operation: args[0], Resource: resource, Run: o.run, Reasoning: o.reason, TTL: o.ttl}
 			params, err := jsonParams(env, o.params)
 			if err != nil {
 				return err
@@ -147,11 +160,11 @@ policy. If the policy lets the action happen without approval, nothing is opened
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.params, "params", "{}", "parameters of the action, a JSON object, or @FILE; no fractions, no null")
-	f.StringVar(&o.reason, "reason", "", "why, shown to approvers as the agent's word; kept erasable, beside the log")
-	f.StringVar(&o.run, "run", "", "the agent's name for this run")
-	f.StringArrayVar(&o.reserve, "reserve", nil, "METER=N to reserve when it is claimed; repeat it")
-	f.DurationVar(&o.ttl, "ttl", 0, "after it nothing is decided or claimed (default: as long as the chains allow)")
+	f.StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE; fractions and null are not allowed")
+	f.StringVar(&o.reason, "reason", "", "reason, shown to approvers as unverified; stored outside the log so that it can be erased")
+	f.StringVar(&o.run, "run", "", "label for the agent's current run")
+	f.StringArrayVar(&o.reserve, "reserve", nil, "quota to reserve when the approval is claimed, as METER=N (repeatable)")
+	f.DurationVar(&o.ttl, "ttl", 0, "time limit for the decision and the claim (default: set by the approval chains)")
 	f.BoolVar(&o.wait, "wait", false, "wait for the decision")
 	return c
 }
@@ -173,7 +186,7 @@ func jsonParams(env *cmdenv.Env, text string) (any, error) {
 		return nil, cmdenv.UsageError(fmt.Errorf("parameters are not a JSON object: %w", err))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, cmdenv.UsageError(errors.New("parameters are more than one JSON object"))
+		return nil, cmdenv.UsageError(errors.New("parameters must be a single JSON object"))
 	}
 	if _, err := kind.Parameters(m); err != nil {
 		return nil, cmdenv.UsageError(err)
@@ -189,15 +202,15 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 		states = append(states, s.String())
 	}
 	c := &cobra.Command{
-		Use: "list", Short: "List requests, newest first", Args: cmdenv.NoArgs,
-		Example: "  creto approval list --state pending\n  creto approval list --eligible HUMAN -q",
+		Use: "list", Short: "List approval requests, newest first", Args: cmdenv.NoArgs,
+		Example: "  creto approval list --state pending\n  creto approval list --eligible ada -q",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if _, ok := kind.ParseState(state); !ok && state != "" {
 				return cmdenv.UsageError(fmt.Errorf("--state %q is not one of %s", state, strings.Join(states, ", ")))
 			}
 			req := &cretov1.ListApprovalsRequest{State: state}
 			if eligible != "" {
-				id, err := cmdenv.ParseID("--eligible", eligible)
+				id, err := env.ResolveIdentity(c.Context(), eligible)
 				if err != nil {
 					return err
 				}
@@ -219,8 +232,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c.Flags().StringVar(&state, "state", "", "only this state: "+strings.Join(states, ", "))
 	cmdenv.OneOf(c, "state", states...)
-	c.Flags().StringVar(&eligible, "eligible", "", "only what this human may decide")
-	c.Flags().Uint32Var(&limit, "limit", 100, "at most this many; 0 = all")
+	c.Flags().StringVar(&eligible, "eligible", "", "only requests that this human can vote on")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
 }
 
@@ -240,11 +253,26 @@ func showApproval(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		return env.PrintObject(v)
 	}
-	_, err = io.WriteString(env.Stdout(), approvalText(v))
+	_, err = io.WriteString(env.Stdout(), approvalText(v, env.Label))
 	return err
 }
 
-func approvalText(v approvalView) string {
+// labeler replaces the IDs in a text with names, as Env.Label does.
+type labeler func(names.Kind, string) string
+
+// withName returns an ID followed by its quoted name. The ID always comes first: a vote signs the
+// ID, while the name is unsigned text from the server.
+func (label labeler) withName(k names.Kind, id string) string {
+	if _, err := nhi.ParseID(id); err != nil {
+		return id
+	}
+	if name := label(k, id); name != id {
+		return fmt.Sprintf("%s (%q)", id, name)
+	}
+	return id
+}
+
+func approvalText(v approvalView, label labeler) string {
 	var b strings.Builder
 	line := func(name, format string, args ...any) {
 		if s := fmt.Sprintf(format, args...); s != "" {
@@ -254,54 +282,59 @@ func approvalText(v approvalView) string {
 	line("request", "%d  %s", v.Request, v.ShortCode)
 	line("state", "%s", v.State)
 	line("operation", "%s", v.Operation)
-	line("resource", "%s", v.Resource)
+	if id, ok := strings.CutPrefix(v.Resource, "account:"); ok {
+		line("resource", "account:%s", label.withName(names.Account, id))
+	} else {
+		line("resource", "%s", v.Resource)
+	}
 	line("parameters", "%s", v.Parameters)
-	line("agent", "%s", v.Agent)
-	line("under link", "%s", v.Link)
-	line("account", "%s", v.Account)
+	line("agent", "%s", label.withName(names.Identity, v.Agent))
+	line("delegation", "%s", v.Link)
+	line("account", "%s", label.withName(names.Account, v.Account))
 	for _, r := range v.Reserves {
 		line("reserves", "%s", r)
 	}
 	if v.Reasons != "" {
-		line("agent's word", "(what the agent gives as its reasons; nobody has checked them)")
+		line("reason", "(unverified, written by the agent)")
 		for _, s := range quoted(v.Reasons) {
 			line("", "%s", s)
 		}
 	} else if v.ReasonsState != "" {
-		line("agent's word", "(%s)", v.ReasonsState)
+		line("reason", "(%s)", v.ReasonsState)
 	}
-	line("asked because", "%s", strings.Join(v.Policies, ", "))
+	line("policies", "%s", strings.Join(v.Policies, ", "))
 	line("chains", "%s", strings.Join(v.Chains, ", "))
 	if v.State == kind.StatePending.String() {
 		line("needs", "%d to approve, %d to deny, of %d humans", v.ApproveNeeded, v.DenyNeeded, len(v.Eligible))
 	}
 	for _, e := range v.Eligible {
-		line("may decide", "%s", e)
+		line("approver", "%s", label.withName(names.Identity, e))
 	}
 	for _, w := range v.Votes {
 		note := ""
 		if !w.Counted {
 			note = " (not counted)"
 		}
-		line("vote", "%s %s at leaf %d, %s%s", w.Approver, w.Decision, w.Index, w.Time, note)
+		line("vote", "%s %s at index %d, %s%s", label.withName(names.Identity, w.Approver), w.Decision, w.Index, w.Time, note)
 	}
 	line("created", "%s", v.Created)
 	if s := v.Deadline.String(); s != "" {
-		line("deadline", "%s  (without a decision by then it is not approved)", s)
+		line("deadline", "%s  (the request expires if undecided)", s)
 	}
 	line("claim before", "%s", v.NotAfter)
 	line("start by", "%s", v.StartBy)
-	line("action", "%s", v.ActionDigest)
+	line("action digest", "%s", v.ActionDigest)
 	return b.String()
 }
 
 func newApprovalShowCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show REQUEST", Short: "Show a request: what, for whom, who decides, until when",
-		Example: "  creto approval show 120\n  creto approval show 120 -o json",
-		Args:    cmdenv.ExactArgs("REQUEST"),
+		Use: "show REQUEST", Short: "Show an approval request and its votes",
+		Example: `  creto approval show 120
+  creto approval show k7f2-4xqp -o json`,
+		Args: cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -323,12 +356,13 @@ func newApprovalShowCmd(env *cmdenv.Env) *cobra.Command {
 func newApprovalAwaitCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "await REQUEST", Short: "Wait until a request is decided",
-		Long: `Wait until a request is decided, however long that takes, or for --timeout if it is given. Exit code 0 if it was approved, 5 if
-not, 6 if it is still open.`,
-		Example: "  creto approval await 120 && creto approval claim 120 --as agent.key --link LINK --account ACCOUNT",
+		Long: `Wait until a request is decided. The command waits indefinitely unless you pass --timeout. The
+exit code is 0 if the request was approved, 5 if it ended without approval, and 6 if it is still
+pending.`,
+		Example: "  creto approval await 120 && creto approval claim 120 --agent bot",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -356,14 +390,16 @@ func await(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID
 func newApprovalClaimCmd(env *cmdenv.Env) *cobra.Command {
 	var digest string
 	c := &cobra.Command{
-		Use: "claim REQUEST", Short: "Take an approval, once, and begin",
-		Long: `Take the grant of an approved request, once, with the key that asked, and reserve what it asked for. The fencing token shows it.
+		Use: "claim REQUEST", Short: "Claim an approval before performing the action",
+		Long: `Claim an approved request and reserve the quota that it asked for. A request can be claimed
+once, with the key that made it. The command prints a fencing token, which proves the claim and
+is needed for "creto approval report".
 
-Without --action-digest the action is taken from the request as this identity signed it.`,
-		Example: "  creto approval claim 120 --as agent.key --link LINK --account ACCOUNT",
+Without --action-digest, the claim is for the action in the signed request.`,
+		Example: "  creto approval claim 120 --agent bot",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -391,7 +427,7 @@ Without --action-digest the action is taken from the request as this identity si
 			})
 		},
 	}
-	c.Flags().StringVar(&digest, "action-digest", "", "digest of the action that is about to be done")
+	c.Flags().StringVar(&digest, "action-digest", "", "digest of the action to perform")
 	return c
 }
 
@@ -406,20 +442,20 @@ func (r reportedView) QuietID() string { return r.State }
 func newApprovalReportCmd(env *cmdenv.Env) *cobra.Command {
 	var token, result, description string
 	c := &cobra.Command{
-		Use: "report REQUEST", Short: "Say how the approved action ended",
-		Example: "  creto approval report 120 --token TOKEN --result executed --as agent.key --link LINK --account ACCOUNT",
+		Use: "report REQUEST", Short: "Report the result of an approved action",
+		Example: "  creto approval report 120 --token TOKEN --result executed --agent bot",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
 			if token == "" {
-				return cmdenv.UsageError(errors.New("no fencing token"), "give the one that `creto approval claim` printed with --token")
+				return cmdenv.UsageError(errors.New("no fencing token"), "pass --token with the token that `creto approval claim` printed")
 			}
 			var t kind.FencingToken
 			if n, err := cmdenv.DecodeHex(t[:], token); err != nil || n != len(t) {
-				return cmdenv.UsageError(errors.New("--token is not a fencing token"), "the one that `creto approval claim` printed")
+				return cmdenv.UsageError(errors.New("--token is not a fencing token"), "use the token that `creto approval claim` printed")
 			}
 			if result != "executed" && result != "failed" {
 				return cmdenv.UsageError(fmt.Errorf("--result %q is not executed or failed", result))
@@ -448,11 +484,11 @@ func newApprovalReportCmd(env *cmdenv.Env) *cobra.Command {
 
 func newApprovalCancelCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel REQUEST", Short: "Take a request back",
-		Example: "  creto approval cancel 120 --as agent.key --link LINK --account ACCOUNT",
+		Use: "cancel REQUEST", Short: "Cancel a request",
+		Example: "  creto approval cancel 120 --agent bot",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}

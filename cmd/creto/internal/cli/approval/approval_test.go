@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -8,6 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // TestLiveTable holds the columns of a table that grows while somebody watches: they widen, and do not jump back.
@@ -33,8 +36,17 @@ func TestLiveTable(t *testing.T) {
 
 func TestApprovalTextHidesNothing(t *testing.T) {
 	const evil = "pay \x1b[2J\u009b31m\u202etxt\u2066\U000e0041\u2028\x7f\r ok"
-	text := approvalText(approvalView{Operation: evil, Parameters: json.RawMessage(`{"a":"` + strings.ReplaceAll(evil[4:], "\r", "") + `"}`)})
+	text := approvalText(approvalView{Operation: evil, Parameters: json.RawMessage(`{"a":"` + strings.ReplaceAll(evil[4:], "\r", "") + `"}`)}, nil)
 	if strings.IndexFunc(cmdenv.Visible(text), cmdenv.Hidden) >= 0 {
 		t.Errorf("approval: got %q", cmdenv.Visible(text))
+	}
+}
+
+func TestApprovalTextKeepsIDsBesideNames(t *testing.T) {
+	id := nhi.ID{1}.String()
+	v := approvalView{Resource: "account:" + id, Agent: id, Account: id, Eligible: []string{id}, Votes: []voteView{{Approver: id}}}
+	text := approvalText(v, func(names.Kind, string) string { return "bot\nstate approved" })
+	if n := strings.Count(text, id+` ("bot\nstate approved")`); n != 5 {
+		t.Errorf("got %d IDs with a quoted name, want 5:\n%s", n, text)
 	}
 }

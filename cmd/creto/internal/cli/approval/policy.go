@@ -60,24 +60,28 @@ type policyFiles struct{ hard, soft, chains string }
 
 func (p *policyFiles) add(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&p.hard, "hard", "", "file with the hard set, Cedar: permits and plain forbids (default: what a new tenant has)")
-	f.StringVar(&p.soft, "soft", "", `file with the soft set, Cedar: forbids with @oversight("chain")`)
-	f.StringVar(&p.chains, "chains", "", "file with the oversight chains, YAML")
+	f.StringVar(&p.hard, "hard", "", "Cedar file with the hard policies: permit and forbid (default: those of a new tenant)")
+	f.StringVar(&p.soft, "soft", "", "Cedar file with the soft policies: forbid with @oversight(\"chain\")")
+	f.StringVar(&p.chains, "chains", "", "YAML file with the approval chains")
 }
 
-const policyHelp = `docs/policies.md lists actions and the fields of context, with examples.
+const policyHelp = `Hard policies permit or forbid actions. An action that no policy permits is forbidden. Soft
+policies are forbid rules annotated with @oversight("chain"): a matching action needs approval
+from that chain. A soft policy must name its actions. It cannot cover the ledger's own events
+(usage, sandbox.claim, policy.publish, and quota.* other than quota.raise). Every policy needs
+an @id.
 
-The hard set permits and forbids; what no policy permits is forbidden. The soft set holds forbids with @oversight("chain"):
-what matches one of them waits until that chain has approved. Its text says which actions it is about, and they can be none of the
-ledger's own events (usage, sandbox.claim, quota.*, policy.publish), for which no approval can be used. Every policy has an @id. Chains are YAML:
+Approval chains are written in YAML:
 
   - name: payments
-    hold: 0s                   # between the approval and the earliest claim
+    hold: 0s                   # delay between the approval and the earliest claim
     steps:
-      - eligible: [ID, ID]     # humans who are asked
-        approve: 1             # how many must approve
-        deny: 1                # how many denials deny
-        timeout: 1h            # after it, the next step's humans are asked as well`
+      - eligible: [ID, ID]     # identity IDs of the approvers
+        approve: 1             # votes needed to approve
+        deny: 1                # votes needed to deny
+        timeout: 1h            # after this, the next step's approvers can also vote
+
+See docs/guides/policies.md for actions, context fields and examples.`
 
 // read reads and checks the files.
 func (p *policyFiles) read(env *cmdenv.Env) (*kind.PublishBody, error) {
@@ -109,7 +113,7 @@ func (p *policyFiles) read(env *cmdenv.Env) (*kind.PublishBody, error) {
 		}
 	}
 	if err := oversight.CheckPolicy(b); err != nil {
-		f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("the policy is not in order")}
+		f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("the policy is invalid")}
 		if list, ok := errors.AsType[authz.PolicyErrors](err); ok {
 			for _, e := range list {
 				f.Hints = append(f.Hints, e.Error())
@@ -155,11 +159,13 @@ type oversightChain struct {
 	Hold  string      `json:"hold"`
 }
 
+// NewPolicyCmd returns the "creto policy" command group.
 func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 	var pub, chk policyFiles
 	publish := &cobra.Command{
 		Use: "publish", Short: "Replace the tenant's policy",
-		Long: "Replace the tenant's policy as a whole, from the next event on.\n\n" + policyHelp + "\n\nSigned by the tenant's authority (--as), or by a human whom the policy in force lets publish.",
+		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n\n" + policyHelp +
+			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.",
 		Example: `  creto policy publish --hard hard.cedar --soft soft.cedar --chains chains.yaml
   # soft.cedar: payments above 500 euros wait for the chain "payments"
   @id("payments-over-500") @oversight("payments")
@@ -181,7 +187,7 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				p, err := kind.DecodePublished(r.Detail)
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("decode response: %w", err)
 				}
 				return env.PrintObject(policyPublished{cmdenv.Count(p.Epoch), cmdenv.HexHash(p.Digest), cmdenv.Count(r.Index)})
 			})
@@ -189,8 +195,10 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	pub.add(publish)
 	check := &cobra.Command{
-		Use: "check", Short: "Check policy files, reporting everything that is wrong",
-		Long:        "Check policy files as publishing them would, reporting everything that is wrong. Nothing is sent.\n\n" + policyHelp,
+		Use: "check", Short: "Validate policy files",
+		Long: `Validate policy files locally and report all errors. The checks are those of "policy publish".
+
+` + policyHelp,
 		Example:     "  creto policy check --hard hard.cedar --soft soft.cedar --chains chains.yaml",
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
@@ -198,13 +206,13 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 			if _, err := chk.read(env); err != nil {
 				return err
 			}
-			env.Infof("the policy is in order")
+			env.Infof("the policy is valid")
 			return nil
 		},
 	}
 	chk.add(check)
 	show := &cobra.Command{
-		Use: "show", Short: "Show the policy in force", Args: cmdenv.NoArgs, Example: "  creto policy show\n  creto policy show -o json",
+		Use: "show", Short: "Show the current policy", Args: cmdenv.NoArgs, Example: "  creto policy show\n  creto policy show -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				r, err := cretov1.NewOversightServiceClient(cl).GetPolicy(ctx, &cretov1.GetPolicyRequest{Tenant: tenant})
@@ -223,5 +231,5 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	return cmdenv.Group("policy", "What agents may do, and what waits for people", "", publish, show, check)
+	return cmdenv.Group("policy", "Manage authorization and approval policies", "", publish, show, check)
 }

@@ -29,7 +29,7 @@ type reasons struct {
 func agentsReasons(ctx context.Context, cl *creto.Client, tenant nhi.ID, request uint64, signed *nhi.Digest) (reasons, error) {
 	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: request, WithAddenda: true})
 	if err != nil {
-		return reasons{}, fmt.Errorf("ask for the agent's reasons: %w", err)
+		return reasons{}, fmt.Errorf("fetch the agent's reason: %w", err)
 	}
 	if signed == nil {
 		ev, err := nhi.DecodeEvent(r.GetEvent().GetPayload())
@@ -70,11 +70,11 @@ func matchReasons(ev *cretov1.EventView, request uint64, signed nhi.Digest) (rea
 func quoted(text string) []string {
 	cut := ""
 	if len(text) > maxShownReasons {
-		text, cut = strings.ToValidUTF8(text[:maxShownReasons], ""), "(there is more: creto event get REQUEST --addenda)"
+		text, cut = strings.ToValidUTF8(text[:maxShownReasons], ""), "(truncated; see creto event get REQUEST --addenda)"
 	}
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if len(lines) > maxShownReasonLines {
-		lines, cut = lines[:maxShownReasonLines], "(there is more: creto event get REQUEST --addenda)"
+		lines, cut = lines[:maxShownReasonLines], "(truncated; see creto event get REQUEST --addenda)"
 	}
 	for i := range lines {
 		lines[i] = "| " + lines[i]

@@ -28,16 +28,19 @@ func newApprovalVoteCmd(env *cmdenv.Env, verb string, choice kind.Choice) *cobra
 	var reason, digest string
 	var yes bool
 	c := &cobra.Command{
-		Use: verb + " REQUEST", Short: strings.ToUpper(verb[:1]) + verb[1:] + " a request, with your own key",
-		Long: `Show a request, ask, and sign the decision with the human's own key (--as). Before anything is shown, the agent's signature is
-verified under the key that the registry has for it, all that is shown of the question is held against what the agent signed, and the
-digest that the decision names is computed from it here. A difference ends the command. The agent's reasons are shown as its word.
+		Use: verb + " REQUEST", Short: strings.ToUpper(verb[:1]) + verb[1:] + " a request",
+		Long: `Show a request, ask for confirmation, and sign the vote with your own key (--as).
 
-Without a terminal, --yes decides without being asked; with --action-digest, only if the request is about exactly that action.`,
-		Example: "  creto approval " + verb + " 120 --as ada.key\n  creto approval " + verb + " 120 --as ada.key --yes --reason 'checked with finance'",
+The command first verifies the agent's signature with its registered key, checks the displayed
+action against what the agent signed, and computes the digest for the vote locally. It fails on
+any mismatch. The agent's reason and the names shown after IDs are not verified.
+
+--yes skips the confirmation. --action-digest also skips it, and votes only if the request is
+for exactly that action.`,
+		Example: "  creto approval " + verb + " 120 --as ada\n  creto approval " + verb + " 120 --as ada --yes --reason 'checked with finance'",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseIndex("request", args[0])
+			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -46,15 +49,18 @@ Without a terminal, --yes decides without being asked; with --action-digest, onl
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
 				if w.Key.Role != "human" {
-					return cmdenv.UsageError(fmt.Errorf("this key is of role %s; decisions are a human's", w.Key.Role), "name the human's key file with --as")
+					return cmdenv.UsageError(fmt.Errorf("only humans can vote; this key has the role %s", w.Key.Role), "select a human with --as")
 				}
 				q, err := question(ctx, env, w, id)
 				if err != nil {
 					return err
 				}
+				if err := checkShortCode(args[0], q); err != nil {
+					return err
+				}
 				body := q.Vote(choice)
 				if digest != "" && digest != cmdenv.HexHash(body.ActionDigest) {
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the request is about another action than --action-digest")}
+					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the request's action does not match --action-digest")}
 				}
 				shown := approvalOf(q.Approval)
 				why, err := agentsReasons(ctx, w.Client, w.Tenant(), id, &q.Body.Reasoning)
@@ -76,9 +82,9 @@ Without a terminal, --yes decides without being asked; with --action-digest, onl
 			})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why; kept erasable, beside the log")
-	c.Flags().StringVar(&digest, "action-digest", "", "decide only about the action with this digest")
-	c.Flags().BoolVar(&yes, "yes", false, "decide without being asked")
+	c.Flags().StringVar(&reason, "reason", "", "reason for the vote; stored outside the log so that it can be erased")
+	c.Flags().StringVar(&digest, "action-digest", "", "vote only if the action has this digest")
+	c.Flags().BoolVar(&yes, "yes", false, "skip the confirmation")
 	return c
 }
 
@@ -93,20 +99,20 @@ func question(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64) 
 
 // confirm shows the request and asks, unless it was told not to.
 func confirm(ctx context.Context, env *cmdenv.Env, v approvalView, verb string, yes bool) error {
-	fmt.Fprint(env.Err, cmdenv.Visible(approvalText(v)))
+	fmt.Fprint(env.Err, cmdenv.Visible(approvalText(v, env.Label)))
 	if yes {
 		return nil
 	}
 	in, ok := env.In.(*os.File)
 	if !ok || !cmdenv.IsTerminal(in) {
-		return cmdenv.UsageError(errors.New("there is no terminal to ask at"), "decide with --yes, or with --action-digest for exactly one action")
+		return cmdenv.UsageError(errors.New("cannot ask for confirmation: no terminal"), "pass --yes, or --action-digest to vote on one specific action")
 	}
-	answer, err := env.Ask(ctx, in, fmt.Sprintf("\n%s this, with your key? Type %q: ", verb, verb), false)
+	answer, err := env.Ask(ctx, in, fmt.Sprintf("\nTo %s this request with your key, type %q: ", verb, verb), false)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil || strings.TrimSpace(answer) != verb {
-		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("nothing was decided")}
+		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("not confirmed; no vote was cast")}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
+// OpenedView is the output of a command that creates an approval request.
 type OpenedView struct {
 	Request      Count   `json:"request_id"`
 	ShortCode    string  `json:"short_code"`
@@ -22,6 +23,7 @@ type OpenedView struct {
 	Index        Count   `json:"index"`
 }
 
+// QuietID returns the request number.
 func (o OpenedView) QuietID() string { return o.Request.String() }
 
 // Decision waits for people: only a --timeout of this very command bounds that, neither the default nor the environment's.
@@ -38,8 +40,8 @@ func (env *Env) Decision(ctx context.Context, cl *creto.Client, tenant nhi.ID, i
 		r, err := rpc.AwaitApproval(wait, &cretov1.AwaitApprovalRequest{Tenant: tenant[:], RequestId: id, WhileState: pending, TimeoutMs: 50_000})
 		// The node may say that the time is over before the context does.
 		if end, bounded := wait.Deadline(); status.Code(err) == codes.DeadlineExceeded && bounded && !time.Now().Before(end) && ctx.Err() == nil {
-			return nil, &Failure{Code: ExitUnavailable, Err: fmt.Errorf("request %d is not decided after %s", id, env.Settings.Timeout),
-				Hints: []string{fmt.Sprintf("it stays open: `creto approval await %d` waits on", id)}}
+			return nil, &Failure{Code: ExitUnavailable, Err: fmt.Errorf("request %d is still pending after %s", id, env.Settings.Timeout),
+				Hints: []string{fmt.Sprintf("keep waiting with `creto approval await %d`", id)}}
 		}
 		if err != nil || r.GetApproval().GetState() != pending {
 			return r, err
@@ -66,6 +68,7 @@ type claimedView struct {
 
 func (c claimedView) QuietID() string { return c.Token }
 
+// ClaimedOf returns the output of a command that claims request id.
 func ClaimedOf(id uint64, r *kind.Claimed) claimedView {
 	v := claimedView{Request: Count(id), Token: HexOf(r.Token[:]), StartBy: InstantNs(r.StartBy), ReportBy: InstantNs(r.ReportBy), Leases: []Count{}}
 	for _, l := range r.Leases {

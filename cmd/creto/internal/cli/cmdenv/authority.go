@@ -55,7 +55,7 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 		hint = scopeHint(ctx, w)
 	}
 	if w.last.flag != nil {
-		env.Infof("creto: it took effect, because it states what has happened, but it is flagged: %s", FlagText(w.last.flag))
+		env.Infof("creto: the event was recorded because it reports past activity, but it is flagged: %s", FlagText(w.last.flag))
 		if hint != "" {
 			env.Infof("  hint: %s", hint)
 		}
@@ -105,9 +105,9 @@ func scopeText(ev *nhi.Event, scopes []registry.Scope) string {
 		}
 	}
 	if ev.Account.IsZero() {
-		about += ", about no account: --account or CRETO_ACCOUNT names one"
+		about += " with no account (set one with --account or CRETO_ACCOUNT)"
 	} else {
-		about += ", about account:" + ev.Account.String()
+		about += " for account:" + ev.Account.String()
 	}
-	return fmt.Sprintf("link %s… allows %s; this event is %s", ev.Link.String()[:12], strings.Join(allowed, "; "), about)
+	return fmt.Sprintf("delegation %s… allows %s; this event is %s", ev.Link.String()[:12], strings.Join(allowed, "; "), about)
 }

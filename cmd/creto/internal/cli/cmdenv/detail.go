@@ -27,9 +27,9 @@ func (s *Settings) HintOfLink(err error) string {
 	if source == "" {
 		source = "--parent"
 	}
-	h := fmt.Sprintf("link %s, from %s, is held by another identity than the one that signs", s.Link, source)
+	h := fmt.Sprintf("delegation %s (from %s) was not issued to the signing identity", s.Link, source)
 	if source == "CRETO_LINK" {
-		h += ": unset CRETO_LINK, or name the signer's own with --link"
+		h += "; unset CRETO_LINK, or pass the signer's delegation with --link"
 	}
 	return h
 }
@@ -63,6 +63,7 @@ type errorDetails struct {
 	Rule      string   `json:"rule,omitempty"`
 }
 
+// ViewError returns the machine-readable form of a failure.
 func ViewError(f *Failure) errorView {
 	v := errorView{Code: f.Code, Message: f.Text(), Hints: f.Hints, Retry: f.retry.Milliseconds()}
 	for _, e := range exitCodes {
@@ -115,7 +116,7 @@ func describeDetail(r *creto.RefusedError) []string {
 		return describeQuota(q)
 	}
 	if p := policiesOf(r); p != nil && r.Result.Outcome == verify.OutcomeDenied {
-		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; `creto policy show` has the text"}
+		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; see `creto policy show`"}
 	}
 	switch {
 	case strings.HasPrefix(r.Kind, "admin."), r.Kind == registry.KindErase:
@@ -140,7 +141,7 @@ func describeDetail(r *creto.RefusedError) []string {
 	if canon.Unmarshal(d, why) == nil && why.Name != "" {
 		s := "rule: " + strings.ReplaceAll(why.Name, "_", " ")
 		if why.Hop != nil {
-			s += fmt.Sprintf(" (at link %d of the chain, the root being 0)", *why.Hop)
+			s += fmt.Sprintf(" (at delegation %d of the chain, counting from 0)", *why.Hop)
 		}
 		return []string{s}
 	}
@@ -155,11 +156,11 @@ func describeRetention(d []byte) []string {
 		if h.System {
 			where = "the system log"
 		}
-		return []string{fmt.Sprintf("legal hold %s forbids it (leaf %d of %s); see creto retention show", h.Hold, h.Index, where)}
+		return []string{fmt.Sprintf("blocked by legal hold %s (index %d of %s); see `creto retention show`", h.Hold, h.Index, where)}
 	}
 	var f ledger.FloorRefusal
 	if canon.Unmarshal(d, &f) == nil && f.Floor != 0 {
-		return []string{fmt.Sprintf("leaves of class %s are kept for %d days at least", f.Class, f.Floor)}
+		return []string{fmt.Sprintf("events of class %s must be kept for at least %d days", f.Class, f.Floor)}
 	}
 	return nil
 }
@@ -167,21 +168,24 @@ func describeRetention(d []byte) []string {
 func describeQuota(q *meter.Refusal) []string {
 	level := "account " + q.Account.String()
 	if !q.Link.IsZero() {
-		level = "the budget of link " + q.Link.String()
+		level = "the budget of delegation " + q.Link.String()
 	}
 	span := "this " + q.Period.String()
+	if q.Period == meter.Total {
+		span = "its lifetime"
+	}
 	if q.Period.Rolling() {
 		span = "the last " + q.Period.Span(q.Last)
 	}
 	s := fmt.Sprintf("%s has %d of %d %s left for %s (%d charged, %d reserved)", level, q.Remaining, q.Limit, q.Meter, span, q.Charged, q.Open)
 	if q.Want != 0 {
-		s += fmt.Sprintf("; asked for %d", q.Want)
+		s += fmt.Sprintf("; requested %d", q.Want)
 	}
 	out := []string{s}
 	if q.ResetsAt != 0 {
-		what := "it begins anew at "
+		what := "the quota resets at "
 		if q.Mode == meter.Throttle || q.Period.Rolling() {
-			what = "there is room for it at "
+			what = "retry at "
 		}
 		out = append(out, what+time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339))
 	}
@@ -197,7 +201,7 @@ func describeOversight(o *oversight.Refusal) []string {
 		s += ", the request is " + o.State.String()
 	}
 	if o.Index != 0 {
-		s += fmt.Sprintf(", see leaf %d", o.Index)
+		s += fmt.Sprintf(", see event %d", o.Index)
 	}
 	if o.Time != 0 {
 		s += ", " + time.Unix(0, o.Time).UTC().Format(time.RFC3339)

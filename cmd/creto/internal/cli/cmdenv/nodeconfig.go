@@ -22,33 +22,33 @@ type nodeSetting struct {
 
 // NodeSettings is the one list: flags of `creto server`, its environment, and `creto config print`.
 var NodeSettings = []nodeSetting{
-	textSetting("data_dir", "DATA_DIR", "data-dir", "where the node keeps its data, if not in the directory of its configuration", func(c *datadir.Config) *string { return &c.DataDir }),
+	textSetting("data_dir", "DATA_DIR", "data-dir", "data directory (default: the directory of the configuration file)", func(c *datadir.Config) *string { return &c.DataDir }),
 	textSetting("listen.peer", "LISTEN_PEER", "listen-peer", "address for Raft between nodes", func(c *datadir.Config) *string { return &c.Listen.Peer }),
-	textSetting("listen.grpc", "LISTEN_GRPC", "listen-grpc", "address for the API", func(c *datadir.Config) *string { return &c.Listen.GRPC }),
-	textSetting("listen.api", "LISTEN_API", "listen-api", "address for HTTP with JSON", func(c *datadir.Config) *string { return &c.Listen.API }),
+	textSetting("listen.grpc", "LISTEN_GRPC", "listen-grpc", "address for the gRPC API", func(c *datadir.Config) *string { return &c.Listen.GRPC }),
+	textSetting("listen.api", "LISTEN_API", "listen-api", "address for the HTTP API", func(c *datadir.Config) *string { return &c.Listen.API }),
 	textSetting("listen.read", "LISTEN_READ", "listen-read", "address for tiles and checkpoints", func(c *datadir.Config) *string { return &c.Listen.Read }),
-	textSetting("listen.admin", "LISTEN_ADMIN", "listen-admin", `"unix:PATH" or "off"`, func(c *datadir.Config) *string { return &c.Listen.Admin }),
+	textSetting("listen.admin", "LISTEN_ADMIN", "listen-admin", "admin socket: \"unix:PATH\" or \"off\"", func(c *datadir.Config) *string { return &c.Listen.Admin }),
 	textSetting("listen.metrics", "LISTEN_METRICS", "listen-metrics", "address for /metrics, /livez, /readyz", func(c *datadir.Config) *string { return &c.Listen.Metrics }),
-	textSetting("advertise.peer", "ADVERTISE_PEER", "advertise-peer", "Raft address that the others dial", func(c *datadir.Config) *string { return &c.Advertise.Peer }),
-	textSetting("advertise.grpc", "ADVERTISE_GRPC", "advertise-grpc", "API address that clients dial", func(c *datadir.Config) *string { return &c.Advertise.GRPC }),
+	textSetting("advertise.peer", "ADVERTISE_PEER", "advertise-peer", "Raft address that other nodes connect to", func(c *datadir.Config) *string { return &c.Advertise.Peer }),
+	textSetting("advertise.grpc", "ADVERTISE_GRPC", "advertise-grpc", "gRPC address that clients connect to", func(c *datadir.Config) *string { return &c.Advertise.GRPC }),
 	textSetting("advertise.read", "ADVERTISE_READ", "advertise-read", "URL prefix of the tiles", func(c *datadir.Config) *string { return &c.Advertise.Read }),
-	textSetting("ca_dir", "CA_DIR", "ca-dir", "directory of the certificate authority, where this node has it", func(c *datadir.Config) *string { return &c.CADir }),
-	boolSetting("plain_api", "PLAIN_API", "plain-api", "plain HTTP with JSON, on loopback only", func(c *datadir.Config) *bool { return &c.PlainAPI }),
-	boolSetting("plain_read", "PLAIN_READ", "plain-read", "plain HTTP for tiles, on loopback only", func(c *datadir.Config) *bool { return &c.PlainRead }),
-	boolSetting("plain_metrics", "PLAIN_METRICS", "plain-metrics", "plain HTTP for metrics, on loopback only", func(c *datadir.Config) *bool { return &c.PlainMetrics }),
+	textSetting("ca_dir", "CA_DIR", "ca-dir", "certificate authority directory, if this node has one", func(c *datadir.Config) *string { return &c.CADir }),
+	boolSetting("plain_api", "PLAIN_API", "plain-api", "serve the HTTP API without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainAPI }),
+	boolSetting("plain_read", "PLAIN_READ", "plain-read", "serve tiles without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainRead }),
+	boolSetting("plain_metrics", "PLAIN_METRICS", "plain-metrics", "serve metrics without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainMetrics }),
 	textSetting("log.level", "LOG_LEVEL", "log-level", "debug, info, warn or error", func(c *datadir.Config) *string { return &c.Log.Level }),
 	textSetting("log.format", "LOG_FORMAT", "log-format", "text or json", func(c *datadir.Config) *string { return &c.Log.Format }),
-	durationSetting("raft.heartbeat", "RAFT_HEARTBEAT", "raft-heartbeat", "Raft's heartbeat timeout", func(c *datadir.Config) *time.Duration { return &c.Raft.Heartbeat }),
-	durationSetting("raft.election", "RAFT_ELECTION", "raft-election", "Raft's election timeout", func(c *datadir.Config) *time.Duration { return &c.Raft.Election }),
-	durationSetting("raft.leader_lease", "RAFT_LEADER_LEASE", "raft-leader-lease", "Raft's leader lease", func(c *datadir.Config) *time.Duration { return &c.Raft.LeaderLease }),
-	sizeSetting("raft_log.keep_bytes", "RAFT_LOG_KEEP_BYTES", "raft-log-keep-bytes", "bytes of the Raft log that are kept, unless older than retention terms --log-days", func(c *datadir.Config) *int64 { return &c.RaftLog.KeepBytes }),
-	durationSetting("raft_log.keep_for", "RAFT_LOG_KEEP_FOR", "raft-log-keep-for", "how long the Raft log is kept, up to the most bytes", func(c *datadir.Config) *time.Duration { return &c.RaftLog.KeepFor }),
-	sizeSetting("raft_log.max_bytes", "RAFT_LOG_MAX_BYTES", "raft-log-max-bytes", "most bytes of the Raft log", func(c *datadir.Config) *int64 { return &c.RaftLog.MaxBytes }),
-	sizeSetting("transfer.rate_bytes", "TRANSFER_RATE_BYTES", "transfer-rate-bytes", "bytes per second of state given to other nodes", func(c *datadir.Config) *int64 { return &c.Transfer.RateBytes }),
-	intSetting("membership.min_quorum", "MEMBERSHIP_MIN_QUORUM", "membership-min-quorum", "voters that must remain when one is removed", func(c *datadir.Config) *int { return &c.Membership.MinQuorum }),
-	durationSetting("membership.stabilization", "MEMBERSHIP_STABILIZATION", "membership-stabilization", "how long a node is healthy before it gets a vote", func(c *datadir.Config) *time.Duration { return &c.Membership.Stabilization }),
-	intSetting("limits.connections", "LIMITS_CONNECTIONS", "limits-connections", "connections of a listener", func(c *datadir.Config) *int { return &c.Limits.Connections }),
-	intSetting("limits.streams", "LIMITS_STREAMS", "limits-streams", "concurrent calls of a connection", func(c *datadir.Config) *int { return &c.Limits.Streams }),
+	durationSetting("raft.heartbeat", "RAFT_HEARTBEAT", "raft-heartbeat", "Raft heartbeat timeout", func(c *datadir.Config) *time.Duration { return &c.Raft.Heartbeat }),
+	durationSetting("raft.election", "RAFT_ELECTION", "raft-election", "Raft election timeout", func(c *datadir.Config) *time.Duration { return &c.Raft.Election }),
+	durationSetting("raft.leader_lease", "RAFT_LEADER_LEASE", "raft-leader-lease", "Raft leader lease timeout", func(c *datadir.Config) *time.Duration { return &c.Raft.LeaderLease }),
+	sizeSetting("raft_log.keep_bytes", "RAFT_LOG_KEEP_BYTES", "raft-log-keep-bytes", "bytes of Raft log to retain, except entries older than retention terms --log-days", func(c *datadir.Config) *int64 { return &c.RaftLog.KeepBytes }),
+	durationSetting("raft_log.keep_for", "RAFT_LOG_KEEP_FOR", "raft-log-keep-for", "how long to retain the Raft log, within its maximum size", func(c *datadir.Config) *time.Duration { return &c.RaftLog.KeepFor }),
+	sizeSetting("raft_log.max_bytes", "RAFT_LOG_MAX_BYTES", "raft-log-max-bytes", "maximum size of the Raft log, in bytes", func(c *datadir.Config) *int64 { return &c.RaftLog.MaxBytes }),
+	sizeSetting("transfer.rate_bytes", "TRANSFER_RATE_BYTES", "transfer-rate-bytes", "rate limit for state transfers to other nodes, in bytes per second", func(c *datadir.Config) *int64 { return &c.Transfer.RateBytes }),
+	intSetting("membership.min_quorum", "MEMBERSHIP_MIN_QUORUM", "membership-min-quorum", "minimum number of voters after a removal", func(c *datadir.Config) *int { return &c.Membership.MinQuorum }),
+	durationSetting("membership.stabilization", "MEMBERSHIP_STABILIZATION", "membership-stabilization", "how long a node must be healthy before it becomes a voter", func(c *datadir.Config) *time.Duration { return &c.Membership.Stabilization }),
+	intSetting("limits.connections", "LIMITS_CONNECTIONS", "limits-connections", "maximum connections per listener", func(c *datadir.Config) *int { return &c.Limits.Connections }),
+	intSetting("limits.streams", "LIMITS_STREAMS", "limits-streams", "maximum concurrent calls per connection", func(c *datadir.Config) *int { return &c.Limits.Streams }),
 }
 
 func textSetting(name, env, flag, usage string, p func(*datadir.Config) *string) nodeSetting {
@@ -86,7 +86,7 @@ func sizeSetting(name, env, flag, usage string, p func(*datadir.Config) *int64) 
 func (env *Env) NodeConfig(c *cobra.Command, path string) (cfg *datadir.Config, sources map[string]string, err error) {
 	base, err := datadir.LoadConfig(path)
 	if err != nil {
-		return nil, nil, LocalError(err, "`creto init` makes a node's directory with its configuration")
+		return nil, nil, LocalError(err, "`creto init` creates node directories and their configuration")
 	}
 	sources = make(map[string]string)
 	unset := new(datadir.Config)
@@ -102,7 +102,7 @@ func (env *Env) NodeConfig(c *cobra.Command, path string) (cfg *datadir.Config, 
 			continue
 		}
 		if err := s.set(base, value); err != nil {
-			return nil, nil, UsageError(fmt.Errorf("%s: %q is not a value of %s", source, value, s.Name))
+			return nil, nil, UsageError(fmt.Errorf("%s: invalid value %q for %s", source, value, s.Name))
 		}
 		sources[s.Name] = source
 	}

@@ -45,7 +45,7 @@ func ReadTrace(r io.Reader, limit int) ([]TraceRow, error) {
 		if len(rows) == 0 {
 			first = at
 		} else if at.Before(last) {
-			return nil, fmt.Errorf("read trace: line %d: time goes back", n)
+			return nil, fmt.Errorf("read trace: line %d: timestamp is earlier than the previous one", n)
 		}
 		last = at
 		row.After = at.Sub(first)
@@ -63,19 +63,19 @@ func ReadTrace(r io.Reader, limit int) ([]TraceRow, error) {
 func parseTraceRow(line string) (time.Time, TraceRow, error) {
 	fields := strings.Split(line, ",")
 	if len(fields) != 3 {
-		return time.Time{}, TraceRow{}, fmt.Errorf("%d fields, want 3", len(fields))
+		return time.Time{}, TraceRow{}, fmt.Errorf("found %d fields, expected TIMESTAMP,ContextTokens,GeneratedTokens", len(fields))
 	}
 	at, err := time.Parse("2006-01-02 15:04:05.9999999", fields[0])
 	if err != nil {
-		return time.Time{}, TraceRow{}, err
+		return time.Time{}, TraceRow{}, fmt.Errorf("invalid timestamp %q: expected YYYY-MM-DD HH:MM:SS", fields[0])
 	}
 	var tokens [2]uint64
 	for i, f := range fields[1:] {
 		if tokens[i], err = strconv.ParseUint(f, 10, 64); err != nil {
-			return time.Time{}, TraceRow{}, err
+			return time.Time{}, TraceRow{}, fmt.Errorf("invalid token count %q", f)
 		}
 		if tokens[i] > maxTraceTokens {
-			return time.Time{}, TraceRow{}, fmt.Errorf("%d tokens are more than %d", tokens[i], uint64(maxTraceTokens))
+			return time.Time{}, TraceRow{}, fmt.Errorf("token count %d exceeds the maximum of %d", tokens[i], uint64(maxTraceTokens))
 		}
 	}
 	return at, TraceRow{Input: tokens[0], Output: tokens[1]}, nil

@@ -66,6 +66,7 @@ func sandboxOf(p *cretov1.Sandbox) sandboxView {
 	return v
 }
 
+// NewSandboxCmd returns the "creto sandbox" command group.
 func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("sandbox", "Run commands in attested sandboxes", "", newSandboxRunCmd(env), newSandboxListCmd(env), env.CompleteFirst(newSandboxShowCmd(env), cmdenv.CompleteSandboxes))
 }
@@ -89,7 +90,7 @@ func parseSize(s string) (uint64, error) {
 	if n, err := strconv.ParseUint(s, 10, 63); err == nil {
 		return n, nil
 	}
-	return 0, cmdenv.UsageError(fmt.Errorf("%q is no size", s), "64MiB, 1GiB, or a number of bytes")
+	return 0, cmdenv.UsageError(fmt.Errorf("invalid size %q", s), "use a size such as 64MiB or 1GiB, or a number of bytes")
 }
 
 func newSandboxRunCmd(env *cmdenv.Env) *cobra.Command {
@@ -99,17 +100,21 @@ func newSandboxRunCmd(env *cmdenv.Env) *cobra.Command {
 		detach                  bool
 	}
 	c := &cobra.Command{
-		Use: "run --template NAME -- PROGRAM [ARG…]", Short: "Run a command in a sandbox, and wait for its attested report",
-		Long: `Claim a run of a command in a sandbox made from a template, and wait until the node has reported: exit code, digest of the output,
-what it used, and the node's signed statement about all of it. The run is charged to --account. What the command wrote is shown as
-output; it lies beside the leaf of the report (creto event get INDEX --addenda) and can be erased.
+		Use: "run --template NAME -- PROGRAM [ARG…]", Short: "Run a command in a sandbox",
+		Long: `Run a command in a sandbox created from a template, and wait for the node's report. The report
+contains the exit code, output digest and resource usage, in an attestation signed by the node.
+The run is charged to the account of --agent or --account.
 
-The command's own exit code is data (exit_code); creto ends with 0 if the command ran to its end, whatever it returned.`,
-		Example: "  creto sandbox run --template demo --as agent.key --link LINK --account ACCOUNT -- /hello world",
+The command's output is stored outside the log so that it can be erased. Read it again with
+"creto sandbox show CLAIM --addenda".
+
+creto exits with 0 whenever the command runs to completion. The command's own exit code is in
+the exit_code field.`,
+		Example: "  creto sandbox run --template demo --agent bot -- /hello world",
 		Args:    cmdenv.MinOneArg("PROGRAM"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if o.template == "" {
-				return cmdenv.UsageError(errors.New("no template"), "name it with --template")
+				return cmdenv.UsageError(errors.New("--template is required"), "use a template name that was passed to `creto sandbox-node`")
 			}
 			class, err := kind.ParseClass(o.class)
 			if err != nil {
@@ -124,7 +129,7 @@ The command's own exit code is data (exit_code); creto ends with 0 if the comman
 				ttl = o.wall + time.Minute
 			}
 			if longest := time.Duration(kind.MaxTTL); ttl < o.wall || ttl > longest {
-				return cmdenv.UsageError(fmt.Errorf("--ttl %s is not between --wall, which is %s, and %s", ttl, o.wall, longest))
+				return cmdenv.UsageError(fmt.Errorf("--ttl %s must be between --wall (%s) and %s", ttl, o.wall, longest))
 			}
 			body, err := (&kind.ClaimBody{
 				Template: o.template, Command: args, Class: class, Limits: kind.Limits{Wall: int64(o.wall), Memory: memory}, TTL: int64(ttl),
@@ -156,12 +161,12 @@ The command's own exit code is data (exit_code); creto ends with 0 if the comman
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.template, "template", "", "root file system to run it in, as a sandbox node names it")
-	f.StringVar(&o.class, "class", "process", "the least isolation: process, container, userspace-kernel, vm")
+	f.StringVar(&o.template, "template", "", "name of a root file system offered by a sandbox node")
+	f.StringVar(&o.class, "class", "process", "minimum isolation: process, container, userspace-kernel or vm")
 	cmdenv.OneOf(c, "class", "process", "container", "userspace-kernel", "vm")
-	f.DurationVar(&o.wall, "wall", 30*time.Second, "how long it may run")
-	f.StringVar(&o.memory, "memory", "256MiB", "how much memory it may use")
-	f.DurationVar(&o.ttl, "ttl", 0, "until when it must be reported, waiting included (default: --wall and a minute)")
+	f.DurationVar(&o.wall, "wall", 30*time.Second, "wall-clock time limit")
+	f.StringVar(&o.memory, "memory", "256MiB", "memory limit")
+	f.DurationVar(&o.ttl, "ttl", 0, "time limit for the report, including time in the queue (default: --wall plus 1m)")
 	f.BoolVar(&o.detach, "detach", false, "do not wait for the report")
 	return c
 }
@@ -195,8 +200,8 @@ func addOutput(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []
 	}
 	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: uint64(v.ReportIndex), WithAddenda: true})
 	if err != nil {
-		env.Infof("what the command wrote is beside leaf %d, and cannot be shown: %s", v.ReportIndex, cmdenv.Explain(err).Text())
-		env.Infof("  hint: whoever may read it gets it with `creto event get %d --addenda`", v.ReportIndex)
+		env.Infof("cannot read the command's output from event %d: %s", v.ReportIndex, cmdenv.Explain(err).Text())
+		env.Infof("  hint: an identity with read access can run `creto event get %d --addenda`", v.ReportIndex)
 		return
 	}
 	for _, ad := range r.GetEvent().GetAddenda() {
@@ -204,7 +209,7 @@ func addOutput(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []
 	}
 	v.Text = strings.TrimSuffix(v.Text, "\n")
 	if s := r.GetEvent().GetAddendaState(); v.Text == "" && strings.HasPrefix(s, "erased") {
-		env.Infof("what the command wrote was %s", s)
+		env.Infof("the command's output was %s", s)
 	}
 }
 
@@ -213,12 +218,12 @@ func runError(v sandboxView) error {
 	f := &cmdenv.Failure{Code: cmdenv.ExitRefused}
 	switch v.State {
 	case "failed":
-		f.Err = fmt.Errorf("the run of claim %d has failed", v.Claim)
+		f.Err = fmt.Errorf("sandbox run %d failed", v.Claim)
 	case "expired":
-		f.Err = fmt.Errorf("the run of claim %d has expired without a report", v.Claim)
-		f.Hints = []string{"is a sandbox node with this template there, and has it room? --ttl says how long a run may wait for one"}
+		f.Err = fmt.Errorf("sandbox run %d expired without a report", v.Claim)
+		f.Hints = []string{"check that a sandbox node offers this template and has free capacity, or increase --ttl"}
 	default:
-		f.Err = fmt.Errorf("the run of claim %d was %s", v.Claim, v.State)
+		f.Err = fmt.Errorf("sandbox run %d was %s", v.Claim, v.State)
 	}
 	if v.Reason != "" {
 		f.Err = fmt.Errorf("%w: %s", f.Err, v.Reason)
@@ -230,8 +235,8 @@ func newSandboxShowCmd(env *cmdenv.Env) *cobra.Command {
 	var output bool
 	c := &cobra.Command{
 		Use: "show CLAIM", Short: "Show a run and its attested report",
-		Long: `Show a run and its attested report. The node's statement is verified under the key that the ledger has for the node, and held against
-the signed claim.`,
+		Long: `Show a run and its report. The command verifies the node's attestation with the node's
+registered key and checks it against the signed claim.`,
 		Example: "  creto sandbox show 120 --addenda\n  creto sandbox show 120 -o json | jq -r .statement > statement.json",
 		Args:    cmdenv.ExactArgs("CLAIM"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -256,12 +261,12 @@ the signed claim.`,
 				if err != nil {
 					return err
 				}
-				env.Infof("the node's statement holds: signed with key %s…, about this claim's agent, chain, template and command", key.String()[:16])
+				env.Infof("attestation verified: it is signed with key %s… and matches the claim's agent, delegation, template and command", key.String()[:16])
 				return nil
 			})
 		},
 	}
-	c.Flags().BoolVar(&output, "addenda", false, "also show what the command wrote")
+	c.Flags().BoolVar(&output, "addenda", false, "also show the command's output")
 	return c
 }
 
@@ -286,6 +291,6 @@ func newSandboxListCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c.Flags().StringVar(&state, "state", "", "only this state: claimed, running, finished, killed, failed, expired")
 	cmdenv.OneOf(c, "state", "claimed", "running", "finished", "killed", "failed", "expired")
-	c.Flags().Uint32Var(&limit, "limit", 100, "at most this many; 0 = all")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
 }

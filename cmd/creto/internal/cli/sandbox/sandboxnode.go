@@ -41,18 +41,20 @@ type sandboxOptions struct {
 	log       datadir.LogConfig
 }
 
+// NewSandboxNodeCmd returns the "creto sandbox-node" command.
 func NewSandboxNodeCmd(env *cmdenv.Env) *cobra.Command {
 	var o sandboxOptions
 	c := &cobra.Command{
-		Use: "sandbox-node", Short: "Run commands of one tenant's claims in sandboxes, and attest them",
-		Long: `Serve the claims of one tenant (--tenant) from the directory that creto cluster join --role sandbox has made: each command runs in
-a sandbox of its own, and the node reports, signed, what came of it and what it used. A lost connection loses no report: they wait
-in the directory's spool and are sent again.
+		Use: "sandbox-node", Short: "Run a sandbox node for one tenant",
+		Long: `Run the sandbox claims of one tenant (--tenant). Create the node's directory first with "creto
+cluster join --role sandbox". Each command runs in its own sandbox, and the node signs a report
+of its result and usage. If the connection is lost, reports are kept on disk and sent later.
 
---template NAME=DIR offers a root file system; what changes in DIR later does not matter. Isolation comes from bubblewrap or runc,
-whichever works on this machine; --backend picks and orders them. SIGTERM ends it in order.`,
+--template NAME=DIR offers a root file system. Later changes to DIR have no effect. The node
+uses bubblewrap or runc, whichever works on this machine; --backend sets the choice and order.
+SIGTERM shuts the node down gracefully.`,
 		Example: `  creto sandbox-node --dir /var/lib/creto-sandbox --tenant TENANT --template demo=/srv/demo-rootfs
-  # from nothing, beside creto dev, with what creto env has set:
+  # With creto dev running and the variables from creto env set:
   creto cluster token --role sandbox -q > join-token
   creto cluster join --role sandbox --addr "${CRETO_ADDR%%,*}" --join-token-file join-token --dir sandbox-node
   creto sandbox-node --dir sandbox-node --template demo=/srv/demo-rootfs`,
@@ -63,10 +65,10 @@ whichever works on this machine; --backend picks and orders them. SIGTERM ends i
 	}
 	f := c.Flags()
 	f.StringVar(&o.dir, "dir", "", "the node's directory")
-	f.StringArrayVar(&o.templates, "template", nil, "NAME=DIR, a root file system to offer; repeat it")
-	f.StringArrayVar(&o.backends, "backend", []string{bubblewrap.Name, oci.Name}, "what isolates runs, tried in this order; repeat it")
-	f.IntVar(&o.capacity, "capacity", 0, "runs at one time (default 4)")
-	f.DurationVar(&o.ttl, "ttl", 0, "how long the ledger counts on the node without hearing of it")
+	f.StringArrayVar(&o.templates, "template", nil, "root file system to offer, as NAME=DIR (repeatable)")
+	f.StringArrayVar(&o.backends, "backend", []string{bubblewrap.Name, oci.Name}, "isolation backends to try, in order (repeatable)")
+	f.IntVar(&o.capacity, "capacity", 0, "maximum concurrent runs (default 4)")
+	f.DurationVar(&o.ttl, "ttl", 0, "how long the node stays registered without contacting the cluster")
 	f.StringVar(&o.log.Level, "log-level", "info", "debug, info, warn or error")
 	f.StringVar(&o.log.Format, "log-format", "text", "text or json")
 	return c
@@ -74,7 +76,7 @@ whichever works on this machine; --backend picks and orders them. SIGTERM ends i
 
 func (o *sandboxOptions) parse() (templates []sandboxnode.Template, backends []backend.Backend, err error) {
 	if o.dir == "" {
-		return nil, nil, cmdenv.UsageError(errors.New("no directory"), "name it with --dir; `creto cluster join --role sandbox` makes it")
+		return nil, nil, cmdenv.UsageError(errors.New("no directory"), "pass --dir with the directory created by `creto cluster join --role sandbox`")
 	}
 	if len(o.templates) == 0 {
 		return nil, nil, cmdenv.UsageError(errors.New("no templates"), "offer one with --template NAME=DIR")
@@ -112,7 +114,7 @@ func sandboxNode(ctx context.Context, env *cmdenv.Env, o sandboxOptions) error {
 	path := func(name string) string { return filepath.Join(o.dir, filepath.FromSlash(name)) }
 	genesis, err := cmdenv.ReadBounded(path("genesis.cbor"), 1<<20)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read the node's directory: %w", err), "`creto cluster join --role sandbox` makes it")
+		return cmdenv.LocalError(fmt.Errorf("read the node's directory: %w", err), "create it with `creto cluster join --role sandbox`")
 	}
 	k, _, err := keyfile.Read(path("keys/node.key"), nil)
 	if err != nil {
@@ -130,7 +132,7 @@ func sandboxNode(ctx context.Context, env *cmdenv.Env, o sandboxOptions) error {
 	addrs := env.Settings.Addrs
 	if len(addrs) == 0 {
 		if addrs, err = readAddresses(path("local/addresses.json")); err != nil {
-			return cmdenv.LocalError(err, "name the cluster's nodes with --addr")
+			return cmdenv.LocalError(err, "pass the cluster's addresses with --addr")
 		}
 	}
 	c, err := creto.Dial(ctx, creto.Options{Addrs: addrs, Source: source})
@@ -215,7 +217,7 @@ func readAddresses(path string) ([]string, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("read addresses %s: none", path)
+		return nil, fmt.Errorf("read addresses %s: the file lists no addresses", path)
 	}
 	return out, nil
 }

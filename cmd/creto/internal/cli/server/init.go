@@ -28,6 +28,7 @@ type initView struct {
 
 func (i initView) QuietID() string { return i.LedgerID }
 
+// NewInitCmd returns the "creto init" command.
 func NewInitCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
 		c         datadir.InitConfig
@@ -35,36 +36,38 @@ func NewInitCmd(env *cmdenv.Env) *cobra.Command {
 		plainKeys bool
 	}
 	c := &cobra.Command{
-		Use: "init", Short: "Make a new cluster: genesis, certificate authority, log key, a directory for each node",
-		Long: `Make a new cluster in --dir: the genesis of its ledger, its certificate authority, its log key, the founding admin, and one
-directory for each of its first nodes, to be taken to their machines. Nothing is on a network yet.
+		Use: "init", Short: "Create the keys and node directories for a new cluster",
+		Long: `Create a new cluster in --dir: the genesis record, certificate authority (CA), log signing key,
+first admin, and one directory per node. Copy each node's directory to its machine. This command
+does not use the network.
 
-Guard ca/ and admin/: the CA's key is in no other place and never enters the log. An interrupted init leaves a directory to be
-deleted. The admin's key lies under a passphrase (asked for, or --passphrase-file).`,
+Protect and back up ca/ and admin/. ca/ holds the only copy of the CA key. The admin key is
+encrypted with a passphrase, read from a prompt or --passphrase-file. If init is interrupted,
+delete the directory and run it again.`,
 		Example: `  creto init --dir cluster --cluster acme \
       --node 10.0.0.1:7400,10.0.0.1:7401,10.0.0.1:7402 --node 10.0.0.2:7400,10.0.0.2:7401 --node 10.0.0.3:7400,10.0.0.3:7401`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	f := c.Flags()
-	f.StringVar(&o.c.Dir, "dir", "", "directory to make; must be empty")
-	f.StringVar(&o.c.Cluster, "cluster", "creto", "name of the cluster, the first part of every origin")
-	f.StringVar(&o.c.TrustDomain, "trust-domain", "", "SPIFFE trust domain (default: the cluster's name and .internal)")
-	f.Uint64Var(&o.c.Cell, "cell", 1, "number of the cell")
-	f.StringArrayVar(&o.nodes, "node", nil, "PEER,GRPC[,READ[,METRICS]] addresses of a node, host:port each; once for each node")
-	f.BoolVar(&o.c.Test, "test", false, "a test ledger, whose clock can be moved")
+	f.StringVar(&o.c.Dir, "dir", "", "output directory; must be empty or not exist")
+	f.StringVar(&o.c.Cluster, "cluster", "creto", "cluster name; the prefix of every log origin")
+	f.StringVar(&o.c.TrustDomain, "trust-domain", "", "SPIFFE trust domain (default: CLUSTER.internal)")
+	f.Uint64Var(&o.c.Cell, "cell", 1, "cell number")
+	f.StringArrayVar(&o.nodes, "node", nil, "a node's addresses as PEER,GRPC[,READ[,METRICS]], each host:port (repeat for each node)")
+	f.BoolVar(&o.c.Test, "test", false, "create a test cluster whose clock can be advanced")
 	f.BoolVar(&o.c.Plain, "plain-http", false, "plain HTTP for tiles and metrics (loopback only)")
-	f.BoolVar(&o.c.CAOnNodes, "ca-on-nodes", false, "let nodes use the CA in --dir: for clusters on one machine")
-	f.IntVar(&o.c.Admins, "admins", 1, "how many founding admins, each with a key of their own")
-	f.IntVar(&o.c.Threshold, "threshold", 1, "how many of them must agree to a recovery or a restore")
-	f.BoolVar(&o.plainKeys, "plain", false, "leave the admin's key without a passphrase")
-	f.DurationVar(&o.c.TTL, "ttl", 30*24*time.Hour, "life of the first certificates")
+	f.BoolVar(&o.c.CAOnNodes, "ca-on-nodes", false, "let nodes use the CA in --dir; for clusters on one machine")
+	f.IntVar(&o.c.Admins, "admins", 1, "number of initial admins, each with a separate key")
+	f.IntVar(&o.c.Threshold, "threshold", 1, "number of admins required for a recovery or restore")
+	f.BoolVar(&o.plainKeys, "plain", false, "store the admin key without a passphrase")
+	f.DurationVar(&o.c.TTL, "ttl", 30*24*time.Hour, "lifetime of the initial certificates")
 	c.RunE = func(*cobra.Command, []string) error {
 		if o.c.Dir == "" {
-			return cmdenv.UsageError(errors.New("no directory"), "name it with --dir")
+			return cmdenv.UsageError(errors.New("no directory"), "pass the output directory with --dir")
 		}
 		if len(o.nodes) == 0 {
-			return cmdenv.UsageError(errors.New("no nodes"), "give --node PEER,GRPC once for each node; one node tolerates no failure, three tolerate one")
+			return cmdenv.UsageError(errors.New("no nodes"), "pass --node PEER,GRPC for each node; a cluster needs three nodes to tolerate one failure")
 		}
 		for _, text := range o.nodes {
 			p := strings.Split(text, ",")
@@ -80,7 +83,7 @@ deleted. The admin's key lies under a passphrase (asked for, or --passphrase-fil
 				return err
 			}
 			if pass == "" {
-				return cmdenv.LocalError(errors.New("the passphrase is empty"), "--plain leaves the key without one")
+				return cmdenv.LocalError(errors.New("the passphrase is empty"), "use --plain to store the key without a passphrase")
 			}
 			o.c.Passphrase = pass
 		}
@@ -98,7 +101,7 @@ deleted. The admin's key lies under a passphrase (asked for, or --passphrase-fil
 		if err := env.PrintObject(v); err != nil {
 			return err
 		}
-		env.Infof("next: take each node's directory to its machine and start it there: creto server --dir %s", r.NodeDirs[0])
+		env.Infof("next: copy each node's directory to its machine and start the node: creto server --dir %s", r.NodeDirs[0])
 		return nil
 	}
 	return c

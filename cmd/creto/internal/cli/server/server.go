@@ -20,15 +20,18 @@ func nodeFlags(c *cobra.Command) {
 	}
 }
 
+// NewServerCmd returns the "creto server" command.
 func NewServerCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
-		Use: "server", Short: "Run one node",
-		Long: `Run one node of a cluster from the directory that creto init, or creto cluster join, has made.
+		Use: "server", Short: "Run a cluster node",
+		Long: `Run a node from a directory created by "creto init" or "creto cluster join". Settings come from
+node.yaml in that directory, or from --config. Environment variables override the file, and
+flags override both. SIGTERM or the first interrupt shuts the node down gracefully.
 
-It reads node.yaml there (or --config FILE), then the environment, then flags. SIGTERM and the first interrupt end it in order.
-Exit codes 70 and up are a storage or state machine that failed, or a node that was removed or has another state than the
-quorum: a supervisor must not restart after 72 and 73.`,
+Exit codes of 70 and above mean that storage or the state machine failed, that the node was
+removed, or that its state diverged from the quorum. A supervisor must not restart the node
+after exit code 72 or 73.`,
 		Example:     "  creto server --dir /var/lib/creto\n  creto server --config /etc/creto/node.yaml --log-format json",
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1", cmdenv.OwnConfig: "1"},
@@ -36,7 +39,7 @@ quorum: a supervisor must not restart after 72 and 73.`,
 			path := env.Settings.ConfigFile
 			if path == "" {
 				if dir == "" {
-					return cmdenv.UsageError(errors.New("no directory"), "name the node's directory with --dir, or its configuration with --config")
+					return cmdenv.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration file with --config")
 				}
 				path = filepath.Join(dir, datadir.ConfigFile)
 			}
@@ -47,7 +50,7 @@ quorum: a supervisor must not restart after 72 and 73.`,
 			return serve(c.Context(), env, cfg)
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "the node's directory, with its configuration node.yaml")
+	c.Flags().StringVar(&dir, "dir", "", "node directory that contains node.yaml")
 	nodeFlags(c)
 	return c
 }
@@ -117,7 +120,7 @@ func stopped(err error) error {
 		f.Hints = []string{h.Hint()}
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		f.Hints = append(f.Hints, "another process listens there, perhaps this very node: stop it, or choose other addresses (listen in node.yaml)")
+		f.Hints = append(f.Hints, "another process is using the address, possibly this same node; stop it, or change listen in node.yaml")
 	}
 	return f
 }
