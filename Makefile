@@ -36,7 +36,6 @@ cross: ## compile for every supported platform; run before a release
 	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -o /dev/null ./cmd/creto; done
 
 demo: build ## run the demo on a local three-node cluster
-	@$(GO) build -o bin/creto-hello ./sandbox/hello
 	@bin/creto demo
 
 generate: ## regenerate code from proto/

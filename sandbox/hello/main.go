@@ -1,4 +1,4 @@
-// Command hello is the program of the demonstration's sandbox: it prints, as JSON, what it can see from inside.
+// Command hello is an example program for a sandbox: it prints, as JSON, what it can see from inside.
 //
 // Build it with CGO_ENABLED=0 and put it, alone, into a folder: that folder is a root file system. With the argument exit=N
 // it ends with that code, with sleep=D it first waits.

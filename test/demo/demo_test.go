@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -42,19 +43,17 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
+// build leaves CGO_ENABLED alone, as "go install" does, so the binary may be dynamically linked.
 var build = sync.OnceValue(func() error {
-	for _, b := range []struct{ out, pkg string }{{"creto", "./cmd/creto"}, {"creto-hello", "./sandbox/hello"}} {
-		cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-w", "-o", filepath.Join(built, b.out), b.pkg)
-		cmd.Dir = filepath.Join("..", "..")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("build %s: %w\n%s", b.pkg, err, out)
-		}
+	cmd := exec.Command("go", "build", "-ldflags=-w", "-o", filepath.Join(built, "creto"), "./cmd/creto")
+	cmd.Dir = filepath.Join("..", "..")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build creto: %w\n%s", err, out)
 	}
 	return nil
 })
 
-// program builds creto and what its demonstration needs beside it, once.
+// program builds creto once, into an otherwise empty directory.
 func program(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -68,10 +67,31 @@ func program(t *testing.T) string {
 
 func TestDemo(t *testing.T) {
 	lane.E2E(t)
-	creto := program(t)
-	dir := filepath.Join(t.TempDir(), "out")
-	cmd := exec.CommandContext(t.Context(), creto, "demo", "--dir", dir, "--events", "900", "--human", names[0], "--human", names[1])
-	cmd.Dir = filepath.Join("..", "..") // ../shared/data lies beside it
+	t.Run("generated", func(t *testing.T) { checkDemo(t, "generated traffic") })
+	t.Run("recorded", func(t *testing.T) {
+		data := cmp.Or(os.Getenv("CRETO_DATA"), filepath.Join("..", "..", "..", "shared", "data"))
+		trace, err := filepath.Abs(filepath.Join(data, "azure-llm-code.csv"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(trace); err != nil {
+			lane.Missing(t, "recorded trace: %v", err)
+		}
+		checkDemo(t, "recorded traffic from azure-llm-code.csv", "--csv", trace)
+	})
+}
+
+// checkDemo runs the demo in an empty directory, with a go command that always fails.
+func checkDemo(t *testing.T, traffic string, args ...string) {
+	creto, noGo := program(t), t.TempDir()
+	if err := os.WriteFile(filepath.Join(noGo, "go"), []byte("#!/bin/sh\nexit 127\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	args = append([]string{"demo", "--events", "900", "--human", names[0], "--human", names[1]}, args...)
+	cmd := exec.CommandContext(t.Context(), creto, args...)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "CRETO_DATA=", "PATH="+noGo+":"+os.Getenv("PATH"))
+	dir := filepath.Join(cmd.Dir, "demo-out")
 	var out, talk bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &talk
 	if err := cmd.Run(); err != nil {
@@ -84,18 +104,19 @@ func TestDemo(t *testing.T) {
 		t.Error("without a terminal, got control characters in the output, want none")
 	}
 	for _, want := range []string{
-		`three servers on loopback, processes \d+, \d+ and \d+`,
+		traffic,
+		`started three local nodes \(PIDs \d+, \d+, \d+\)`,
 		`engineering lead > coder > reviewer > tester`,
-		`kill -9 of node \d, the leader`,
+		`killed the leader \(node \d\)`,
 		`requests refused, exactly those`,
-		`each event gets its first answer`,
-		`all three have applied entry [\d,]+ and have state hash [0-9a-f]+`,
-		`may not approve; the engineering lead does`,
-		`a second claim is refused: already claimed at index \d+`,
+		`each returned its original result`,
+		`all three nodes are at Raft index [\d,]+ with state hash [0-9a-f]+`,
+		`controller's vote was refused.*\s+the engineering lead approved`,
+		`a second claim was refused: already claimed at index \d+`,
 		`erased at index \d+`,
 		`financial controller > buyer +\d+ `,
 		`creto verify passes`,
-		`added up from the leaves: [\d,]+ input`,
+		`recomputed from the log: [\d,]+ input`,
 		`fails at step "leaves" with exit code 12: damaged`,
 		`fails at step "leaves" with exit code 12: tampering`,
 		`Try next:`,
@@ -104,9 +125,9 @@ func TestDemo(t *testing.T) {
 			t.Errorf("nothing printed matches %s", want)
 		}
 	}
-	switch line := regexp.MustCompile(`a command ran under (bubblewrap|runc|oci) .*exit code 0`); {
+	switch line := regexp.MustCompile(`the coder ran .creto version. in (bubblewrap|runc|oci) .*exit code 0`); {
 	case line.Match(out.Bytes()):
-	case bytes.Contains(out.Bytes(), []byte("LEFT OUT: ")):
+	case bytes.Contains(out.Bytes(), []byte("SKIPPED: ")):
 		t.Run("sandbox", func(t *testing.T) { lane.Missing(t, "neither bubblewrap nor runc works here") })
 	default:
 		t.Error("no command ran in a sandbox")
@@ -157,8 +178,8 @@ func TestRefuses(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"a folder of somebody else", "CI=", []string{"--dir", foreign}, "did not make it"},
-		{"a sandbox left out in CI", "CI=true", []string{"--no-sandbox", "--dir", t.TempDir()}, "refused where CI=true"},
+		{"a folder of somebody else", "CI=", []string{"--dir", foreign}, "not created by the demo"},
+		{"a sandbox left out in CI", "CI=true", []string{"--no-sandbox", "--dir", t.TempDir()}, "not allowed when CI=true"},
 		{"one human", "CI=", []string{"--human", "A", "--dir", t.TempDir()}, "two humans"},
 		{"too little traffic", "CI=", []string{"--events", "3", "--dir", t.TempDir()}, "too few"},
 		{"no such file", "CI=", []string{"--csv", filepath.Join(foreign, "none.csv"), "--dir", t.TempDir()}, "none.csv"},

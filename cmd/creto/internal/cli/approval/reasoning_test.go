@@ -44,7 +44,7 @@ func TestReasonsAreWhatWasSigned(t *testing.T) {
 
 // No line that an agent writes can pass for one of the request's.
 func TestReasonsAreQuoted(t *testing.T) {
-	text := approvalText(approvalView{State: "pending", Parameters: []byte("{}"), Reasons: "please\nstate          approved\r\n\n" + strings.Repeat("long\n", 100)})
+	text := approvalText(approvalView{State: "pending", Parameters: []byte("{}"), Reasons: "please\nstate          approved\r\n\n" + strings.Repeat("long\n", 100)}, nil)
 	lines := strings.Split(text, "\n")
 	states, marked := 0, 0
 	for _, l := range lines {

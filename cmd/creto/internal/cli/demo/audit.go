@@ -69,7 +69,7 @@ func (d *demo) eraseName(ctx context.Context) (string, error) {
 	if !bytes.Equal(before.GetEvent().GetLeaf(), after.GetEvent().GetLeaf()) {
 		return "", errors.New("the leaf has changed")
 	}
-	return fmt.Sprintf("the financial controller's name, an addendum of leaf %d, was readable; the read now says %q; the leaf is the same",
+	return fmt.Sprintf("erased the financial controller's name from event %d\nreading it now returns %q; the log entry is unchanged",
 		h.registered, want), nil
 }
 
@@ -96,7 +96,7 @@ func (d *demo) expected() []total {
 func (d *demo) addUp(ctx context.Context) (string, error) {
 	want := d.expected()
 	lines := []string{
-		"what each chain used, as the cluster says it, linearizable and exact:",
+		"usage by delegation chain, from a linearizable query:",
 		fmt.Sprintf("%-52s %9s %8s %13s %13s", "chain", "requests", "refused", "input tokens", "output tokens"),
 	}
 	for n, a := range d.people.agents {
@@ -110,7 +110,7 @@ func (d *demo) addUp(ctx context.Context) (string, error) {
 		}
 		got := total{requests: sums[meterRequests] + refused, refused: refused, input: sums[meterInput], output: sums[meterOutput]}
 		if got != want[n] {
-			return "", fmt.Errorf("the %s used %+v by the cluster, %+v by the traffic", a.part, got, want[n])
+			return "", fmt.Errorf("usage of the %s: the cluster reports %+v, the traffic has %+v", a.part, got, want[n])
 		}
 		lines = append(lines, fmt.Sprintf("%-52s %9s %8s %13s %13s", a.chain(), thousands(got.requests), thousands(got.refused), thousands(got.input), thousands(got.output)))
 	}
@@ -205,7 +205,7 @@ func (d *demo) fetchFiles(ctx context.Context) (string, error) {
 	if err := d.export(ctx, rpc, filepath.Join(dir, logFile)); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("the whole log of %s leaves with its two heads, %d proofs, and the trust file, whose words are\n%s",
+	return fmt.Sprintf("downloaded the full log (%s entries), %d proofs and the trust file\ntrust fingerprint: %s",
 		thousands(size), len(d.audit.proofs), trust.GetFingerprint()), nil
 }
 
@@ -222,7 +222,7 @@ func (d *demo) awaitPublished(ctx context.Context, rpc cretov1.LedgerServiceClie
 			return h.GetTreeSize(), nil
 		}
 		if err := demoPause(ctx, 50*time.Millisecond); err != nil {
-			return 0, fmt.Errorf("wait until %d leaves are published, %d are: %w", h.GetTreeSize(), h.GetPublishedTreeSize(), err)
+			return 0, fmt.Errorf("wait for %d log entries to be published (%d so far): %w", h.GetTreeSize(), h.GetPublishedTreeSize(), err)
 		}
 	}
 }
@@ -279,7 +279,7 @@ func (d *demo) verifyFiles(ctx context.Context) (string, error) {
 	if code != cmdenv.ExitOK {
 		return "", fmt.Errorf("creto verify exits with %d:\n%s", code, out)
 	}
-	lines := []string{fmt.Sprintf("creto verify passes for the log and %d proofs:", len(d.audit.proofs)), "no leaf is missing, each is where it was, under heads that a quorum of nodes has cosigned"}
+	lines := []string{fmt.Sprintf("creto verify passes for the log and %d proofs:", len(d.audit.proofs)), "no entry is missing or reordered, and a quorum of nodes signed the checkpoints"}
 	return strings.Join(lines, "\n"), nil
 }
 
@@ -350,14 +350,14 @@ func (d *demo) recount(context.Context) (string, error) {
 	var sum total
 	for n, want := range d.expected() {
 		if got[n] != want {
-			return "", fmt.Errorf("the %s: leaves say %+v, the traffic %+v", d.people.agents[n].part, got[n], want)
+			return "", fmt.Errorf("usage of the %s: the log has %+v, the traffic has %+v", d.people.agents[n].part, got[n], want)
 		}
 		sum.refused += want.refused
 		sum.input += want.input
 		sum.output += want.output
 	}
 	allIn, allOut := tokensOf(d.rows)
-	return fmt.Sprintf("added up from the leaves: %s input and %s output tokens\nthe traffic's %s and %s, less the %s refused requests'",
+	return fmt.Sprintf("recomputed from the log: %s input and %s output tokens\nthis equals the traffic (%s and %s) minus the %s refused requests",
 		thousands(sum.input), thousands(sum.output), thousands(allIn), thousands(allOut), thousands(sum.refused)), nil
 }
 
@@ -431,7 +431,7 @@ func (d *demo) spoil(name string, end func(spoiled []byte, endFrame int)) (meter
 		at = body + n
 	}
 	if !done {
-		return "", errors.New("no usage leaf found to spoil")
+		return "", errors.New("the tampering test needs an accepted request with at least 1,000 input tokens")
 	}
 	return meterName, os.WriteFile(filepath.Join(dir, name), b, 0o600)
 }
@@ -455,7 +455,7 @@ func (d *demo) refuses(ctx context.Context, name string, class verify.FailureCla
 	_, err = verify.VerifyAny(bufio.NewReader(f), trust, verify.Options{})
 	failure, ok := errors.AsType[*verify.Failure](err)
 	if !ok {
-		return "", fmt.Errorf("a spoiled file verifies: %v", err)
+		return "", fmt.Errorf("expected the modified file to fail verification, got: %v", err)
 	}
 	if failure.Class != class {
 		return "", fmt.Errorf("got a failure of class %s, want %s: %w", failure.Class, class, err)
@@ -465,7 +465,7 @@ func (d *demo) refuses(ctx context.Context, name string, class verify.FailureCla
 		return "", err
 	}
 	if code != failure.ExitCode || code < cmdenv.ExitSignature || !strings.Contains(out, failure.Step) {
-		return "", fmt.Errorf("creto verify exits with %d, want %d, and says:\n%s", code, failure.ExitCode, out)
+		return "", fmt.Errorf("creto verify exited with %d, want %d:\n%s", code, failure.ExitCode, out)
 	}
 	return fmt.Sprintf("creto verify fails at step %q with exit code %d: %s", failure.Step, code, failure.Class), nil
 }
@@ -480,7 +480,7 @@ func (d *demo) flipByte(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "one byte flipped, in an amount of " + name + ": " + how, nil
+	return "changed one byte of an amount (" + name + ")\n" + how, nil
 }
 
 // forge changes the same byte and the file's checksum too, as somebody would who wants it to look undamaged.
@@ -496,5 +496,5 @@ func (d *demo) forge(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "the same with the file's checksum made to fit: " + how, nil
+	return "changed the same byte and recomputed the file's checksum\n" + how, nil
 }

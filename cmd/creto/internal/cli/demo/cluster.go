@@ -77,7 +77,7 @@ func (d *demo) startCluster(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("three servers on loopback, processes %d, %d and %d; ledger %s; node %d leads",
+	return fmt.Sprintf("started three local nodes (PIDs %d, %d, %d) for ledger %s; node %d is the leader",
 		c.nodes[0].pid(), c.nodes[1].pid(), c.nodes[2].pid(), hex.EncodeToString(c.made.LedgerID[:4]), leader+1), nil
 }
 
@@ -194,7 +194,7 @@ func (d *demo) stopCluster(ctx context.Context) (string, error) {
 		}
 		d.cluster.nodes[i] = nil
 	}
-	return "all servers have stopped; from here on only files are read", nil
+	return "stopped all nodes; the remaining steps use only the downloaded files", nil
 }
 
 // bringBack starts the killed node again and waits until all three nodes have the same state.
@@ -221,7 +221,7 @@ func (d *demo) bringBack(ctx context.Context) (string, error) {
 			return a.GetAppliedIndex() == b.GetAppliedIndex() && a.GetEpoch() == b.GetEpoch() && string(a.GetStateHash()) == string(b.GetStateHash())
 		}
 		if len(all[0].GetStateHash()) > 0 && same(all[0], all[1]) && same(all[1], all[2]) {
-			return fmt.Sprintf("node %d is back from its own disk: all three have applied entry %s and have state hash %s",
+			return fmt.Sprintf("restarted node %d; all three nodes are at Raft index %s with state hash %s",
 				c.killed+1, thousands(all[0].GetAppliedIndex()), hex.EncodeToString(all[0].GetStateHash()[:8])), nil
 		}
 		if err := demoPause(ctx, 50*time.Millisecond); err != nil {
@@ -278,7 +278,7 @@ func (p *demoProcess) until(ctx context.Context, what string, ok func(context.Co
 		}
 		select {
 		case <-p.done:
-			return fmt.Errorf("wait until %s: the process has ended (%v), see %s", what, p.err, p.log.Name())
+			return fmt.Errorf("wait until %s: the process exited (%v); see %s", what, p.err, p.log.Name())
 		case <-ctx.Done():
 			return fmt.Errorf("wait until %s: %w, see %s", what, ctx.Err(), p.log.Name())
 		case <-time.After(25 * time.Millisecond):

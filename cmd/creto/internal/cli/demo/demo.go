@@ -37,42 +37,50 @@ type demoOptions struct {
 	ci        bool
 }
 
+// NewDemoCmd returns the "creto demo" command.
 func NewDemoCmd() *cobra.Command {
 	var o demoOptions
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Show the whole on this machine: real traffic, a killed leader, an approval, a sandbox, proofs",
-		Long: `Show the whole on this machine, in under two minutes, with and without a terminal.
+		Short: "Run an end-to-end demo on a local three-node cluster",
+		Long: `Run an end-to-end demo on this machine. The demo:
 
-It starts three servers on loopback; makes a tenant with accounts, humans, agents and delegation chains; meters recorded LLM
-traffic as signed events until one agent's quota runs out, and kills the leader on the way; has a payment approved, claimed once
-and refused the second time; runs a command in a sandbox; erases a human's name; then stops the cluster and checks everything
-from files alone. It exits 0 only if all of that held.
+  1. Starts three nodes and creates a tenant with accounts, humans, agents and delegations.
+  2. Records LLM usage until an agent's quota runs out, and kills the leader halfway through.
+  3. Approves a payment, claims it, and shows that a second claim is refused.
+  4. Runs a command in a sandbox. This step needs bubblewrap or runc and is skipped without them.
+  5. Erases a person's name.
+  6. Stops the cluster, verifies the exported log offline, and detects a tampered copy.
 
-The traffic is --csv, else azure-llm-code.csv in $CRETO_DATA or in ../shared/data, else generated traffic of the same shape.
-The folder is made anew each time and kept; one that the demonstration did not make is never touched.`,
+The exit code is 0 only if no step fails.
+
+The traffic comes from --csv, or from azure-llm-code.csv in $CRETO_DATA (default:
+../shared/data). Without a file, the demo generates similar traffic.
+
+The output stays in --dir until the next run replaces it. The demo refuses a non-empty directory
+that it did not create.`,
 		Example: `  creto demo
-  creto demo --dir /tmp/creto-demo --events 2000
-  creto demo --no-sandbox`,
+  creto demo --csv azure-llm-code.csv
+  creto demo --dir /tmp/creto-demo --events 2000 --no-sandbox`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.events < 0 {
-				return cmdenv.UsageError(errors.New("--events is negative"))
+				return cmdenv.UsageError(errors.New("--events must not be negative"))
 			}
 			if len(o.humans) != 0 && len(o.humans) != 2 {
-				return cmdenv.UsageError(errors.New("--human is given once for each of the two humans, or not at all"))
+				return cmdenv.UsageError(errors.New("the demo has two humans: pass --human twice or omit it"))
 			}
 			o.ci = os.Getenv("CI") == "true"
 			if o.noSandbox && o.ci {
-				return cmdenv.UsageError(errors.New("--no-sandbox is refused where CI=true: there, what is skipped would pass for shown"))
+				return cmdenv.UsageError(errors.New("--no-sandbox is not allowed when CI=true, because CI must run every step"))
 			}
 			var err error
 			if o.program, err = os.Executable(); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("find own program: %w", err))
+				return cmdenv.LocalError(fmt.Errorf("locate the creto executable: %w", err))
 			}
 			if o.dir, err = filepath.Abs(o.dir); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("find folder: %w", err))
+				return cmdenv.LocalError(fmt.Errorf("resolve --dir: %w", err))
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), demoTimeout)
 			defer cancel()
@@ -82,17 +90,17 @@ The folder is made anew each time and kept; one that the demonstration did not m
 			}
 			f := cmdenv.Explain(err)
 			if f.Code == cmdenv.ExitUnavailable {
-				f.Hints = append(f.Hints, "three servers need much of two cores: let the machine do nothing else, or use less traffic, as with --events 1000")
+				f.Hints = append(f.Hints, "the machine may be overloaded; stop other work, or send less traffic with --events 1000")
 			}
 			return f
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.dir, "dir", "demo-out", "folder for everything the demonstration writes")
-	f.StringVar(&o.csv, "csv", "", "recorded traffic: TIMESTAMP,ContextTokens,GeneratedTokens")
-	f.IntVar(&o.events, "events", 0, "use only so many requests of the traffic (0: all)")
-	f.BoolVar(&o.noSandbox, "no-sandbox", false, "leave the sandbox out")
-	f.StringArrayVar(&o.humans, "human", nil, "name of a human, given twice (default: made up)")
+	f.StringVar(&o.dir, "dir", "demo-out", "output directory")
+	f.StringVar(&o.csv, "csv", "", "CSV file of recorded traffic: TIMESTAMP,ContextTokens,GeneratedTokens")
+	f.IntVar(&o.events, "events", 0, "maximum number of requests to send (default: all)")
+	f.BoolVar(&o.noSandbox, "no-sandbox", false, "skip the sandbox step")
+	f.StringArrayVar(&o.humans, "human", nil, "name of a human; pass it twice (default: random names)")
 	return c
 }
 
@@ -116,6 +124,12 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 	begun := time.Now()
 	report.title("creto demo, version " + cmdenv.BuildVersion().Version)
 	defer func() {
+		if d.run.agent != nil {
+			// After a failed step the sandbox node is still running.
+			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoPatience)
+			defer cancel()
+			err = errors.Join(err, d.run.agent.stop(stopCtx))
+		}
 		if d.client != nil {
 			err = errors.Join(err, d.client.Close())
 		}
@@ -130,46 +144,46 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 		title string
 		steps []demoStep
 	}{
-		{"A cluster", []demoStep{
-			{"choose the traffic", d.loadTraffic},
-			{"start three servers", d.startCluster},
+		{"Cluster", []demoStep{
+			{"load the traffic", d.loadTraffic},
+			{"start three nodes", d.startCluster},
 		}},
-		{"Who acts, and for whom", []demoStep{
+		{"Identities and quotas", []demoStep{
 			{"create the tenant", d.createTenant},
 			{"create accounts", d.createAccounts},
 			{"register humans and agents", d.registerPeople},
-			{"delegate", d.delegate},
-			{"limit what may be spent", d.setQuotas},
+			{"create delegations", d.delegate},
+			{"set quotas", d.setQuotas},
 		}},
-		{"What they use", []demoStep{
-			{"meter the traffic", d.meterTraffic},
-			{"send a batch again", d.sendAgain},
-			{"bring the killed node back", d.bringBack},
+		{"Metering and failover", []demoStep{
+			{"record usage", d.meterTraffic},
+			{"resend a batch", d.sendAgain},
+			{"restart the killed node", d.bringBack},
 		}},
-		{"What must wait for people", []demoStep{
+		{"Human approval", []demoStep{
 			{"publish a policy", d.publishPolicy},
-			{"ask", d.askApproval},
-			{"decide", d.decide},
-			{"claim", d.claim},
+			{"request approval", d.askApproval},
+			{"vote", d.decide},
+			{"claim the approval", d.claim},
 			{"claim a second time", d.claimAgain},
-			{"report", d.reportPayment},
+			{"report the result", d.reportPayment},
 		}},
-		{"What runs in a sandbox", []demoStep{
-			{"run a command", d.runSandbox},
+		{"Sandbox", []demoStep{
+			{"run a sandboxed command", d.runSandbox},
 		}},
-		{"What can be forgotten", []demoStep{
+		{"Personal data", []demoStep{
 			{"erase a name", d.eraseName},
 		}},
-		{"What it came to", []demoStep{
-			{"add up", d.addUp},
-			{"fetch the files of an audit", d.fetchFiles},
+		{"Usage report and export", []demoStep{
+			{"query usage", d.addUp},
+			{"download the audit files", d.fetchFiles},
 			{"stop the cluster", d.stopCluster},
 		}},
-		{"From files alone", []demoStep{
+		{"Offline verification", []demoStep{
 			{"verify", d.verifyFiles},
-			{"add the tokens again", d.recount},
-			{"flip one byte", d.flipByte},
-			{"flip it and hide the damage", d.forge},
+			{"recompute the totals", d.recount},
+			{"detect corruption", d.flipByte},
+			{"detect tampering", d.forge},
 		}},
 	}
 	if err := d.makeDir(); err != nil {
@@ -213,23 +227,23 @@ func typed(path string) string {
 func (d *demo) makeDir() error {
 	entries, err := os.ReadDir(d.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("read folder: %w", err)
+		return fmt.Errorf("read directory: %w", err)
 	}
 	if len(entries) > 0 {
 		mark, err := os.ReadFile(filepath.Join(d.dir, demoMark))
 		if err != nil {
-			return fmt.Errorf("folder %s is not empty, and this demonstration did not make it", d.dir)
+			return fmt.Errorf("directory %s is not empty and was not created by the demo; choose another with --dir", d.dir)
 		}
 		if pid := runningDemo(mark); pid != 0 {
-			return fmt.Errorf("folder %s is in use by a demonstration that runs as process %d", d.dir, pid)
+			return fmt.Errorf("directory %s is in use by another demo (PID %d)", d.dir, pid)
 		}
 		if err := os.RemoveAll(d.dir); err != nil {
-			return fmt.Errorf("remove the folder of the last run: %w", err)
+			return fmt.Errorf("remove the previous run's directory: %w", err)
 		}
 	}
 	for _, sub := range []string{"", "logs", "audit"} {
 		if err := os.MkdirAll(filepath.Join(d.dir, sub), 0o700); err != nil {
-			return fmt.Errorf("make folder: %w", err)
+			return fmt.Errorf("create directory: %w", err)
 		}
 	}
 	return d.mark(fmt.Sprintf("%s%d\n", runsAs, os.Getpid()))
@@ -260,7 +274,7 @@ func (d *demo) logHint() string {
 	if d.cluster == nil {
 		return ""
 	}
-	return "what the servers said is in " + filepath.Join(d.dir, "logs")
+	return "the node logs are in " + filepath.Join(d.dir, "logs")
 }
 
 func (d *demo) loadTraffic(context.Context) (string, error) {
@@ -268,7 +282,7 @@ func (d *demo) loadTraffic(context.Context) (string, error) {
 	if path == "" {
 		path = traceFile(os.Getenv)
 	}
-	what := "generated traffic of the recorded hour's shape (no azure-llm-code.csv in $CRETO_DATA or ../shared/data)"
+	what := "generated traffic (use --csv for a recorded trace)"
 	if path == "" {
 		d.rows = madeTrace(d.events)
 	} else {
@@ -278,15 +292,15 @@ func (d *demo) loadTraffic(context.Context) (string, error) {
 		}
 		defer f.Close()
 		if d.rows, err = cmdenv.ReadTrace(f, d.events); err != nil {
-			return "", err
+			return "", fmt.Errorf("%s: %w", path, err)
 		}
-		what = "recorded traffic, " + filepath.Base(path)
+		what = "recorded traffic from " + filepath.Base(path)
 	}
 	if len(d.rows) < 64 {
-		return "", fmt.Errorf("%d requests are too few to show anything: 64 or more", len(d.rows))
+		return "", fmt.Errorf("too few requests: got %d, the demo needs at least 64", len(d.rows))
 	}
 	in, out := tokensOf(d.rows)
-	return fmt.Sprintf("%s: %s requests in %s, %s input and %s output tokens", what, thousands(uint64(len(d.rows))),
+	return fmt.Sprintf("%s\n%s requests over %s, with %s input and %s output tokens", what, thousands(uint64(len(d.rows))),
 		d.rows[len(d.rows)-1].After.Round(time.Second), thousands(in), thousands(out)), nil
 }
 

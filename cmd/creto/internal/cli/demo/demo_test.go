@@ -40,7 +40,7 @@ func TestDemoReport(t *testing.T) {
 			t.Errorf("broken step: got %v, want its error", err)
 		}
 		r.close(time.Second, nil)
-		if !strings.Contains(out.String(), "All of it but what was left out (skip) held") {
+		if !strings.Contains(out.String(), "Demo passed in 1 s (skipped: skip)") {
 			t.Errorf("got %q, which claims what was left out", out.String())
 		}
 		lines := strings.Split(strings.TrimRight(out.String(), "\n"), "\n")

@@ -73,20 +73,22 @@ type loadView struct {
 
 func (l loadView) QuietID() string { return fmt.Sprintf("%.0f", l.Rate) }
 
+// NewLoadCmd returns the "creto load" command.
 func NewLoadCmd(env *cmdenv.Env) *cobra.Command {
 	var o loadOptions
 	c := &cobra.Command{
-		Use: "load", Short: "Load a cluster with signed usage events, and measure",
-		Long: `Make a human, an account, agents and their delegation chains of its own; sign usage events; then start the clock and submit them,
-until every one of them is acknowledged. Exit code 0 only if all are. If it ends before that, failed counts what was sent and not
-acknowledged, and unknown those of them that have no answer and may be in the log; planned is how many there were to send.
+		Use: "load", Short: "Benchmark a cluster with signed usage events",
+		Long: `Measure a cluster's throughput and latency. The command creates its own human, account, agents
+and delegations, signs the events into a temporary file, and then times their submission. It
+needs the tenant authority's key (--ready, --as or CRETO_AUTHORITY).
 
-With --rate the events have their times, and latency counts from the time at which an event was due, so that a slow answer is
-not hidden by what waits behind it. Without, it goes as fast as --concurrency allows.
+With --rate, events are sent on a fixed schedule and latency is measured from the scheduled
+time, which avoids coordinated omission. Otherwise they are sent as fast as --concurrency
+allows. --trace takes token counts from recorded traffic instead of generating them.
 
---batch N signs N events at once, --single each by itself; --per-call says how many signatures travel in one call. --trace takes
-the amounts of recorded traffic (TIMESTAMP,ContextTokens,GeneratedTokens) instead of made-up ones. Signed calls wait in a
-temporary file. Needs the key of the tenant's authority (--ready, --as or CRETO_AUTHORITY).`,
+The exit code is 0 only if every event is acknowledged. In the result, "planned" is the number
+of events to send and "failed" is the number sent but not acknowledged. "unknown" counts the
+failed events that got no response and may be in the log.`,
 		Example: `  creto load --ready dev.json --events 20000 --single
   creto load --ready dev.json --events 100000 --batch 256 --agents 8 -o json
   creto load --ready dev.json --trace azure-llm-code.csv --rate 2000 --receipts receipts`,
@@ -100,21 +102,21 @@ temporary file. Needs the key of the tenant's authority (--ready, --as or CRETO_
 	}
 	f := c.Flags()
 	f.StringVar(&o.trace, "trace", "", "CSV of recorded traffic: TIMESTAMP,ContextTokens,GeneratedTokens")
-	f.IntVar(&o.events, "events", 0, "how many events (default: all of --trace, or 10000)")
-	f.Float64Var(&o.rate, "rate", 0, "events a second (default: as fast as it goes)")
-	f.IntVar(&o.batch, "batch", 256, "events under one signature")
-	f.BoolVar(&o.single, "single", false, "sign every event by itself")
-	f.IntVar(&o.perCall, "per-call", 0, "signatures in one call (default: 32 with --single, otherwise 1)")
-	f.IntVar(&o.agents, "agents", 4, "agents that sign")
-	f.IntVar(&o.concurrency, "concurrency", 16, "calls at one time")
-	f.StringVar(&o.receipts, "receipts", "", "keep the receipts in this file, and hold them against proofs at the end (needs --trust)")
+	f.IntVar(&o.events, "events", 0, "number of events (default: all of --trace, or 10000)")
+	f.Float64Var(&o.rate, "rate", 0, "events per second (default: unlimited)")
+	f.IntVar(&o.batch, "batch", 256, "events per signature")
+	f.BoolVar(&o.single, "single", false, "sign each event separately")
+	f.IntVar(&o.perCall, "per-call", 0, "signatures per call (default: 32 with --single, otherwise 1)")
+	f.IntVar(&o.agents, "agents", 4, "number of signing agents")
+	f.IntVar(&o.concurrency, "concurrency", 16, "number of concurrent calls")
+	f.StringVar(&o.receipts, "receipts", "", "save receipts to this file and check them against proofs at the end (requires --trust)")
 	f.BoolVar(&o.leader, "leader", false, "send to the leader only, instead of to all nodes in turn")
 	return c
 }
 
 func (o *loadOptions) check(c *cobra.Command) error {
 	if o.single && c.Flag("batch").Changed {
-		return cmdenv.UsageError(errors.New("--single and --batch exclude one another"))
+		return cmdenv.UsageError(errors.New("--single and --batch cannot be used together"))
 	}
 	if o.single {
 		o.batch = 1
@@ -127,15 +129,15 @@ func (o *loadOptions) check(c *cobra.Command) error {
 	}
 	switch {
 	case o.events < 0 || !(o.rate >= 0) || o.events == 0 && c.Flags().Changed("events"):
-		return cmdenv.UsageError(errors.New("--events is positive, and --rate not negative"))
+		return cmdenv.UsageError(errors.New("--events must be positive and --rate must not be negative"))
 	case o.batch < 1 || o.batch > nhi.MaxBatch:
-		return cmdenv.UsageError(fmt.Errorf("--batch is 1 to %d", nhi.MaxBatch))
+		return cmdenv.UsageError(fmt.Errorf("--batch must be between 1 and %d", nhi.MaxBatch))
 	case o.perCall < 1 || o.perCall > 256:
-		return cmdenv.UsageError(errors.New("--per-call is 1 to 256"))
+		return cmdenv.UsageError(errors.New("--per-call must be between 1 and 256"))
 	case o.agents < 1 || o.agents > 1000:
-		return cmdenv.UsageError(errors.New("--agents is 1 to 1000"))
+		return cmdenv.UsageError(errors.New("--agents must be between 1 and 1000"))
 	case o.concurrency < 1 || o.concurrency > 4096:
-		return cmdenv.UsageError(errors.New("--concurrency is 1 to 4096"))
+		return cmdenv.UsageError(errors.New("--concurrency must be between 1 and 4096"))
 	}
 	return nil
 }
@@ -148,7 +150,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 	var trust *verify.Trust
 	if o.receipts != "" {
 		if env.Settings.Trust == "" {
-			return cmdenv.UsageError(errors.New("receipts are checked against a trust file"), "name it with --trust")
+			return cmdenv.UsageError(errors.New("--receipts requires a trust file"), "pass one with --trust")
 		}
 		if trust, err = env.ReadTrust([]string{env.Settings.Trust}); err != nil {
 			return err
@@ -163,7 +165,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 		if err != nil {
 			return err
 		}
-		env.Infof("making a human, an account and %d agents", o.agents)
+		env.Infof("creating a human, an account and %d agents", o.agents)
 		crew, err := newLoadCrew(ctx, w, o.agents)
 		if err != nil {
 			return err
@@ -201,14 +203,14 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 				return errors.Join(env.PrintObject(v), err)
 			}
 			if done.Pending > 0 {
-				runErr = fmt.Errorf("%d receipts are of leaves that are not published yet", done.Pending)
+				runErr = fmt.Errorf("%d receipts are for events that are not published yet", done.Pending)
 			}
 		}
 		if err := env.PrintObject(v); err != nil {
 			return err
 		}
 		if v.Unknown > 0 {
-			env.Infof("%d events were sent and have no answer: they may be in the log", v.Unknown)
+			env.Infof("%d events got no response; they may be in the log", v.Unknown)
 		}
 		if runErr != nil {
 			if rest := v.Planned - v.Count - v.Failed; rest > 0 {
@@ -217,7 +219,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 			return runErr
 		}
 		if v.Failed > 0 || v.Count != len(amounts) {
-			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("%d of %d events are not acknowledged", len(amounts)-v.Count, len(amounts))}
+			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("%d of %d events were not acknowledged", len(amounts)-v.Count, len(amounts))}
 		}
 		return nil
 	})
@@ -231,7 +233,7 @@ func loadClients(ctx context.Context, env *cmdenv.Env, c *creto.Client, o loadOp
 		n = 1
 		st, err := cretov1.NewClusterServiceClient(c).Status(ctx, &cretov1.StatusRequest{})
 		if err != nil {
-			return nil, fmt.Errorf("ask for the leader: %w", err)
+			return nil, fmt.Errorf("find the leader: %w", err)
 		}
 		if env.Settings.Ready != nil {
 			if i := slices.Index(env.Settings.Ready.Nodes, st.GetLeaderId()); i >= 0 && i < len(addrs) {
@@ -338,7 +340,7 @@ func (r *loadRun) run(ctx context.Context) (loadView, error) {
 	}
 	stop()
 	if werr := g.Wait(); werr != nil && !errors.Is(werr, context.Canceled) && err == nil {
-		r.app.Infof("the published height could not be followed: %v", werr)
+		r.app.Infof("cannot measure the publication lag: %v", werr)
 	}
 	return r.view(seconds, watch), err
 }
@@ -387,7 +389,7 @@ func (r *loadRun) lost(i int, err error, retries int64) error {
 func (r *loadRun) answered(i int, resp *cretov1.SubmitResponse, retries int64) error {
 	results := resp.GetResults()
 	if len(results) != r.spool.calls[i].events {
-		return fmt.Errorf("read answer: %d results for %d events", len(results), r.spool.calls[i].events)
+		return fmt.Errorf("decode response: %d results for %d events", len(results), r.spool.calls[i].events)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -416,7 +418,7 @@ func (r *loadRun) answered(i int, resp *cretov1.SubmitResponse, retries int64) e
 		if r.receipts != nil && len(p.GetReceipt()) > 0 {
 			receipt, err := creto.ReceiptOf(resp, k)
 			if err != nil {
-				return fmt.Errorf("read answer: result %d: %w", k, err)
+				return fmt.Errorf("decode response: result %d: %w", k, err)
 			}
 			if err := r.receipts.Append(receipt); err != nil {
 				return cmdenv.LocalError(err)
@@ -441,7 +443,7 @@ func (r *loadRun) view(took time.Duration, watch *publishWatch) loadView {
 		v.Mode = "single"
 	}
 	if r.reason != "" {
-		r.app.Infof("not accepted, for example: %s", r.reason)
+		r.app.Infof("some events were not accepted, for example: %s", r.reason)
 	}
 	// Every event has the latency of its call.
 	var latencies weighted

@@ -59,7 +59,7 @@ func loadAmounts(o loadOptions) ([]loadAmount, error) {
 		}
 	}
 	if n > maxLoadEvents {
-		return nil, cmdenv.UsageError(fmt.Errorf("--events is at most %d", maxLoadEvents))
+		return nil, cmdenv.UsageError(fmt.Errorf("--events must be at most %d", maxLoadEvents))
 	}
 	out := make([]loadAmount, n)
 	for i := range out {
@@ -84,7 +84,7 @@ func parseTrace(r io.Reader) ([]loadAmount, error) {
 		in, err1 := strconv.ParseUint(strings.TrimSpace(p[1]), 10, 32)
 		gen, err2 := strconv.ParseUint(strings.TrimSpace(p[2]), 10, 32)
 		if err := errors.Join(err1, err2); err != nil {
-			return nil, fmt.Errorf("line %d: %w", line, err)
+			return nil, fmt.Errorf("line %d: token counts %q and %q must be whole numbers below 2^32", line, p[1], p[2])
 		}
 		if out = append(out, loadAmount{uint32(in), uint32(gen)}); len(out) > maxLoadEvents {
 			return nil, fmt.Errorf("more than %d lines", maxLoadEvents)
@@ -94,7 +94,7 @@ func parseTrace(r io.Reader) ([]loadAmount, error) {
 		return nil, err
 	}
 	if len(out) == 0 {
-		return nil, errors.New("no lines")
+		return nil, errors.New("no requests")
 	}
 	return out, nil
 }
@@ -149,7 +149,7 @@ func newLoadCrew(ctx context.Context, w *cmdenv.Actor, n int) (*loadCrew, error)
 	tenant := w.Tenant()
 	t, err := cretov1.NewIdentityServiceClient(w.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: c.human[:]})
 	if err != nil {
-		return nil, fmt.Errorf("ask for the time: %w", err)
+		return nil, fmt.Errorf("read the cluster's time: %w", err)
 	}
 	now := time.Unix(0, t.GetRead().GetTimeNs())
 	for i := range n {

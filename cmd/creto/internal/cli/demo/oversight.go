@@ -55,7 +55,7 @@ func (d *demo) publishPolicy(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("a policy, epoch %d: payments over 100 euros wait for one of two humans", published.Epoch), nil
+	return fmt.Sprintf("published policy epoch %d: payments over 100 euros need approval from one of two humans", published.Epoch), nil
 }
 
 // askApproval lets the buyer ask.
@@ -73,8 +73,8 @@ func (d *demo) askApproval(ctx context.Context) (string, error) {
 		return "", err
 	}
 	o := d.payment.opened
-	return fmt.Sprintf("the buyer asks to pay 1,249.00 euros; request %d waits, code %s, decided by %s", o.Request, o.ShortCode,
-		time.Unix(0, o.Deadline).UTC().Format("15:04:05")+" UTC or not at all"), nil
+	return fmt.Sprintf("the buyer requested approval to pay 1,249.00 euros\nrequest %d (code %s) expires at %s", o.Request, o.ShortCode,
+		time.Unix(0, o.Deadline).UTC().Format("15:04:05")+" UTC"), nil
 }
 
 // decide shows that the buyer's own chain cannot approve, and that another human can.
@@ -83,7 +83,7 @@ func (d *demo) decide(ctx context.Context) (string, error) {
 	vote := oversight.VoteBody{Request: o.Request, Choice: oversight.Approve, ActionDigest: o.Action.Digest(), RequestDigest: o.RequestDigest}
 	_, err := d.people.controller.Vote(ctx, vote, "")
 	if err := outcomeIs(err, verify.OutcomeSelfApproval); err != nil {
-		return "", fmt.Errorf("vote of the human in whose name the buyer asks: %w", err)
+		return "", fmt.Errorf("self-approval by the financial controller: %w", err)
 	}
 	if _, err := d.people.lead.Vote(ctx, vote, "checked against the order"); err != nil {
 		return "", err
@@ -95,7 +95,7 @@ func (d *demo) decide(ctx context.Context) (string, error) {
 	if got, want := a.GetState(), oversight.StateApproved.String(); got != want {
 		return "", fmt.Errorf("request is %s, want %s", got, want)
 	}
-	return "the financial controller, in whose name the buyer asks, may not approve; the engineering lead does", nil
+	return "the financial controller's vote was refused, because the buyer acts on their behalf\nthe engineering lead approved the request", nil
 }
 
 // claim takes the grant, which reserves the money in the same step.
@@ -113,7 +113,7 @@ func (d *demo) claim(ctx context.Context) (string, error) {
 	if len(p.claimed.Leases) != 1 {
 		return "", fmt.Errorf("got %d leases, want 1", len(p.claimed.Leases))
 	}
-	return fmt.Sprintf("claimed at index %d: 1,300.00 euros reserved in the same step, fencing token %x…", r.Index, p.claimed.Token[:4]), nil
+	return fmt.Sprintf("the buyer claimed the approval at index %d and reserved 1,300.00 euros (fencing token %x…)", r.Index, p.claimed.Token[:4]), nil
 }
 
 // claimAgain shows that a grant is used once.
@@ -134,7 +134,7 @@ func (d *demo) claimAgain(ctx context.Context) (string, error) {
 	if why.Reason != oversight.ReasonAlreadyClaimed || why.Index != p.claimLog {
 		return "", fmt.Errorf("got reason %s at index %d, want %s at %d", why.Reason, why.Index, oversight.ReasonAlreadyClaimed, p.claimLog)
 	}
-	return fmt.Sprintf("a second claim is refused: already claimed at index %d", why.Index), nil
+	return fmt.Sprintf("a second claim was refused: already claimed at index %d", why.Index), nil
 }
 
 // reportPayment reports the payment and gives back what was not spent.
@@ -154,5 +154,5 @@ func (d *demo) reportPayment(ctx context.Context) (string, error) {
 	if closed.Settled != centsPaid || closed.Returned != centsReserved-centsPaid {
 		return "", fmt.Errorf("lease closed with %d settled and %d returned, want %d and %d", closed.Settled, closed.Returned, centsPaid, centsReserved-centsPaid)
 	}
-	return "reported as executed; the lease is closed with 1,249.00 euros spent and 51.00 returned", nil
+	return "the buyer reported the payment: 1,249.00 euros spent, 51.00 released", nil
 }

@@ -102,7 +102,7 @@ func (d *demo) createTenant(ctx context.Context) (string, error) {
 	}
 	secret := make([]byte, 32)
 	if _, err := rand.Read(secret); err != nil {
-		return "", fmt.Errorf("draw read token: %w", err)
+		return "", fmt.Errorf("generate read token: %w", err)
 	}
 	token := "creto-read-" + hex.EncodeToString(secret)
 	body := &ledger.TenantCreateBody{
@@ -128,7 +128,7 @@ func (d *demo) createTenant(ctx context.Context) (string, error) {
 	if _, err := demoDo(ctx, p.authority, registry.KindRegister, registration); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("tenant %s with an identity authority of its own, which alone registers people and agents", shortID(p.tenant)), nil
+	return fmt.Sprintf("created tenant %s and its authority, which registers humans and agents", shortID(p.tenant)), nil
 }
 
 // awaitTenant waits until every node knows the tenant and its token: a follower says of both that they do not exist until it
@@ -203,7 +203,7 @@ func (d *demo) createAccounts(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	return "an account tree: one organisation, two teams, a project in each", nil
+	return "created accounts for one organization, two teams and one project per team", nil
 }
 
 func (d *demo) createAccount(ctx context.Context, id *nhi.ID, parent nhi.ID, what string) error {
@@ -249,7 +249,7 @@ func (d *demo) registerPeople(ctx context.Context) (string, error) {
 	if err := d.createAccount(ctx, &tester.account, p.editor, "agent"); err != nil {
 		return "", err
 	}
-	return "two humans and four agents, each with an ML-DSA-65 and Ed25519 key; names only in addenda, sealed before they are replicated", nil
+	return "registered two humans and four agents, each with an ML-DSA-65 + Ed25519 key\ntheir names are encrypted and stored outside the log", nil
 }
 
 // register registers one identity; its name is an addendum.
@@ -301,7 +301,7 @@ func (d *demo) delegate(ctx context.Context) (string, error) {
 	for _, a := range p.agents {
 		var nonce [16]byte
 		if _, err := rand.Read(nonce[:]); err != nil {
-			return "", fmt.Errorf("draw nonce: %w", err)
+			return "", fmt.Errorf("generate nonce: %w", err)
 		}
 		var issuer *creto.Agent
 		var key *nhi.PrivateKey
@@ -336,13 +336,13 @@ func (d *demo) delegate(ctx context.Context) (string, error) {
 			}
 		}
 		if _, err := demoDo(ctx, issuer, registry.KindRegisterLink, body); err != nil {
-			return "", fmt.Errorf("register the link of the %s: %w", a.part, err)
+			return "", fmt.Errorf("register the delegation of the %s: %w", a.part, err)
 		}
 		if a.Agent, err = d.agentOf(a.key, a.id, a.link, a.account); err != nil {
 			return "", err
 		}
 	}
-	lines := []string{"delegation chains of one to three links, each narrower than the one above it:"}
+	lines := []string{"created delegation chains of length 1 to 3; each step narrows the permissions:"}
 	for _, a := range p.agents {
 		lines = append(lines, fmt.Sprintf("%d  %s", a.links(), a.chain()))
 	}
@@ -365,6 +365,6 @@ func (d *demo) setQuotas(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("blocking quotas on the organisation, on payments, and on the tester: %s input tokens, six tenths of what it will want",
+	return fmt.Sprintf("set quotas for the organization, the payments project and the tester\nthe tester may use %s input tokens, 60%% of what it will request",
 		thousands(d.traffic.limit)), nil
 }

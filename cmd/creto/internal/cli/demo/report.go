@@ -14,7 +14,7 @@ import (
 )
 
 // leftOut begins the line of a step that showed nothing, and says why.
-const leftOut = "LEFT OUT: "
+const leftOut = "SKIPPED: "
 
 // demoStep is one thing that the demonstration shows. What run returns is the line that says so; more lines follow after
 // a newline.
@@ -102,11 +102,11 @@ func (r *demoReport) failed(hint string) {
 
 // close says that everything held, or everything but what was left out, and what to try next.
 func (r *demoReport) close(took time.Duration, next []string) {
-	but := ""
+	skipped := ""
 	if len(r.left) > 0 {
-		but = " but what was left out (" + strings.Join(r.left, ", ") + ")"
+		skipped = " (skipped: " + strings.Join(r.left, ", ") + ")"
 	}
-	fmt.Fprintf(r.out, "\nAll of it%s held, in %.0f s. Try next:\n\n", but, took.Seconds())
+	fmt.Fprintf(r.out, "\nDemo passed in %.0f s%s. Try next:\n\n", took.Seconds(), skipped)
 	for _, command := range next {
 		fmt.Fprintf(r.out, "  %s\n", command)
 	}

@@ -3,10 +3,8 @@ package demo
 import (
 	"context"
 	"crypto/rand"
-	"debug/elf"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,18 +24,14 @@ type demoRun struct {
 	reportLog uint64       // index of the report; 0 = nothing ran
 }
 
-// helloProgram is the one static program of the demonstration's root file system. It stands beside creto, or is built from
-// sandbox/hello.
-const helloProgram = "creto-hello"
-
 // runSandbox runs one command for the coder in a sandbox of a node of its own process.
 func (d *demo) runSandbox(ctx context.Context) (string, error) {
 	if d.noSandbox {
-		return leftOut + "as asked (--no-sandbox)", nil
+		return leftOut + "--no-sandbox was given", nil
 	}
 	if _, err := exec.LookPath("bwrap"); err != nil {
 		if _, err := exec.LookPath("runc"); err != nil {
-			const hint = "neither bubblewrap nor runc is here; install one: apt-get install bubblewrap"
+			const hint = "the sandbox needs bubblewrap or runc; on Debian or Ubuntu: apt-get install bubblewrap"
 			if d.ci {
 				return "", errors.New(hint)
 			}
@@ -45,16 +39,18 @@ func (d *demo) runSandbox(ctx context.Context) (string, error) {
 		}
 	}
 	rootfs := filepath.Join(d.dir, "rootfs")
-	if err := d.makeRootfs(ctx, rootfs); err != nil {
-		return "", err
+	command, err := makeRootfs(ctx, rootfs, d.program)
+	if err != nil {
+		return "", fmt.Errorf("create the root file system: %w", err)
 	}
 	if err := d.joinSandboxNode(ctx, rootfs); err != nil {
 		return "", err
 	}
 	coder := d.people.agents[0]
 	claim := &sandbox.ClaimBody{
-		Template: "hello", Command: []string{"/hello", "from=demo"}, Class: sandbox.Process,
-		Limits: sandbox.Limits{Wall: int64(10 * time.Second), Memory: 256 << 20}, TTL: int64(2 * time.Minute),
+		Template: "demo", Command: append(command, "version"), Class: sandbox.Process,
+		// Without cgroups the memory limit also counts the unused part of each C thread's stack.
+		Limits: sandbox.Limits{Wall: int64(20 * time.Second), Memory: 1 << 30}, TTL: int64(2 * time.Minute),
 	}
 	// Until the node has registered its template the claim waits for it.
 	r, err := demoDo(ctx, coder.Agent, sandbox.Claim, claim)
@@ -81,59 +77,12 @@ func (d *demo) runSandbox(ctx context.Context) (string, error) {
 	for _, q := range s.GetUsage() {
 		used[q.GetMeter()] = q.GetN()
 	}
-	return fmt.Sprintf("a command ran under %s %s, class %s, for the coder: exit code 0, output %x…\n"+
-		"its node's statement verifies under the key that the ledger has for it: claim, agent, chain, file system %x…, command, output\n"+
-		"metered from %s: %s of CPU, %s at the clock, %d KiB at the peak",
+	return fmt.Sprintf("the coder ran `creto version` in %s %s (%s isolation): exit code 0, output hash %x…\n"+
+		"verified the node's attestation of the agent, delegation, file system (%x…), command and output\n"+
+		"usage measured by %s: %s CPU time, %s wall time, %d KiB peak memory",
 		run.Backend, run.BackendVersion, run.Isolation, run.Output[:4], run.Rootfs[:4], s.GetMeasuredFrom(),
 		time.Duration(used[sandbox.MeterCPU]).Round(time.Millisecond), time.Duration(used[sandbox.MeterWall]).Round(time.Millisecond), //nolint:gosec // bounded by the limits
 		used[sandbox.MeterMemory]>>10), nil
-}
-
-// makeRootfs puts one static program into an otherwise empty root file system.
-func (d *demo) makeRootfs(ctx context.Context, rootfs string) error {
-	if err := os.Mkdir(rootfs, 0o755); err != nil { //nolint:gosec // read by the sandbox's user
-		return err
-	}
-	target := filepath.Join(rootfs, "hello")
-	if built := filepath.Join(filepath.Dir(d.program), helloProgram); isStatic(built) {
-		return copyProgram(target, built)
-	}
-	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", target, "github.com/creto-systems/creto/sandbox/hello") //nolint:gosec // fixed
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the sandbox's program: %w: %s (make demo builds it beside creto; otherwise this runs where the repository is)", err, out)
-	}
-	return nil
-}
-
-// isStatic reports whether a file is a program that needs no loader.
-func isStatic(path string) bool {
-	f, err := elf.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	for _, p := range f.Progs {
-		if p.Type == elf.PT_INTERP {
-			return false
-		}
-	}
-	return true
-}
-
-func copyProgram(target, source string) (err error) {
-	in, err := os.Open(source)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(target, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755) //nolint:gosec // run by the sandbox's user
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	_, err = io.Copy(out, in)
-	return err
 }
 
 // joinSandboxNode admits a node by a single-use token and starts its process.
@@ -165,7 +114,7 @@ func (d *demo) joinSandboxNode(ctx context.Context, rootfs string) error {
 
 // sandboxArgs are the arguments that start a sandbox node from its directory.
 func sandboxArgs(dir string, d *demo, rootfs string) []string {
-	return []string{"sandbox-node", "--dir", dir, "--tenant", d.people.tenant.String(), "--template", "hello=" + rootfs}
+	return []string{"sandbox-node", "--dir", dir, "--tenant", d.people.tenant.String(), "--template", "demo=" + rootfs}
 }
 
 // awaitSandbox waits until a claim has come to its end, or the node's process to its own.
@@ -173,7 +122,7 @@ func (d *demo) awaitSandbox(ctx context.Context, claim uint64) (s *cretov1.Sandb
 	ctx, cancel := context.WithTimeout(ctx, demoPatience)
 	defer cancel()
 	rpc := cretov1.NewSandboxServiceClient(d.client)
-	err = d.run.agent.until(ctx, "the run has reported", func(ctx context.Context) (bool, error) {
+	err = d.run.agent.until(ctx, "the sandbox run ends", func(ctx context.Context) (bool, error) {
 		r, err := rpc.AwaitSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: d.people.tenant[:], Claim: claim, TimeoutMs: 2000})
 		if err != nil {
 			return false, err

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"

@@ -123,9 +123,9 @@ func (d *demo) meterTraffic(ctx context.Context) (string, error) {
 	if refused == 0 {
 		return "", errors.New("nothing was refused: the tester's quota did not run out")
 	}
-	return fmt.Sprintf("%s requests as signed usage events, up to %d under one signature, %.0f a second with the kill\n"+
-		"kill -9 of node %d, the leader, at the half: node %d leads, %.1f s without an acknowledgement, same bytes sent again\n"+
-		"the tester's quota ran out: %s requests refused, exactly those for which there was no room",
+	return fmt.Sprintf("sent %s signed usage events in batches of up to %d (%.0f per second, including failover)\n"+
+		"killed the leader (node %d) halfway with SIGKILL; node %d took over; longest pause %.1f s\n"+
+		"the tester's quota ran out: %s requests refused, exactly those over the limit",
 		thousands(uint64(len(d.rows))), t.batch, float64(len(d.rows))/took.Seconds(), was+1, is+1, longest.Seconds(), thousands(uint64(refused))), nil
 }
 
@@ -224,5 +224,5 @@ func (d *demo) sendAgain(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("event %d of a batch that was sent again: got %s at index %d, want duplicate at %d", k, r.State, r.Index, b.results[k].Index)
 		}
 	}
-	return fmt.Sprintf("a batch of %d sent again: each event gets its first answer, with its first index", len(again)), nil
+	return fmt.Sprintf("resent a batch of %d events: each returned its original result, and none was counted twice", len(again)), nil
 }
