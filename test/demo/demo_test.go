@@ -75,7 +75,7 @@ func TestDemo(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(trace); err != nil {
-			lane.Missing(t, "recorded trace: %v", err)
+			t.Skipf("no recorded trace: %v", err)
 		}
 		checkDemo(t, "recorded traffic from azure-llm-code.csv", "--csv", trace)
 	})

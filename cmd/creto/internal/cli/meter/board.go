@@ -89,9 +89,7 @@ func (b *board[T]) draw(width, height int) error {
 	}
 	b.news = false
 	var table bytes.Buffer
-	sheet := *b.env
-	sheet.Out, sheet.Err = &table, &table
-	if err := cmdenv.PrintList(&sheet, b.rows); err != nil {
+	if err := cmdenv.PrintList(b.env.WithOutput(&table), b.rows); err != nil {
 		return err
 	}
 	lines := strings.Split(strings.TrimSuffix(table.String(), "\n"), "\n")

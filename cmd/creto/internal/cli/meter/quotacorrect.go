@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -69,7 +70,7 @@ Sign as the tenant authority (--as) or as the identity that set the quota.`,
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				if o.start == "" {
-					if b.Start, err = periodStart(ctx, w, &b); err != nil {
+					if b.Start, err = periodStart(ctx, env, w, &b); err != nil {
 						return err
 					}
 				}
@@ -100,7 +101,7 @@ Sign as the tenant authority (--as) or as the identity that set the quota.`,
 }
 
 // periodStart asks when the current period of a counter began.
-func periodStart(ctx context.Context, w *cmdenv.Actor, b *kind.CorrectBody) (int64, error) {
+func periodStart(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CorrectBody) (int64, error) {
 	tenant := w.Tenant()
 	r, err := cretov1.NewMeterServiceClient(w.Client).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: b.Account[:], Meter: b.Meter})
 	if err != nil {
@@ -112,8 +113,9 @@ func periodStart(ctx context.Context, w *cmdenv.Actor, b *kind.CorrectBody) (int
 			return k.GetPeriodStartNs(), nil
 		}
 	}
+	account := env.Label(names.Account, b.Account.String())
 	return 0, &cmdenv.Failure{
-		Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no %s quota with period %s", b.Account, b.Meter, b.Period),
-		Hints: []string{"see: creto quota get " + b.Account.String()},
+		Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no %s quota with period %s", account, b.Meter, b.Period),
+		Hints: []string{"see: creto quota get " + cmdenv.ShellQuote(account)},
 	}
 }

@@ -71,7 +71,7 @@ the account.` + quotaPathHelp,
 				b.Expires = t.UnixNano()
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := q.find(ctx, w.Client, w.Tenant()); err != nil {
+				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
 				b.Account, b.Meter, b.Period = q.account, q.meter, q.period

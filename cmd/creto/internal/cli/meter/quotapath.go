@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -28,7 +29,7 @@ func parseQuotaPath(ctx context.Context, resolve accountResolver, s string) (p q
 	if p.account, rest, err = cutAccount(ctx, resolve, s); err != nil {
 		return p, err
 	}
-	if s == "" || len(rest) > 2 {
+	if s == "" {
 		return p, cmdenv.UsageError(fmt.Errorf("%q is not ACCOUNT/METER/PERIOD", s))
 	}
 	if len(rest) > 0 {
@@ -48,8 +49,8 @@ func parseQuotaPath(ctx context.Context, resolve accountResolver, s string) (p q
 // that creating an account never changes the split. Otherwise the longest existing account wins.
 func cutAccount(ctx context.Context, resolve accountResolver, s string) (nhi.ID, []string, error) {
 	parts := strings.Split(s, "/")
-	if id, err := nhi.ParseID(parts[0]); err == nil {
-		return id, parts[1:], nil
+	if id, err := nhi.ParseID(parts[0]); err == nil && len(parts) <= 3 {
+		return id, parts[1:], nil // needs no permission to read names
 	}
 	n := len(parts)
 	shortest := max(n-2, 1)
@@ -58,8 +59,7 @@ func cutAccount(ctx context.Context, resolve accountResolver, s string) (nhi.ID,
 	}
 	for ; ; n-- {
 		id, err := resolve(ctx, cmp.Or(strings.Join(parts[:n], "/"), "/"))
-		var f *cmdenv.Failure
-		if n == shortest || !errors.As(err, &f) || f.Code != cmdenv.ExitNotFound {
+		if _, unknown := errors.AsType[*names.NotFoundError](err); !unknown || n == shortest {
 			return id, parts[n:], err
 		}
 	}

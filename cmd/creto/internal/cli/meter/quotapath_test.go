@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -21,7 +22,7 @@ func TestParseQuotaPath(t *testing.T) {
 		if text == "team/twin" {
 			return nhi.ID{}, cmdenv.UsageError(errors.New("ambiguous"))
 		}
-		return nhi.ID{}, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("no account " + text)}
+		return nhi.ID{}, cmdenv.LocalError(&names.NotFoundError{Kind: names.Account, Name: text})
 	}
 	for text, want := range map[string]quotaPath{
 		"/":                      {root, "", 0},
@@ -41,10 +42,10 @@ func TestParseQuotaPath(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                        "is not ACCOUNT/METER/PERIOD",
 		"team/twin":               "ambiguous",
-		"team/x/tokens/day":       "no account team/x",
+		"team/x/tokens/day":       `account "team/x"`,
 		"team/tokens/year":        `invalid period "year"`,
 		"team/To kens/day":        "invalid meter name",
-		bot.String() + "/a/day/b": "is not ACCOUNT/METER/PERIOD",
+		bot.String() + "/a/b/day": bot.String() + "/a",
 	} {
 		if _, err := parseQuotaPath(t.Context(), resolve, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

@@ -34,7 +34,7 @@ func parsePeriod(what, s string) (p kind.Period, last uint8, err error) {
 }
 
 // find completes a path that names a meter or a period of the account's only quota that fits.
-func (p *quotaPath) find(ctx context.Context, cl *creto.Client, tenant nhi.ID) error {
+func (p *quotaPath) find(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID) error {
 	if p.meter != "" && p.period != 0 {
 		return nil
 	}
@@ -53,13 +53,14 @@ func (p *quotaPath) find(ctx context.Context, cl *creto.Client, tenant nhi.ID) e
 			defer func(meter string, period kind.Period) { p.meter, p.period = meter, period }(k.GetMeter(), period)
 		}
 	}
-	switch len(found) {
-	case 0:
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no such quota", p.account), Hints: []string{"see: creto quota get " + p.account.String()}}
-	case 1:
+	if len(found) == 1 {
 		return nil
 	}
-	return cmdenv.UsageError(fmt.Errorf("account %s has %d quotas", p.account, len(found)), "choose one: "+strings.Join(found, ", "))
+	account := env.Label(names.Account, p.account.String())
+	if len(found) == 0 {
+		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no such quota", account), Hints: []string{"see: creto quota get " + cmdenv.ShellQuote(account)}}
+	}
+	return cmdenv.UsageError(fmt.Errorf("account %s has %d quotas", account, len(found)), "choose one: "+env.Label(names.Account, strings.Join(found, ", ")))
 }
 
 // raiseFlags are what a raise is about, whoever decides it.
@@ -114,7 +115,7 @@ the account. Without that permission, use "creto quota request".` + quotaPathHel
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := q.find(ctx, w.Client, w.Tenant()); err != nil {
+				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
 				b := kind.RaiseBody{Account: q.account, Meter: q.meter, Period: q.period, By: by, Until: time.Now().Add(o.last).UnixNano(), Reason: o.reason}
@@ -157,7 +158,7 @@ requester starts the raise with "creto approval claim".
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := q.find(ctx, w.Client, w.Tenant()); err != nil {
+				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
 				p := kind.RaiseParams{Meter: q.meter, Period: q.period, By: by, For: o.last, Reason: o.reason}

@@ -11,9 +11,9 @@ func TestRunError(t *testing.T) {
 		state, reason, want string
 		hints               int
 	}{
-		{"failed", "program is not in the template", "the run of claim 7 has failed: program is not in the template", 0},
-		{"killed", "wall time limit", "the run of claim 7 was killed: wall time limit", 0},
-		{"expired", "", "the run of claim 7 has expired without a report", 1},
+		{"failed", "program is not in the template", "sandbox run 7 failed: program is not in the template", 0},
+		{"killed", "wall time limit", "sandbox run 7 was killed: wall time limit", 0},
+		{"expired", "", "sandbox run 7 expired without a report", 1},
 	} {
 		f := cmdenv.Explain(runError(sandboxView{Claim: 7, State: tt.state, Reason: tt.reason}))
 		if f.Code != cmdenv.ExitRefused || f.Text() != tt.want || len(f.Hints) != tt.hints {
