@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,14 +85,36 @@ func (c *cluster) wantCode(what string, err error, want codes.Code) {
 	}
 }
 
-func (c *cluster) wantHTTP(url, route, token, body string, want int) string {
+func (c *cluster) wantHTTP(url, route, token, body string, want int) {
 	c.t.Helper()
-	request := route + "\nContent-Type: application/json\nAuthorization: Bearer " + token + "\n" + body
-	got := exchange(c.t, url, strings.TrimSpace(request))
-	if !strings.HasPrefix(got, fmt.Sprint("< ", want)) {
-		c.t.Errorf("%s: got %.300s, want %d", route, got, want)
+	c.wantHTTPOver(new(http.Transport), url, route, token, body, want)
+}
+
+func (c *cluster) wantHTTPOver(transport *http.Transport, url, route, token, body string, want int) {
+	c.t.Helper()
+	transport.DisableKeepAlives = true
+	method, path, _ := strings.Cut(route, " ")
+	req, err := http.NewRequestWithContext(c.t.Context(), method, url+path, strings.NewReader(body))
+	if err != nil {
+		c.t.Fatal(err)
 	}
-	return got
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != want {
+		c.t.Errorf("%s: got %s, want %d", route, resp.Status, want)
+	}
+}
+
+// wantDebug reads node 0's log from its metrics listener.
+func (c *cluster) wantDebug(p spiffe.Principal, want int) {
+	c.t.Helper()
+	config := spiffe.ClientTLS(c.issueSVID(p), spiffe.AllowRoles(p.TrustDomain, spiffe.RoleNode))
+	c.wantHTTPOver(&http.Transport{TLSClientConfig: httpTLS(config)}, "https://"+c.Servers()[0].MetricsAddr(), "GET /debug/log", "", "", want)
 }
 
 // wantReads reads from node 0 over the API listener and the tile listener.
@@ -116,7 +138,7 @@ func (c *cluster) wantPosts(token string, want int) {
 
 func TestCrashDoesNotUndoRevocations(t *testing.T) {
 	lane.Integration(t)
-	s := openShop(t, DevConfig{})
+	s := openShop(t, DevConfig{configure: func(_ int, c *datadir.Config) { c.PlainMetrics = false }})
 	const readToken = "creto-read-revoked"
 	s.byAuthority(ledger.KindReadTokenAdd, &ledger.ReadTokenBody{Token: digestOf(readToken)})
 	revoked, _ := s.register(s.dial(0, s.ReadToken, false), registry.Service)
@@ -132,6 +154,7 @@ func TestCrashDoesNotUndoRevocations(t *testing.T) {
 		s.wantCode("admin, status", s.askStatus(s.dialPrincipal(admin)), cluster)
 	}
 	check(codes.OK, codes.OK)
+	s.wantDebug(admin, 200)
 
 	s.crashAfter(func() {
 		s.byAuthority(ledger.KindReadTokenRemove, &ledger.ReadTokenBody{Token: digestOf(readToken)})
@@ -145,6 +168,7 @@ func TestCrashDoesNotUndoRevocations(t *testing.T) {
 	}
 	for range 2 { // a clean restart in between changes nothing
 		check(codes.Unavailable, codes.Unavailable)
+		s.wantDebug(admin, 503)
 		s.wantReads(readToken, 503)
 		s.wantPosts(s.token, 503)
 		s.stopNodes(0)
@@ -156,6 +180,13 @@ func TestCrashDoesNotUndoRevocations(t *testing.T) {
 	check(codes.NotFound, codes.PermissionDenied)
 	s.wantReads(readToken, 404)
 	s.wantPosts(s.token, 401)
+	s.wantDebug(admin, 403)
+
+	// An outage without a crash does not let the revoked admin back in either.
+	s.stopNodes(0, 1, 2)
+	s.launchNodes(0)
+	s.wantDebug(admin, 503)
+	s.wantDebug(spiffe.SystemPrincipal(admin.TrustDomain, spiffe.RoleAdmin, s.Admin), 200)
 }
 
 func TestCrashDoesNotRejectNewTokens(t *testing.T) {

@@ -23,6 +23,11 @@ func digestOf(token string) nhi.Digest { return sha256.Sum256([]byte(token)) }
 // dialPrincipal connects to node 0 with an SVID that the cluster's CA gives for a principal.
 func (c *cluster) dialPrincipal(p spiffe.Principal) *grpc.ClientConn {
 	c.t.Helper()
+	return c.dialAs(0, c.issueSVID(p), "", true)
+}
+
+func (c *cluster) issueSVID(p spiffe.Principal) *spiffe.Source {
+	c.t.Helper()
 	ca, err := spiffe.LoadCA(filepath.Join(c.Dir, datadir.CADir), rand.Reader)
 	if err != nil {
 		c.t.Fatal(err)
@@ -39,7 +44,7 @@ func (c *cluster) dialPrincipal(p spiffe.Principal) *grpc.ClientConn {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return c.dialAs(0, source, "", true)
+	return source
 }
 
 // dialMember connects to node 0 as an identity of the tenant.
