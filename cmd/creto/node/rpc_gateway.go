@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -10,12 +11,14 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -65,8 +68,39 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 	for k, r := range resp.GetResults() {
 		out[places[k]] = r
 	}
+	g.explainRefusals(ctx, tenant, token, out)
 	resp.Results = out
 	return resp, nil
+}
+
+// explainRefusals names the identity or delegation behind a refusal, and how to fix it. The log
+// stores only the rule that refused the event.
+func (g *gatewayService) explainRefusals(ctx context.Context, tenant nhi.ID, token *registry.Token, results []*cretov1.Result) {
+	var refused []*cretov1.Result
+	var at int64
+	for _, r := range results {
+		var why registry.Refusal
+		if verify.OutcomeCode(r.GetOutcomeCode()).Accepted() || canon.Unmarshal(r.GetDetail(), &why) != nil {
+			continue
+		}
+		switch why.Code {
+		case registry.CodeExpired, registry.CodeLinkRevoked, registry.CodeKeyRevoked, registry.CodeRevoked, registry.CodeSuspended:
+			refused, at = append(refused, r), max(at, r.GetTimeNs())
+		}
+	}
+	if len(refused) == 0 {
+		return
+	}
+	err := g.s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
+		validity, err := authn.ValidityOf(ledger.RegistryView(v), token, v.NextIndex(), at)
+		for _, r := range refused {
+			r.Reason = cmp.Or(validity.Reason, r.GetReason())
+		}
+		return err
+	})
+	if err != nil { // the results are committed and must still be returned
+		g.s.log.DebugContext(ctx, "cannot explain a refusal", "err", err)
+	}
 }
 
 // token returns the token that the caller has shown. The guard has let it in; what it allows is read as of now.
@@ -249,7 +283,11 @@ func (g *gatewayService) ListTokens(ctx context.Context, req *cretov1.ListTokens
 		resp.Read = info
 		tokens := registry.ListTokens(ledger.RegistryView(v), after, size, asOf)
 		for _, t := range tokens {
-			resp.Tokens = append(resp.Tokens, tokenMessage(t, max(info.GetTimeNs(), g.s.now())))
+			validity, err := authn.ValidityOf(ledger.RegistryView(v), t, asOf, max(info.GetTimeNs(), g.s.now()))
+			if err != nil {
+				return err
+			}
+			resp.Tokens = append(resp.Tokens, tokenMessage(t, validity))
 		}
 		if len(tokens) == size {
 			resp.NextCursor = base64.RawURLEncoding.EncodeToString(tokens[size-1].ID[:])
@@ -262,22 +300,16 @@ func (g *gatewayService) ListTokens(ctx context.Context, req *cretov1.ListTokens
 	return resp, nil
 }
 
-func tokenMessage(t *registry.Token, now int64) *cretov1.Token {
+func tokenMessage(t *registry.Token, validity authn.Validity) *cretov1.Token {
 	m := &cretov1.Token{
-		Id: t.ID[:], Agent: t.Agent[:], Actions: t.Actions, UntilNs: t.Until, CreatedIndex: t.Created, EndedIndex: t.EndedBy, Status: "live",
+		Id: t.ID[:], Agent: t.Agent[:], Actions: t.Actions, UntilNs: t.Until, CreatedIndex: t.Created, EndedIndex: t.EndedBy,
+		Status: validity.Status, EffectiveUntilNs: validity.Until, Reason: validity.Reason,
 	}
 	if !t.Link.IsZero() {
 		m.LinkId = t.Link[:]
 	}
 	if !t.Account.IsZero() {
 		m.Account = t.Account[:]
-	}
-	switch registry.CodeOf(t.Live(now)) {
-	case registry.OK:
-	case registry.CodeTokenRevoked:
-		m.Status = "revoked"
-	default:
-		m.Status = "expired"
 	}
 	return m
 }

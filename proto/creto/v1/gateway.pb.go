@@ -352,8 +352,13 @@ type Token struct {
 	CreatedIndex uint64   `protobuf:"varint,7,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
 	// Log index of the event that ended the token early. 0 if there is none.
 	EndedIndex uint64 `protobuf:"varint,8,opt,name=ended_index,json=endedIndex,proto3" json:"ended_index,omitempty"`
-	// Current status: live, expired or revoked.
-	Status        string `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`
+	// Current status, including that of the identity and the delegation: live, expired, revoked or
+	// suspended.
+	Status string `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`
+	// The earlier of until_ns and the delegation's expiry.
+	EffectiveUntilNs int64 `protobuf:"varint,10,opt,name=effective_until_ns,json=effectiveUntilNs,proto3" json:"effective_until_ns,omitempty"`
+	// Cause and fix, if the identity or the delegation has ended the token.
+	Reason        string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -451,6 +456,20 @@ func (x *Token) GetStatus() string {
 	return ""
 }
 
+func (x *Token) GetEffectiveUntilNs() int64 {
+	if x != nil {
+		return x.EffectiveUntilNs
+	}
+	return 0
+}
+
+func (x *Token) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_creto_v1_gateway_proto protoreflect.FileDescriptor
 
 const file_creto_v1_gateway_proto_rawDesc = "" +
@@ -487,7 +506,7 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\x06tokens\x18\x01 \x03(\v2\x0f.creto.v1.TokenR\x06tokens\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xf3\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb9\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\fR\x05agent\x12\x17\n" +
@@ -498,7 +517,10 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\rcreated_index\x18\a \x01(\x04R\fcreatedIndex\x12\x1f\n" +
 	"\vended_index\x18\b \x01(\x04R\n" +
 	"endedIndex\x12\x16\n" +
-	"\x06status\x18\t \x01(\tR\x06status2\x96\x01\n" +
+	"\x06status\x18\t \x01(\tR\x06status\x12,\n" +
+	"\x12effective_until_ns\x18\n" +
+	" \x01(\x03R\x10effectiveUntilNs\x12\x16\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason2\x96\x01\n" +
 	"\x0eGatewayService\x12;\n" +
 	"\x06Record\x12\x17.creto.v1.RecordRequest\x1a\x18.creto.v1.SubmitResponse\x12G\n" +
 	"\n" +
