@@ -157,6 +157,8 @@ var methods = map[string]rule{
 	cretov1.NodeService_ReleaseState_FullMethodName: accessNode,
 	cretov1.NodeService_Dispute_FullMethodName:      accessNode,
 
+	cretov1.TestClockService_SyncClock_FullMethodName: accessNode,
+
 	"/grpc.health.v1.Health/Check":                                   accessPublic,
 	"/grpc.health.v1.Health/List":                                    accessPublic,
 	"/grpc.health.v1.Health/Watch":                                   accessPublic,

@@ -288,6 +288,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "NodeService.PinState", as: voter, req: &cretov1.PinStateRequest{}},
 		{row: "NodeService.StateChunk", as: voter, req: &cretov1.StateChunkRequest{Pin: copied.Pin[:], File: largest.Sum[:]}},
 		{row: "NodeService.ReleaseState", as: voter, req: &cretov1.ReleaseStateRequest{Pin: make([]byte, 16)}},
+		{row: "TestClockService.SyncClock", as: voter, req: &cretov1.SyncClockRequest{}},
 		{row: "NodeService.ObserveClock", as: voter, req: &cretov1.ObserveClockRequest{Nonce: make([]byte, 16)}},
 
 		{row: "MaintenanceService.Backup", as: admin, req: &cretov1.BackupRequest{}},

@@ -33,6 +33,7 @@ var notReads = map[string]bool{
 	cretov1.NodeService_ReadIndex_FullMethodName:             true,
 	cretov1.NodeService_Cosign_FullMethodName:                true,
 	cretov1.NodeService_ObserveClock_FullMethodName:          true,
+	cretov1.TestClockService_SyncClock_FullMethodName:        true,
 	cretov1.NodeService_Witnessed_FullMethodName:             true,
 	cretov1.NodeService_PinState_FullMethodName:              true,
 	cretov1.NodeService_StateChunk_FullMethodName:            true,

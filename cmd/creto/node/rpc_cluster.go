@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -165,32 +164,6 @@ func poll(ctx context.Context, ok func() bool) error {
 		}
 	}
 	return nil
-}
-
-// lastTestTime leaves room for deadlines before nanoseconds since 1970 overflow, in 2262.
-var lastTestTime = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
-
-// SetClock moves the clock of a test ledger, as far as it is this process's.
-func (c *clusterService) SetClock(_ context.Context, req *cretov1.SetClockRequest) (*cretov1.SetClockResponse, error) {
-	clock, ok := c.s.clock.(*timekeeper.TestClock)
-	if !ok || !c.s.identity.Genesis.Test {
-		return nil, &Error{Kind: KindDenied, Message: "the clock of this ledger cannot be moved", Hint: "only a ledger whose genesis says test has a movable clock"}
-	}
-	if req.GetAdvanceNs() < 0 || req.GetFreeze() && req.GetThaw() {
-		return nil, refuse(KindInvalid, "a clock goes forward, and is frozen or thawed, not both")
-	}
-	if req.GetAdvanceNs() > lastTestTime.UnixNano()-clock.Now().UnixNano() && req.GetAdvanceNs() > 0 {
-		return nil, refuse(KindInvalid, "a clock is not moved beyond the year 2200")
-	}
-	if req.GetFreeze() {
-		clock.Freeze()
-	}
-	now := clock.Advance(time.Duration(req.GetAdvanceNs()))
-	if req.GetThaw() {
-		clock.Thaw()
-	}
-	c.s.poke()
-	return &cretov1.SetClockResponse{TimeNs: now.UnixNano(), Frozen: clock.Frozen()}, nil
 }
 
 // leads refuses what only the leader does, at any time before and after the question: changes of the cluster are held against each other by

@@ -139,6 +139,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s})
 	cretov1.RegisterMaintenanceServiceServer(g, &maintenanceService{s: s})
 	cretov1.RegisterNodeServiceServer(g, &nodeService{s: s})
+	cretov1.RegisterTestClockServiceServer(g, &testClockService{s: s})
 	s.domains.Meter.RegisterService(g, s, s.domains.Scans)
 	s.domains.Catalog.RegisterService(g, s.domains.Meter, s, snapshots{s}, s.domains.Scans)
 	s.domains.Customers.RegisterService(g, s)

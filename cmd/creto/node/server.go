@@ -148,6 +148,7 @@ type Server struct {
 
 	equivocations atomic.Int64 // voters against which there is evidence
 
+	clockChange  sync.Mutex // one SetClock call at a time
 	memberChange sync.Mutex // on the leader: one change of membership or of the active level at a time
 
 	pins     *transfer.Pins

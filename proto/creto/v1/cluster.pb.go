@@ -1651,9 +1651,12 @@ func (x *DrainResponse) GetLeaderId() string {
 type SetClockRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Nanoseconds to advance by; may be zero.
-	AdvanceNs     int64 `protobuf:"varint,1,opt,name=advance_ns,json=advanceNs,proto3" json:"advance_ns,omitempty"`
-	Freeze        bool  `protobuf:"varint,2,opt,name=freeze,proto3" json:"freeze,omitempty"`
-	Thaw          bool  `protobuf:"varint,3,opt,name=thaw,proto3" json:"thaw,omitempty"`
+	AdvanceNs int64 `protobuf:"varint,1,opt,name=advance_ns,json=advanceNs,proto3" json:"advance_ns,omitempty"`
+	Freeze    bool  `protobuf:"varint,2,opt,name=freeze,proto3" json:"freeze,omitempty"`
+	Thaw      bool  `protobuf:"varint,3,opt,name=thaw,proto3" json:"thaw,omitempty"`
+	// Change the clock of every member. Nothing changes if one is unreachable. If false, only the
+	// process that answers is affected.
+	AllNodes      bool `protobuf:"varint,4,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1705,6 +1708,13 @@ func (x *SetClockRequest) GetFreeze() bool {
 func (x *SetClockRequest) GetThaw() bool {
 	if x != nil {
 		return x.Thaw
+	}
+	return false
+}
+
+func (x *SetClockRequest) GetAllNodes() bool {
+	if x != nil {
+		return x.AllNodes
 	}
 	return false
 }
@@ -2711,12 +2721,13 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\x0e\n" +
 	"\fDrainRequest\",\n" +
 	"\rDrainResponse\x12\x1b\n" +
-	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\\\n" +
+	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"y\n" +
 	"\x0fSetClockRequest\x12\x1d\n" +
 	"\n" +
 	"advance_ns\x18\x01 \x01(\x03R\tadvanceNs\x12\x16\n" +
 	"\x06freeze\x18\x02 \x01(\bR\x06freeze\x12\x12\n" +
-	"\x04thaw\x18\x03 \x01(\bR\x04thaw\"C\n" +
+	"\x04thaw\x18\x03 \x01(\bR\x04thaw\x12\x1b\n" +
+	"\tall_nodes\x18\x04 \x01(\bR\ballNodes\"C\n" +
 	"\x10SetClockResponse\x12\x17\n" +
 	"\atime_ns\x18\x01 \x01(\x03R\x06timeNs\x12\x16\n" +
 	"\x06frozen\x18\x02 \x01(\bR\x06frozen\"\x12\n" +

@@ -122,3 +122,24 @@ func (c *TestClock) Frozen() bool {
 	defer c.mu.Unlock()
 	return !c.frozen.IsZero()
 }
+
+// Setting returns how far the running clock is ahead of the system clock, and the Unix time at which
+// it is frozen, or 0. Both are in nanoseconds.
+func (c *TestClock) Setting() (offset, frozen int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.frozen.IsZero() {
+		frozen = c.frozen.UnixNano()
+	}
+	return int64(c.offset), frozen
+}
+
+// Set makes the clock a copy of the one whose [TestClock.Setting] is given.
+func (c *TestClock) Set(offset, frozen int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.offset, c.frozen = time.Duration(offset), time.Time{}
+	if frozen != 0 {
+		c.frozen = time.Unix(0, frozen)
+	}
+}
