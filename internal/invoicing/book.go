@@ -1,12 +1,20 @@
 package invoicing
 
 import (
+	"context"
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // ParseBook parses and validates a price book written in YAML or JSON.
@@ -28,4 +36,46 @@ func BookBody(b *price.Book) (*kind.BookBody, error) {
 		return nil, err
 	}
 	return body, nil
+}
+
+// BookStatus reports whether an invoice's price book was active for its whole period: InForce,
+// NotInForce or NotChecked.
+func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string, error) {
+	if s.offline() {
+		return NotChecked, nil
+	}
+	ref, err := parseRef(inv)
+	if err != nil {
+		return "", err
+	}
+	var problem string
+	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
+		problem, err = bookProblem(ctx, cl, ref.tenant[:], ref.book, ref.from, ref.to)
+		return err
+	})
+	switch {
+	case err != nil:
+		s.warn(Notice, "price book status not checked: %w", err)
+		return NotChecked, nil
+	case problem != "":
+		s.warn(BookNotInForce, "%s", problem)
+		return NotInForce, nil
+	}
+	return InForce, nil
+}
+
+// bookProblem asks the ledger why a price book cannot price a period; "" if it can.
+func bookProblem(ctx context.Context, cl Client, tenant []byte, hash nhi.Digest, from, to int64) (string, error) {
+	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant, Sha256: hash[:]})
+	if status.Code(err) == codes.NotFound {
+		return "the price book has not been proposed", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	b, until := r.GetBook(), int64(billing.Forever)
+	if b.UntilNs != nil {
+		until = b.GetUntilNs()
+	}
+	return (&billing.Book{Effective: b.GetEffectiveNs(), Activated: b.GetActivatedIndex()}).Problem(until, from, to), nil
 }

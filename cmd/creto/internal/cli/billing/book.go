@@ -11,7 +11,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/invoicing"
-	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -157,20 +156,4 @@ func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
 	return c
-}
-
-// bookProblem asks the ledger why a price book cannot price a period; "" if it can.
-func bookProblem(ctx context.Context, cl *creto.Client, tenant []byte, hash nhi.Digest, from, to int64) (string, error) {
-	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant, Sha256: hash[:]})
-	if status.Code(err) == codes.NotFound {
-		return "nobody has proposed the price book: `creto price publish` does", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	b, until := r.GetBook(), int64(billing.Forever)
-	if b.UntilNs != nil {
-		until = b.GetUntilNs()
-	}
-	return (&billing.Book{Effective: b.GetEffectiveNs(), Activated: b.GetActivatedIndex()}).Problem(until, from, to), nil
 }

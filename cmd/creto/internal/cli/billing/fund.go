@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -71,17 +72,17 @@ func fundOf(p *cretov1.Fund) fundView {
 		if n == 0 {
 			return ""
 		}
-		return money(n, p.GetCurrency())
+		return invoicing.FormatMoney(n, p.GetCurrency())
 	}
 	return fundView{
 		fundRow: fundRow{
 			ID: cmdenv.IDOf(p.GetId()), Customer: cmdenv.IDOf(p.GetCustomer()), Name: p.GetName(), Type: p.GetType(), State: p.GetState(),
-			Balance: money(p.GetBalance(), p.GetCurrency()), Currency: p.GetCurrency(), Settled: cmdenv.InstantNs(p.GetSettledNs()), Priority: p.GetPriority(), End: cmdenv.InstantNs(p.GetEndNs()),
+			Balance: invoicing.FormatMoney(p.GetBalance(), p.GetCurrency()), Currency: p.GetCurrency(), Settled: cmdenv.InstantNs(p.GetSettledNs()), Priority: p.GetPriority(), End: cmdenv.InstantNs(p.GetEndNs()),
 		},
 		Spent: some(p.GetSpent()), Over: some(p.GetOver()), Unbilled: some(p.GetUnbilled()), Amount: some(p.GetAmount()), Price: some(p.GetPrice()),
 		Meters: p.GetMeters(), Fees: p.GetFees(), Start: cmdenv.InstantNs(p.GetStartNs()), Months: p.GetMonths(), Zone: p.GetZone(),
 		Rollover: p.GetRolloverPercent(), RolloverMax: some(p.GetRolloverMax()), TopUpBelow: some(p.GetTopUpBelow()), TopUpTo: some(p.GetTopUpTo()),
-		Overage: cmdenv.Map(fundTerms(p).Overage, func(t price.Tier) string {
+		Overage: cmdenv.Map(invoicing.FundTerms(p).Overage, func(t price.Tier) string {
 			if t.UpTo == nil {
 				return t.Price.String()
 			}
@@ -235,7 +236,7 @@ func newFundShowCmd(env *cmdenv.Env, what string) *cobra.Command {
 				}
 				v := fundOf(r.GetFund())
 				v.History = cmdenv.Map(r.GetHistory(), func(e *cretov1.FundEntry) fundEntry {
-					return fundEntry{cmdenv.Count(e.GetIndex()), cmdenv.InstantNs(e.GetTimeNs()), e.GetKind(), e.GetNote(), money(e.GetBalance(), v.Currency)}
+					return fundEntry{cmdenv.Count(e.GetIndex()), cmdenv.InstantNs(e.GetTimeNs()), e.GetKind(), e.GetNote(), invoicing.FormatMoney(e.GetBalance(), v.Currency)}
 				})
 				env.SayRead(r.GetRead())
 				return env.PrintObject(v)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -144,7 +145,7 @@ type moneyReader struct {
 
 // read returns an amount in the smallest unit; 0 for none.
 func (m *moneyReader) read(what, text string) uint64 {
-	n, err := parseMoney(cmp.Or(text, "0"), m.currency)
+	n, err := invoicing.ParseMoney(cmp.Or(text, "0"), m.currency)
 	if err != nil && m.err == nil {
 		m.err = fmt.Errorf("%s: %w", what, err)
 	}

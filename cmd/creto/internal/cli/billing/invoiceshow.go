@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/invoice/pdf"
 	"github.com/creto-systems/creto/meter/price"
@@ -120,7 +121,7 @@ func paperOf(inv *invoice.Invoice) paperView {
 		Number: d.Number, Issued: d.Issued, Due: d.Due, Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
 		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note,
 	}
-	for _, f := range feesOf(inv) {
+	for _, f := range invoicing.Fees(inv) {
 		v.Lines = append(v.Lines, paperLine{Amount: f.Amount, Item: f.Name})
 	}
 	for _, i := range inv.Items {
@@ -163,7 +164,7 @@ func plainCell(s string) string {
 func writeShares(w io.Writer, inv *invoice.Invoice) error {
 	out := csv.NewWriter(w)
 	_ = out.Write([]string{"charge", "meter", "account", "agent", "link", "units", "events", "amount", "currency"})
-	for _, f := range feesOf(inv) {
+	for _, f := range invoicing.Fees(inv) {
 		_ = out.Write([]string{plainCell(f.Name), "", "", "", "", "", "", f.Amount, inv.Currency})
 	}
 	for _, i := range inv.Items {
@@ -176,14 +177,6 @@ func writeShares(w io.Writer, inv *invoice.Invoice) error {
 	}
 	out.Flush()
 	return out.Error()
-}
-
-// feesOf are the lines of an invoice that are no usage.
-func feesOf(inv *invoice.Invoice) []invoice.Fee {
-	if inv.Terms == nil {
-		return nil
-	}
-	return inv.Terms.Fees
 }
 
 // focusCategories are the values of ChargeCategory, by the kind of a line.
@@ -204,7 +197,7 @@ func writeFocus(w io.Writer, inv *invoice.Invoice) error {
 			plainCell(service), plainCell(what), s.Account, s.Units, unit, s.Units, unit, s.Agent, s.Link, inv.Book.SHA256,
 		})
 	}
-	for _, f := range feesOf(inv) {
+	for _, f := range invoicing.Fees(inv) {
 		category := "Purchase"
 		if f.Adjusts != nil {
 			category = "Adjustment"

@@ -155,18 +155,14 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 }
 
 // simulateLog prices a tenant's past usage as its invoice would.
-func simulateLog(ctx context.Context, env *cmdenv.Env, b *price.Book, log string) error {
-	meters, err := metersOf(ctx, env, log, b, nil)
+func simulateLog(ctx context.Context, env *cmdenv.Env, b *price.Book, path string) error {
+	log, err := openLog(env, path)
 	if err != nil {
 		return err
 	}
-	inv, _, err := computeInvoice(env, log, b, meters, nil, nil)
+	rated, err := newInvoicing(env).Simulate(ctx, log, b)
 	if err != nil {
-		return err
-	}
-	rated, err := inv.Rated(b)
-	if err != nil {
-		return cmdenv.LocalError(err)
+		return invoiceError(err)
 	}
 	return showCost(env, b, rated)
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -203,7 +204,7 @@ func parseIncluded(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, list [
 func parseFee(s, currency string) (kind.Fee, error) {
 	name, rest, ok := strings.Cut(s, "=")
 	words := strings.Split(rest, ":")
-	n, err := parseMoney(words[0], currency)
+	n, err := invoicing.ParseMoney(words[0], currency)
 	fee := kind.Fee{Name: name, Amount: n}
 	for _, w := range words[1:] {
 		switch w {

@@ -1,4 +1,4 @@
-package billing
+package invoicing
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -70,7 +69,7 @@ func (o *office) issue(who nhi.ID, daily []uint64, from, to int) (number string,
 	o.T.Helper()
 	r, err := o.service.ListFunds(o.T.Context(), &cretov1.ListFundsRequest{Tenant: o.Tenant[:], Customer: who[:], Open: &cretov1.OpenFunds{ToNs: pastDay(to).UnixNano()}})
 	d := invoice.NewDraft(o.book)
-	err = cmp.Or(err, d.Bill(&invoice.Terms{Customer: who.String(), Usage: []invoice.Source{{Account: who.String()}}, Funds: cmdenv.Map(r.GetFunds(), fundTerms)}))
+	err = cmp.Or(err, d.Bill(&invoice.Terms{Customer: who.String(), Usage: []invoice.Source{{Account: who.String()}}, Funds: mapSlice(r.GetFunds(), FundTerms)}))
 	for day := from; day < to; day++ {
 		err = cmp.Or(err, d.Add(&verify.Leaf{Time: pastDay(day).UnixNano(), Account: who, Quantities: []verify.Quantity{{Meter: "a", N: daily[day]}}}, nil))
 	}

@@ -1,4 +1,4 @@
-package billing
+package invoicing
 
 import (
 	"testing"

@@ -1,17 +1,14 @@
-package billing
+package invoicing
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // sameCycle returns the earlier invoices of the billing period that a log's time belongs to, in their order. An interim invoice and the one after it
@@ -56,46 +53,40 @@ func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) 
 	case to <= last.GetToNs():
 		return nil, nil
 	case from != first.GetFromNs():
-		return nil, cmdenv.UsageError(fmt.Errorf("invoice %s bills this customer for a part of the same billing period, and the log does not begin with it: tiers and minimum would begin anew", first.GetNumber()),
-			fmt.Sprintf("fetch the log from there on, and the invoice goes on where the other ended: creto ledger export --from %s --to %s --payloads --out FILE",
-				rfc3339(first.GetFromNs()), rfc3339(to)))
+		return nil, newError(WrongPeriod, "the log must start where invoice %s starts: both are in one billing period and share its tiers and minimums",
+			first.GetNumber()).withPeriod(rfc3339(first.GetFromNs()), rfc3339(to))
 	}
 	return last, nil
 }
 
 // checkMonth refuses a time in which several months would share one set of tiers. Of an invoice that cannot be issued it only warns.
-func checkMonth(env *cmdenv.Env, o *invoiceOptions, from, to time.Time) error {
-	if o.onePeriod || invoice.OneMonth(from, to, o.interim) {
+func (s *Service) checkMonth(req *DraftRequest, from, to time.Time) error {
+	if req.OnePeriod || invoice.OneMonth(from, to, req.Interim) {
 		return nil
 	}
 	first, end := invoice.Month(from)
-	problem := fmt.Errorf("the log goes on after the end of %s (%s), and its months would share one set of tiers and minimums", from.Format("January 2006"), from.Location())
-	if o.details.Preview || o.customer == "" {
-		env.Infof("caution: %s", problem)
+	problem := newError(MultipleMonths, "the log extends past the end of %s (%s), so its months would share one set of tiers and minimums", from.Format("January 2006"), from.Location())
+	if req.Details.Preview || req.Customer == nil {
+		s.warn(MultipleMonths, "%w", problem)
 		return nil
 	}
-	return cmdenv.UsageError(problem,
-		fmt.Sprintf("make an invoice for each month: creto ledger export --from %s --to %s --payloads --out FILE", first.Format(time.RFC3339), end.Format(time.RFC3339)),
-		"or, if all of it is one billing period by agreement: --one-period")
+	return problem.withPeriod(first.Format(time.RFC3339), end.Format(time.RFC3339))
 }
 
 // checkTenantMonth is checkMonth for an invoice of all usage, which is made offline and so knows no zone.
-func checkTenantMonth(env *cmdenv.Env, o *invoiceOptions) error {
-	h, err := cmdenv.ReadLogHeader(o.log)
-	if err != nil {
-		return err
-	}
+func (s *Service) checkTenantMonth(req *DraftRequest) error {
+	h := req.Log.Header()
 	if h.From > 0 {
-		return checkMonth(env, o, time.Unix(0, h.From).UTC(), time.Unix(0, h.To))
+		return s.checkMonth(req, time.Unix(0, h.From).UTC(), time.Unix(0, h.To))
 	}
-	if !o.onePeriod {
-		env.Infof("the log was exported without --from: all of it is priced as one month")
+	if !req.OnePeriod {
+		s.warn(Notice, "the log has no start time, so all of it is priced as one month")
 	}
 	return nil
 }
 
 // billingZone returns a customer's zone, or the tenant's if it has none.
-func billingZone(ctx context.Context, cl *creto.Client, tenant nhi.ID, zone string) (*time.Location, error) {
+func billingZone(ctx context.Context, cl Client, tenant nhi.ID, zone string) (*time.Location, error) {
 	if zone == "" {
 		r, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 		if err != nil {
@@ -105,13 +96,13 @@ func billingZone(ctx context.Context, cl *creto.Client, tenant nhi.ID, zone stri
 	}
 	loc, err := time.LoadLocation(zone)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("time zone of the customer: %w", err))
+		return nil, newError(Invalid, "time zone of the customer: %w", err)
 	}
 	return loc, nil
 }
 
-// issuedTo returns all invoices of a customer.
-func issuedTo(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID) (issued []*cretov1.Invoice, err error) {
+// listInvoices returns all invoices of a customer.
+func listInvoices(ctx context.Context, cl Client, tenant, customer nhi.ID) (issued []*cretov1.Invoice, err error) {
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], Customer: customer[:]}
 	for {
 		r, err := cretov1.NewBillingServiceClient(cl).ListInvoices(ctx, req)
@@ -123,4 +114,26 @@ func issuedTo(ctx context.Context, cl *creto.Client, tenant, customer nhi.ID) (i
 			return issued, nil
 		}
 	}
+}
+
+// checkPeriod refuses a log of another period than the invoice's: what would differ then is no fault of the invoice.
+func checkPeriod(inv *invoice.Invoice, log Log) error {
+	h := log.Header()
+	of := *inv
+	if of.Terms != nil && of.Terms.Billed != nil {
+		of.From = of.Terms.Billed.From
+	}
+	ref, err := parseRef(&of)
+	if err != nil || ref.from == h.From && ref.to == h.To {
+		return err
+	}
+	from := ""
+	if ref.from > 0 { // else from the first leaf on
+		from = of.From
+	}
+	begins := "the first leaf"
+	if h.From > 0 {
+		begins = rfc3339(h.From)
+	}
+	return newError(WrongPeriod, "the log does not match the invoice's period: it runs from %s to %s", begins, rfc3339(h.To)).withPeriod(from, inv.To)
 }

@@ -1,0 +1,86 @@
+package billing
+
+import (
+	"context"
+	"errors"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/invoicing"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// newInvoicing returns a service that uses the configured cluster, if any, and prints warnings.
+func newInvoicing(env *cmdenv.Env) *invoicing.Service {
+	cfg := invoicing.Config{Warn: func(w *invoicing.Error) {
+		env.Infof("warning: %s", cmdenv.Explain(w).Text())
+		for _, hint := range invoiceHints[w.Code] {
+			env.Infof("  hint: %s", hint)
+		}
+	}}
+	if len(env.Settings.Addrs) > 0 {
+		cfg.Call = func(ctx context.Context, fn func(context.Context, invoicing.Client) error) error {
+			return env.Call(ctx, func(ctx context.Context, cl *creto.Client) error { return fn(ctx, cl) })
+		}
+	}
+	return invoicing.New(cfg)
+}
+
+const (
+	adjustHint = "pass the earlier invoice and its inputs with --adjust INVOICE,LOG[,BOOK]"
+	rerateHint = "to bill it later, run `creto invoice rerate` with a book that prices it, and pass the result to `creto invoice make --add`"
+)
+
+// invoiceHints tells the user how to resolve each kind of error or warning.
+var invoiceHints = map[invoicing.Code][]string{
+	invoicing.Offline:            {"pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR"},
+	invoicing.NoCustomer:         {"create the invoice with `creto invoice make --customer CUSTOMER`"},
+	invoicing.MultipleMonths:     {"if the whole log is one agreed billing period, pass --one-period"},
+	invoicing.MissingAdjustment:  {adjustHint, "or refund it with a credit note and pass --leave-reversed"},
+	invoicing.NeedlessAdjustment: {"remove it from --adjust: usage reversed within the log's period is deducted automatically"},
+	invoicing.UnknownInvoice:     {"list the issued invoices with `creto invoice list --customer CUSTOMER`"},
+	invoicing.WrongSource:        {"pass its price book too: --adjust INVOICE,LOG,BOOK"},
+	invoicing.IsPreview:          {"run `creto invoice make` with --to or --log for a period that has ended"},
+	invoicing.NoSalt:             {"run `creto invoice make` again"},
+	invoicing.Unpriced: {
+		"add a matching charge, or one with ceiling: true, to the book; publish and approve it; then run `creto invoice make` again",
+		"or pass --leave-unpriced to issue the invoice without this usage; " + rerateHint,
+	},
+	invoicing.AmountMismatch:      {"ask the issuer for the log and price book used for this invoice"},
+	invoicing.MeterMismatch:       {"run `creto invoice make` again with a connection to the cluster"},
+	invoicing.RecordMismatch:      {"ask the issuer for the original file; the hash also covers the seller, buyer, due date and note"},
+	invoicing.FundMismatch:        {"see their history with `creto wallet show` or `creto contract show`"},
+	invoicing.NoPayer:             {"find it with `creto customer unassigned` and `creto customer payer`"},
+	invoicing.BookNotInForce:      {"`creto price books` lists the books; `creto price publish` and `creto price approve` activate one"},
+	invoicing.AlreadyCredited:     {"if they do, remove it from --adjust and pass --leave-reversed"},
+	invoicing.UncheckedAdjustment: {adjustHint},
+	invoicing.ExcessAdjustment:    {"refund the remainder and its tax with `creto invoice credit`"},
+	invoicing.SettledFund:         {"restore credit with `creto wallet create`, or bill a true-up with --add"},
+}
+
+// invoiceError adds the exit code and hints to an invoicing error. Other errors are unchanged.
+func invoiceError(err error) error {
+	e, ok := errors.AsType[*invoicing.Error](err)
+	if !ok {
+		return err
+	}
+	f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: err}
+	switch e.Code {
+	case invoicing.AmountMismatch, invoicing.MeterMismatch, invoicing.RecordMismatch, invoicing.FundMismatch:
+		f.Code = cmdenv.ExitMalformed
+	case invoicing.ExcessCredit:
+		f.Code = cmdenv.ExitRefused
+	case invoicing.WrongPeriod:
+		f.Hints = []string{"export the matching log: " + exportCommand(e.From, e.To)}
+	case invoicing.MultipleMonths:
+		f.Hints = []string{"make one invoice for each month: " + exportCommand(e.From, e.To)}
+	}
+	f.Hints = append(f.Hints, invoiceHints[e.Code]...)
+	return f
+}
+
+func exportCommand(from, to string) string {
+	if from != "" {
+		from = " --from " + from
+	}
+	return "creto ledger export" + from + " --to " + to + " --payloads --out FILE"
+}

@@ -1,0 +1,219 @@
+package billing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// makeOptions are what an invoice is made of.
+type makeOptions struct {
+	sourceFlags
+	from, to, out      string
+	customer           string
+	taxes, add, adjust []string
+	discounts          []string
+	taxHook            string
+	interim, onePeriod bool
+	leaveReversed      bool
+	details            invoice.Details
+}
+
+func newInvoiceMakeCmd(env *cmdenv.Env) *cobra.Command {
+	var o makeOptions
+	c := &cobra.Command{
+		Use: "make", Short: "Make the invoice of a period",
+		Long: "Make the invoice of a period, and write it to --out. Without --log the period from --from until --to is fetched from the cluster\n" +
+			"(default: this month so far, by the ledger's time). Without --to that is a preview, which cannot be issued: the period goes on.",
+		Example: "  creto invoice make --book prices.yaml\n" +
+			"  creto invoice make --log november.creto-complete --book prices.yaml --tax VAT=19 --number 2026-0117 --buyer 'Example Ltd' --out november.json",
+		Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if o.book == "" {
+				return cmdenv.UsageError(errors.New("no price book"), "name it with --book; `creto price import` makes one")
+			}
+			if o.log == "" {
+				return previewInvoice(c.Context(), env, o)
+			}
+			if o.from != "" || o.to != "" {
+				return cmdenv.UsageError(errors.New("--from and --to do not go with --log: an invoice is of all of its log"),
+					"leave out --log, or fetch that of the period: creto ledger export --from FROM --to TO --payloads --out FILE")
+			}
+			return makeInvoice(c.Context(), env, o)
+		},
+	}
+	o.register(c)
+	f := c.Flags()
+	f.StringVar(&o.from, "from", "", "without --log: from this commit time on")
+	f.StringVar(&o.to, "to", "", "without --log: before this commit time")
+	f.StringVar(&o.customer, "customer", "", "bill this customer alone: what was used where it pays, and its plans' fees")
+	f.StringVar(&o.out, "out", "", "file to write the invoice to, JSON; must not exist")
+	f.StringArrayVar(&o.taxes, "tax", nil, "NAME=PERCENT to add, such as VAT=19; repeat it")
+	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
+	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: NAME=PERCENT% or NAME=AMOUNT off fees and usage; repeat it")
+	f.BoolVar(&o.interim, "interim", false, "with --customer: the billing period goes on, and what is due at its end waits for its last invoice")
+	f.BoolVar(&o.onePeriod, "one-period", false, "the log is one billing period, with one set of tiers, though it reaches into another month")
+	f.StringArrayVar(&o.add, "add", nil, "with --customer: another line, NAME=AMOUNT before taxes; repeat it")
+	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
+	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "make it though an adjustment for reversed usage of an earlier period is missing")
+	f.StringVar(&o.details.Number, "number", "", "number of the invoice")
+	f.StringVar(&o.details.Seller, "seller", "", "who bills")
+	f.StringVar(&o.details.Buyer, "buyer", "", "who is billed (default: the customer's name, address and tax number)")
+	f.StringVar(&o.details.Issued, "issued", "", "date of the invoice")
+	f.StringVar(&o.details.Due, "due", "", "date by which it is to be paid")
+	f.StringVar(&o.details.Note, "note", "", "anything else")
+	return c
+}
+
+// previewInvoice fetches the period into a file of its own and removes it afterwards.
+func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
+	o.details.Preview = o.to == ""
+	from, to, err := cmdenv.TimeRange(o.from, o.to)
+	if err != nil {
+		return err
+	}
+	t, err := env.Tenant()
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "creto-invoice-")
+	if err != nil {
+		return cmdenv.LocalError(err)
+	}
+	defer os.RemoveAll(dir)
+	o.log = filepath.Join(dir, "log.creto-complete")
+	err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) error {
+		if from == 0 {
+			last := time.Unix(0, to-1)
+			if to == 0 {
+				if last, err = evidence.LedgerTime(ctx, cl); err != nil {
+					return err
+				}
+			}
+			month, _ := invoice.Month(last.UTC())
+			from = month.UnixNano()
+		}
+		if env.Settings.Trust == "" { // the cluster's own word, as the verdict says
+			r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(filepath.Join(dir, "trust.txt"), []byte(r.GetTrust()), 0o600); err != nil {
+				return cmdenv.LocalError(err)
+			}
+		}
+		_, err := env.FetchExport(ctx, cl, &cretov1.ExportRequest{Tenant: t[:], FromTimeNs: from, ToTimeNs: to, WithPayloads: true}, o.log)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return makeInvoice(ctx, env, o)
+}
+
+// request parses the flags and reads the files that they name, except the log.
+func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoicing.DraftRequest, err error) {
+	req = invoicing.DraftRequest{Details: o.details, Interim: o.interim, OnePeriod: o.onePeriod, LeaveReversed: o.leaveReversed}
+	if req.Taxes, err = parseTaxes(o.taxes); err != nil {
+		return req, err
+	}
+	if req.Discounts, err = parseDiscounts(o.discounts); err != nil {
+		return req, err
+	}
+	if req.ExtraFees, err = parseExtraFees(o.add); err != nil {
+		return req, err
+	}
+	if req.Book, err = env.ReadBook(o.book); err != nil {
+		return req, err
+	}
+	if o.customer != "" {
+		id, err := env.ResolveCustomer(ctx, o.customer)
+		if err != nil {
+			return req, err
+		}
+		req.Customer = &id
+	}
+	if o.taxHook != "" {
+		req.TaxHook = func(ctx context.Context, inv *invoice.Invoice) ([]price.Tax, error) {
+			taxes, err := askTaxes(ctx, o.taxHook, inv, env.Err)
+			if err != nil {
+				return nil, cmdenv.LocalError(fmt.Errorf("tax hook %s: %w", o.taxHook, err), "the program must print "+taxExample+", or [] for no tax")
+			}
+			return taxes, nil
+		}
+	}
+	req.Earlier, err = readEarlier(env, o.adjust, req.Book)
+	return req, err
+}
+
+func makeInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
+	req, err := o.request(ctx, env)
+	if err != nil {
+		return err
+	}
+	log, err := openLog(env, o.log)
+	if err != nil {
+		return err
+	}
+	req.Log = log
+	service := newInvoicing(env)
+	inv, err := service.Draft(ctx, req)
+	if err != nil {
+		return invoiceError(err)
+	}
+	if o.out != "" {
+		if err := createInvoice(o.out, inv); err != nil {
+			return err
+		}
+	}
+	bookStatus, err := service.BookStatus(ctx, inv)
+	if err != nil {
+		return invoiceError(err)
+	}
+	return env.PrintObject(viewInvoice(o.out, inv, log.verdict, bookStatus, invoicing.DraftState(inv)))
+}
+
+// parseDiscounts reads NAME=PERCENT% and NAME=AMOUNT.
+func parseDiscounts(list []string) (out []invoice.Discount, err error) {
+	for _, text := range list {
+		i := strings.LastIndexByte(text, '=')
+		number, percent := strings.CutSuffix(text[i+1:], "%")
+		d, err := price.Parse(number)
+		switch {
+		case i <= 0 || err != nil || d.Sign() <= 0 || percent && price.Int(100).Less(d):
+			return nil, cmdenv.UsageError(fmt.Errorf("--discount %q is not NAME=PERCENT%% or NAME=AMOUNT, above zero", text))
+		case percent:
+			out = append(out, invoice.Discount{Name: text[:i], Percent: d})
+		default:
+			out = append(out, invoice.Discount{Name: text[:i], Amount: d})
+		}
+	}
+	return out, nil
+}
+
+// parseExtraFees parses the NAME=AMOUNT values of --add.
+func parseExtraFees(lines []string) (fees []invoice.Fee, err error) {
+	for _, l := range lines {
+		i := strings.LastIndexByte(l, '=')
+		d, err := price.Parse(l[i+1:])
+		if i <= 0 || err != nil || d.Sign() <= 0 {
+			return nil, cmdenv.UsageError(fmt.Errorf("--add %q is not NAME=AMOUNT, above zero", l), "`creto invoice credit` gives money back")
+		}
+		fees = append(fees, invoice.Fee{Name: l[:i], Price: d.String(), Days: 1, Of: 1})
+	}
+	return fees, nil
+}

@@ -1,0 +1,221 @@
+package invoicing
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// indexByHash checks that each invoice matches its log's period and indexes it by hexadecimal hash.
+func indexByHash(earlier []Source) (map[string]Source, error) {
+	out := make(map[string]Source)
+	for _, e := range earlier {
+		if err := checkPeriod(e.Invoice, e.Log); err != nil {
+			return nil, err
+		}
+		hash := e.Invoice.Hash()
+		out[hex.EncodeToString(hash[:])] = e
+	}
+	return out, nil
+}
+
+// adjustment computes the line that corrects an earlier invoice.
+func adjustment(ctx context.Context, e Source, before, reversed []uint64) (invoice.Fee, error) {
+	taxes, err := taxesOf(e.Invoice)
+	if err != nil {
+		return invoice.Fee{}, err
+	}
+	fee, err := invoice.Adjust(e.Invoice, before, reversed, func(t *invoice.Terms) (*invoice.Invoice, error) {
+		return compute(ctx, e.Log, e.Book, e.Invoice.Meters, taxes, t)
+	})
+	if errors.Is(err, invoice.ErrNotItsFiles) {
+		err = newError(WrongSource, "%w", err)
+	}
+	return fee, err
+}
+
+// reversals are leaves from before a log that were taken back.
+type reversals struct {
+	now    []uint64       // within the time that is billed
+	before []uint64       // earlier
+	owed   []*verify.Leaf // those of now that the customer pays for
+	issued []*cretov1.Invoice
+}
+
+// addAdjustments gives a customer back what earlier invoices have billed for usage that this period reverses. No later invoice would, so
+// one that is due is left out only on request.
+func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invoice.Terms) error {
+	files, err := indexByHash(req.Earlier)
+	if err != nil {
+		return err
+	}
+	h := req.Log.Header()
+	var r reversals
+	if err := s.call(ctx, func(ctx context.Context, cl Client) error { return s.findReversals(ctx, cl, h, t, &r) }); err != nil {
+		return err
+	}
+	var missing []string
+	for _, i := range r.issued {
+		outside := func(index uint64) bool { return index < i.GetFirstIndex() || index >= i.GetEndIndex() }
+		e, given := files[hex.EncodeToString(i.GetSha256())]
+		if i.GetToNs() > h.From {
+			if given {
+				return newError(NeedlessAdjustment, "an adjusted invoice must end before the log begins, but %s ends at %s", i.GetNumber(), rfc3339(i.GetToNs()))
+			}
+			continue
+		}
+		delete(files, hex.EncodeToString(i.GetSha256()))
+		reversed := slices.DeleteFunc(slices.Clone(r.now), outside)
+		if !given && slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() }) {
+			missing = append(missing, "invoice "+i.GetNumber())
+		}
+		if !given || len(reversed) == 0 {
+			continue
+		}
+		e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
+		e.Invoice.Details.Number = i.GetNumber()
+		fee, err := adjustment(ctx, e, slices.DeleteFunc(slices.Clone(r.before), outside), reversed)
+		if err != nil {
+			return err
+		}
+		if i.GetCredited() > 0 {
+			s.warn(AlreadyCredited, "%s has credit notes, which may already cover the reversed usage", i.GetNumber())
+		}
+		t.Fees = append(t.Fees, fee)
+	}
+	if len(files) > 0 {
+		return newError(UnknownInvoice, "an invoice to adjust was not issued to this customer, has been modified, or is void")
+	}
+	for _, l := range r.owed {
+		if !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool {
+			return i.GetFromNs() <= l.Time && l.Time < i.GetToNs() && i.GetToNs() <= h.From
+		}) {
+			missing = append(missing, "a period that has no invoice yet, "+rfc3339(l.Time))
+			break
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	problem := newError(MissingAdjustment, "this period reverses usage of %s, and no later invoice would refund it", strings.Join(missing, " and of "))
+	if req.LeaveReversed || req.Details.Preview {
+		s.warn(MissingAdjustment, "not in the total: %w", problem)
+		return nil
+	}
+	return problem
+}
+
+// findReversals asks the ledger what was taken back of the time before a log, and whose it was: only the earlier leaf says that.
+func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.CompletenessHeader, t *invoice.Terms, r *reversals) error {
+	customer, err := nhi.ParseID(t.Customer)
+	if err != nil {
+		return err
+	}
+	from := time.Unix(0, h.From)
+	if t.Billed != nil {
+		if from, err = time.Parse(time.RFC3339Nano, t.Billed.To); err != nil {
+			return err
+		}
+	}
+	note := func(l *verify.Leaf, _ []byte) error {
+		if l.Reverses == nil || l.Time >= h.To {
+			return nil
+		}
+		if l.Time < from.UnixNano() {
+			r.before = append(r.before, *l.Reverses)
+			return nil
+		}
+		e, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: h.Tenant[:], Index: *l.Reverses})
+		if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
+			s.warn(UncheckedAdjustment, "reversed leaf %d has been pruned; if it was this customer's usage, its invoice needs an adjustment", *l.Reverses)
+			r.now = append(r.now, *l.Reverses)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		report, err := verify.DecodeLeaf(e.GetEvent().GetLeaf())
+		if err != nil || report.Time >= h.From {
+			return err
+		}
+		r.now = append(r.now, report.Index)
+		var used invoice.Sources
+		var own invoice.Terms
+		if err := used.Add(report, e.GetEvent().GetPayload()); err != nil {
+			return err
+		}
+		_, err = addSources(ctx, cl, h.Tenant, customer, &used, &own)
+		if len(own.Usage) > 0 {
+			r.owed = append(r.owed, report)
+		}
+		return err
+	}
+	for _, name := range [...]string{kind.Reverse, ledger.KindVoid} {
+		if err := cl.EachAccepted(ctx, h.Tenant, name, 0, h.B, note); err != nil {
+			return err
+		}
+	}
+	r.issued, err = listInvoices(ctx, cl, h.Tenant, customer)
+	r.issued = slices.DeleteFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetState() == "void" })
+	return err
+}
+
+// warnUnreturned says what adjustments could not give back, because the invoice is smaller or a fund's term is over.
+func (s *Service) warnUnreturned(inv *invoice.Invoice) {
+	for _, f := range Fees(inv) {
+		if f.Adjusts == nil {
+			continue
+		}
+		if left := price.MustParse(f.Amount).Sub(price.MustParse(f.Price)); left.Sign() > 0 {
+			s.warn(ExcessAdjustment, "%s exceeds this invoice by %s %s before tax", f.Name, left, inv.Currency)
+		}
+		for _, r := range f.Adjusts.Lapsed(inv.Terms.Funds) {
+			s.warn(SettledFund, "%s drew %s %s from wallet or contract %s, plus %s of overage, in a term that is already settled; its expiry, overage and true-up are not corrected",
+				f.Name, r.Spent.Add(r.Rolled), inv.Currency, r.Fund, r.Over)
+		}
+	}
+}
+
+// checkAdjustments computes an invoice's adjustments again, as far as the files of the earlier invoices are given.
+func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *invoice.Invoice) error {
+	files, err := indexByHash(earlier)
+	if err != nil {
+		return err
+	}
+	for _, f := range Fees(inv) {
+		if f.Adjusts == nil {
+			continue
+		}
+		e, given := files[f.Adjusts.SHA256]
+		if !given {
+			s.warn(UncheckedAdjustment, "the amount of %q is not checked", f.Name)
+			continue
+		}
+		again, err := adjustment(ctx, e, f.Adjusts.Before, f.Adjusts.Reversed)
+		if err != nil {
+			return err
+		}
+		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
+			return newError(AmountMismatch, "the invoice is wrong: %q returns %s to funds, expected %s", f.Name, is, want)
+		}
+		if again.Price != f.Price {
+			return newError(AmountMismatch, "the invoice is wrong: %q is %s, expected %s", f.Name, f.Price, again.Price)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package invoicing
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// CreditRequest describes a credit note.
+type CreditRequest struct {
+	Invoice string // number of the invoice to credit
+	Amount  string // decimal, in the invoice's currency
+	Reason  string
+	Series  string // prefix of the number; empty for the default
+}
+
+// CreditNote is an issued credit note.
+type CreditNote struct {
+	Number, Amount string
+	Issued         time.Time
+}
+
+// Credit issues a credit note for part or all of an invoice.
+func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, req CreditRequest) (*CreditNote, error) {
+	record, err := getInvoice(ctx, conn, signer.Tenant(), req.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	total, currency := record.GetTotal(), record.GetCurrency()
+	b := kind.CreditNoteBody{Invoice: req.Invoice, Reason: req.Reason, Series: req.Series}
+	if b.Amount, err = ParseMoney(req.Amount, currency); err != nil {
+		return nil, newError(Invalid, "credit amount: %w", err)
+	}
+	if left := total - record.GetCredited(); b.Amount > left { // the ledger would refuse it too, in cents
+		return nil, newError(ExcessCredit, "%s exceeds the invoice's uncredited amount: %s of %s %s",
+			req.Amount, FormatMoney(left, currency), FormatMoney(total, currency), currency)
+	}
+	body, err := b.Encode()
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	r, err := signer.Do(ctx, kind.InvoiceCredit, body, creto.WithAccount(signer.Tenant()))
+	if err != nil {
+		return nil, err
+	}
+	n, err := kind.DecodeNumbered(r.Detail)
+	if err != nil {
+		return nil, fmt.Errorf("decode response: %w", err)
+	}
+	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), r.Time}, nil
+}
+
+func getInvoice(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, number string) (*cretov1.Invoice, error) {
+	r, err := cretov1.NewBillingServiceClient(conn).GetInvoice(ctx, &cretov1.GetInvoiceRequest{
+		Tenant: tenant[:], Which: &cretov1.GetInvoiceRequest_Number{Number: number},
+	})
+	return r.GetInvoice(), err
+}

@@ -1,0 +1,92 @@
+package invoicing
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// MaxSize is the size limit of an invoice document, in bytes.
+const MaxSize = 256 << 20
+
+// Parse decodes an invoice document. It rejects unknown fields and versions.
+func Parse(text []byte) (*invoice.Invoice, error) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	inv := new(invoice.Invoice)
+	if err := d.Decode(inv); err != nil {
+		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return nil, newError(Invalid, "%s: unexpected %s", cmp.Or(e.Field, "top level"), e.Value)
+		}
+		return nil, newError(Invalid, "%w", err)
+	}
+	if inv.Version != invoice.Version {
+		return nil, newError(Invalid, "unsupported version %d", inv.Version)
+	}
+	return inv, nil
+}
+
+// Marshal encodes an invoice document.
+func Marshal(inv *invoice.Invoice) ([]byte, error) {
+	b, err := json.MarshalIndent(inv, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	return append(b, '\n'), nil
+}
+
+// Fees returns an invoice's plan fees, extra lines and adjustments.
+func Fees(inv *invoice.Invoice) []invoice.Fee {
+	if inv.Terms == nil {
+		return nil
+	}
+	return inv.Terms.Fees
+}
+
+// taxesOf are the taxes that an invoice was made with.
+func taxesOf(inv *invoice.Invoice) (out []price.Tax, err error) {
+	for _, t := range inv.Taxes {
+		d, err := price.Parse(t.Percent)
+		if err != nil {
+			return nil, newError(Invalid, "read invoice: tax %s: %w", t.Name, err)
+		}
+		out = append(out, price.Tax{Name: t.Name, Percent: d})
+	}
+	return out, nil
+}
+
+// invoiceRef is what an invoice refers to, as the ledger has it.
+type invoiceRef struct {
+	tenant   nhi.ID
+	book     nhi.Digest
+	from, to int64
+}
+
+func parseRef(inv *invoice.Invoice) (r invoiceRef, err error) {
+	var from, to time.Time
+	if r.tenant, err = nhi.ParseID(inv.Tenant); err == nil {
+		from, err = time.Parse(time.RFC3339Nano, inv.From)
+	}
+	if err == nil {
+		to, err = time.Parse(time.RFC3339Nano, inv.To)
+	}
+	if err == nil && len(inv.Book.SHA256) != hex.EncodedLen(len(r.book)) {
+		err = fmt.Errorf("book hash %q is not 64 hexadecimal digits", inv.Book.SHA256)
+	}
+	if err == nil {
+		_, err = hex.Decode(r.book[:], []byte(inv.Book.SHA256))
+	}
+	if err != nil {
+		return r, newError(Invalid, "read invoice: %w", err)
+	}
+	r.from, r.to = from.UnixNano(), to.UnixNano()
+	return r, nil
+}

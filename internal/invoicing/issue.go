@@ -1,0 +1,153 @@
+package invoicing
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Submitter signs and submits events for one tenant. [creto.Agent] implements it.
+type Submitter interface {
+	Tenant() nhi.ID
+	Do(ctx context.Context, kind string, body []byte, opts ...creto.EventOption) (*creto.Result, error)
+}
+
+// IssueRequest asks the ledger to number a drafted invoice.
+type IssueRequest struct {
+	Invoice *invoice.Invoice
+	Series  string // prefix of the number; empty for the default
+	// LeaveUnpriced allows usage without a price. No later invoice will bill that usage.
+	LeaveUnpriced bool
+}
+
+// Validate runs the checks of Issue that need no connection.
+func (r IssueRequest) Validate() error {
+	_, err := r.body()
+	return err
+}
+
+func (r IssueRequest) body() (*kind.InvoiceBody, error) {
+	d := r.Invoice.Details
+	if d.Preview {
+		return nil, newError(IsPreview, "cannot issue a preview: its period had not ended when it was made")
+	}
+	if usage := UnpricedUsage(r.Invoice); usage != "" && !r.LeaveUnpriced {
+		return nil, newError(Unpriced, "some usage has no price, and no later invoice would bill it: %s", usage)
+	}
+	body, err := issueBody(r.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	if d.Salt == "" && d.Seller+d.Buyer+d.Note != "" {
+		return nil, newError(NoSalt, "the invoice has no salt, so its hash could reveal the names in it")
+	}
+	body.Series = r.Series
+	if err := body.Check(); err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	return body, nil
+}
+
+// Issue records an invoice on the ledger and sets the number and date in req.Invoice. It is
+// idempotent: an invoice that is already issued keeps its number.
+func Issue(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, req IssueRequest) (*cretov1.Invoice, error) {
+	body, err := req.body()
+	if err != nil {
+		return nil, err
+	}
+	record, err := issueOnce(ctx, conn, signer, body)
+	if err != nil {
+		return nil, err
+	}
+	req.Invoice.Details.Number, req.Invoice.Details.Issued = record.GetNumber(), issueDate(record)
+	return record, nil
+}
+
+// maxNamed is how many kinds of unpriced usage are named one by one: a book may know none of thousands of models.
+const maxNamed = 20
+
+// UnpricedUsage summarizes the billable usage that has no price. It returns "" if there is none.
+func UnpricedUsage(inv *invoice.Invoice) string {
+	var list []string
+	for _, u := range inv.Unpriced {
+		if u.Owed() {
+			list = append(list, u.String())
+		}
+	}
+	if more := len(list) - maxNamed; more > 0 {
+		list = append(list[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(list, "; ")
+}
+
+// issueOnce issues an invoice unless it is: a command that ended before it wrote its file can be run again.
+func issueOnce(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, body *kind.InvoiceBody) (*cretov1.Invoice, error) {
+	tenant, rpc := signer.Tenant(), cretov1.NewBillingServiceClient(conn)
+	billed := &cretov1.GetInvoiceRequest_Billed{Billed: &cretov1.BilledMoment{Customer: body.Customer[:], TimeNs: body.From}}
+	r, err := rpc.GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: tenant[:], Which: billed})
+	if err == nil && string(r.GetInvoice().GetSha256()) == string(body.SHA256[:]) {
+		return r.GetInvoice(), nil
+	}
+	if err != nil && status.Code(err) != codes.NotFound {
+		return nil, err
+	}
+	b, err := body.Encode()
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	done, err := signer.Do(ctx, kind.InvoiceIssue, b, creto.WithAccount(tenant))
+	if err != nil {
+		return nil, err
+	}
+	n, err := kind.DecodeNumbered(done.Detail)
+	if err != nil {
+		return nil, fmt.Errorf("decode response: %w", err)
+	}
+	return &cretov1.Invoice{
+		Number: n.Number, Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,
+		Interim: body.Interim, Refund: body.Refund, State: "issued", IssuedNs: done.Time.UnixNano(), IssuedIndex: done.Index,
+	}, nil
+}
+
+// issueBody is what the ledger has to know of an invoice.
+func issueBody(inv *invoice.Invoice) (*kind.InvoiceBody, error) {
+	ref, err := parseRef(inv)
+	if err != nil {
+		return nil, err
+	}
+	if inv.Terms == nil {
+		return nil, newError(NoCustomer, "the invoice has no customer: it covers all of the tenant's usage")
+	}
+	customer, err := nhi.ParseID(inv.Terms.Customer)
+	if err != nil {
+		return nil, newError(Invalid, "read invoice: customer: %w", err)
+	}
+	funds, err := inv.Drawdowns()
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	amount, refund := strings.CutPrefix(inv.Total, "-")
+	total, err := ParseMoney(amount, inv.Currency)
+	if err != nil {
+		return nil, newError(Invalid, "total of the invoice: %w", err)
+	}
+	return &kind.InvoiceBody{
+		SHA256: inv.Hash(), Customer: customer, From: ref.from, To: ref.to, First: inv.Log.First, End: inv.Log.End, Book: ref.book, Currency: inv.Currency, Total: total,
+		Funds: funds, Interim: inv.Terms.Interim, Refund: refund,
+	}, nil
+}
+
+func issueDate(i *cretov1.Invoice) string {
+	return time.Unix(0, i.GetIssuedNs()).UTC().Format(time.DateOnly)
+}
