@@ -509,7 +509,7 @@ CretoAnchorsFail() {
 advance() { # DURATION UNIT...: the clocks of a test ledger's nodes go forward
 	local by=$1
 	shift
-	for u in "$@"; do creto dev clock advance "$by" --addr "$(addr "$u")" >/dev/null || hold "the clock of $u is moved" false; done
+	for u in "$@"; do creto dev clock advance "$by" --single-node --addr "$(addr "$u")" >/dev/null || hold "the clock of $u is moved" false; done
 }
 
 certified() { [[ $(promtool query instant http://127.0.0.1:9090 'count(creto_time_ceiling_seconds > 0)') == *"=> 3 "* ]]; }

@@ -16,8 +16,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger/verify"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 func NewDevCmd(env *cmdenv.Env) *cobra.Command {
@@ -166,52 +164,3 @@ Ctrl-C ends it.
 }
 
 func first(list []string) []string { return list[:min(1, len(list))] }
-
-type clockView struct {
-	Time   cmdenv.Instant `json:"time"`
-	Frozen bool           `json:"frozen"`
-}
-
-func (c clockView) QuietID() string { return c.Time.String() }
-
-func newDevClockCmd(env *cmdenv.Env) *cobra.Command {
-	set := func(ctx context.Context, req *cretov1.SetClockRequest) error {
-		return env.Call(ctx, func(ctx context.Context, c *creto.Client) error {
-			r, err := cretov1.NewClusterServiceClient(c).SetClock(ctx, req)
-			if err != nil {
-				return err
-			}
-			return env.PrintObject(clockView{cmdenv.InstantNs(r.GetTimeNs()), r.GetFrozen()})
-		})
-	}
-	freeze := &cobra.Command{
-		Use: "freeze", Short: "Stop the clock", Args: cmdenv.NoArgs, Example: "  creto dev clock freeze",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return set(c.Context(), &cretov1.SetClockRequest{Freeze: true})
-		},
-	}
-	thaw := &cobra.Command{
-		Use: "thaw", Short: "Let the clock run on", Args: cmdenv.NoArgs, Example: "  creto dev clock thaw",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return set(c.Context(), &cretov1.SetClockRequest{Thaw: true})
-		},
-	}
-	show := &cobra.Command{
-		Use: "show", Short: "Show the clock", Args: cmdenv.NoArgs, Example: "  creto dev clock show",
-		RunE: func(c *cobra.Command, _ []string) error { return set(c.Context(), &cretov1.SetClockRequest{}) },
-	}
-	advance := &cobra.Command{
-		Use: "advance DURATION", Short: "Move the clock forward", Args: cmdenv.ExactArgs("DURATION"),
-		Example: "  creto dev clock advance 25h   # leases, deadlines and periods end",
-		RunE: func(c *cobra.Command, args []string) error {
-			d, err := time.ParseDuration(args[0])
-			if err != nil || d <= 0 {
-				return cmdenv.UsageError(fmt.Errorf("%q is not a positive duration", args[0]), "90s, 15m, 25h")
-			}
-			return set(c.Context(), &cretov1.SetClockRequest{AdvanceNs: int64(d)})
-		},
-	}
-	return cmdenv.Group("clock", "Move a test ledger's time",
-		"Move the time of a test ledger, so that leases, deadlines and periods end. Other ledgers refuse. For operators (an admin's SVID).",
-		show, freeze, thaw, advance)
-}
