@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -37,13 +38,16 @@ func (t tokenView) QuietID() string { return t.SHA256 }
 
 type agentTokenView struct {
 	SHA256  string         `json:"sha256"`
-	Agent   string         `json:"agent"`
+	Agent   string         `json:"agent" table:"identity"`
 	Link    string         `json:"link_id,omitempty"`
-	Account string         `json:"account,omitempty"`
+	Account string         `json:"account,omitempty" table:"account"`
 	Kinds   []string       `json:"kinds"`
 	Expires cmdenv.Instant `json:"expires"`
 	Status  string         `json:"status"`
 	Index   cmdenv.Count   `json:"index"`
+
+	TokenExpires cmdenv.Instant `json:"token_expires" table:"-"` // ignoring the delegation
+	Reason       string         `json:"reason,omitempty" table:"-"`
 }
 
 func (t agentTokenView) QuietID() string { return t.SHA256 }
@@ -51,12 +55,15 @@ func (t agentTokenView) QuietID() string { return t.SHA256 }
 func agentTokenOf(t *cretov1.Token) agentTokenView {
 	return agentTokenView{
 		SHA256: cmdenv.HashOf(t.GetId()), Agent: cmdenv.IDOf(t.GetAgent()), Link: cmdenv.HashOf(t.GetLinkId()), Account: cmdenv.IDOf(t.GetAccount()), Kinds: t.GetActions(),
-		Expires: cmdenv.InstantNs(t.GetUntilNs()), Status: t.GetStatus(), Index: cmdenv.Count(t.GetCreatedIndex()),
+		// An older server sends no effective expiry.
+		Expires: cmdenv.InstantNs(cmp.Or(t.GetEffectiveUntilNs(), t.GetUntilNs())), TokenExpires: cmdenv.InstantNs(t.GetUntilNs()),
+		Status: t.GetStatus(), Reason: t.GetReason(), Index: cmdenv.Count(t.GetCreatedIndex()),
 	}
 }
 
+// NewTokenCmd returns the "token" command group.
 func NewTokenCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("token", "Tokens of callers without a key, and read tokens", "", newTokenCreateCmd(env), newTokenListCmd(env), newTokenRotateCmd(env), newTokenRevokeCmd(env))
+	return cmdenv.Group("token", "Manage bearer tokens", "", newTokenCreateCmd(env), newTokenListCmd(env), newTokenRotateCmd(env), newTokenRevokeCmd(env))
 }
 
 func newTokenCreateCmd(env *cmdenv.Env) *cobra.Command {
@@ -66,44 +73,52 @@ func newTokenCreateCmd(env *cmdenv.Env) *cobra.Command {
 		ttl                        time.Duration
 	}
 	c := &cobra.Command{
-		Use: "create", Short: "Make a token: for an agent without a key, or to read the log",
-		Long: `Make a token. It is written to a file and shown nowhere; the ledger keeps its SHA-256. Signed by the tenant's authority (--as).
+		Use: "create", Short: "Create an agent token or a read token",
+		Long: `Create a bearer token and write it to a file. The ledger stores only its SHA-256. The tenant's
+authority signs the request (--as).
 
-With --agent, whoever knows it records usage for that agent or service, under one delegation link (--under) and, if named, for one
-account: the node that is asked signs. It reads nothing, and ends after 90 days unless --ttl says otherwise, a year at most.
-Events name an account by its id (kind usage), or a customer or subscription by an external id (kind usage.external).
+With --agent, the token records usage for that agent or service, and the node signs the events.
+An agent also needs a delegation (--under). The token expires after --ttl (at most a year) or
+with its delegation, whichever is first. Events of kind "usage" name an account; events of kind
+"usage.external" name a customer or subscription by external ID. If the identity has the agent
+role, the token can also submit signed events and read that identity's own data. Otherwise it
+cannot read.
 
-Without --agent it lets read the tenant's log, and submit events that somebody else has signed; with --role it lets do only what these
-roles may (creto role show).`,
-		Example: "  creto token create --as acme/authority.key --out gateway-token --agent AGENT --under LINK --account ACCOUNT\n" +
-			"  creto token create --as acme/authority.key --out auditor-token --ttl 720h --role auditor",
+Without --agent, the token reads the tenant's log and submits events signed by others. Limit it
+with --role (see "creto role show"). A strict tenant requires --role.`,
+		Example: "  creto token create --agent shop --account web --out usage-token\n" +
+			"  creto token create --agent bot --under LINK --out bot-token\n" +
+			"  creto token create --role auditor --ttl 720h --out auditor-token",
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file for the token"), "name it with --out FILE")
+				return cmdenv.UsageError(errors.New("--out is required"), "pass --out FILE to store the token")
+			}
+			if o.ttl < 0 {
+				return cmdenv.UsageError(fmt.Errorf("--ttl %s is negative", o.ttl))
 			}
 			if o.agent == "" {
 				if o.under != "" || o.account != "" || len(o.kinds) > 0 {
-					return cmdenv.UsageError(errors.New("--under, --account and --kind are for a token that speaks for somebody"), "name whom with --agent")
+					return cmdenv.UsageError(errors.New("--under, --account and --kind require --agent"), "pass --agent NAME to create an agent token")
 				}
 				return createReadToken(c.Context(), env, o.out, o.held, o.ttl)
 			}
 			if len(o.held) > 0 {
-				return cmdenv.UsageError(errors.New("a token that speaks for an agent has no roles: --role is for read tokens"))
+				return cmdenv.UsageError(errors.New("--role applies only to read tokens and cannot be combined with --agent"))
 			}
 			b := &registry.TokenCreateBody{Actions: o.kinds}
 			var err error
-			if b.Agent, err = cmdenv.ParseID("agent", o.agent); err != nil {
+			if b.Agent, err = env.ResolveIdentity(c.Context(), o.agent); err != nil {
 				return err
 			}
 			if o.account != "" {
-				if b.Account, err = cmdenv.ParseID("account", o.account); err != nil {
+				if b.Account, err = env.ResolveAccount(c.Context(), o.account); err != nil {
 					return err
 				}
 			}
 			if o.under != "" {
 				if b.Link, err = nhi.ParseLinkID(o.under); err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--under %q is not a link id", o.under))
+					return cmdenv.UsageError(fmt.Errorf("--under %q is not a delegation link ID", o.under), "use the ID that `creto delegation create` printed")
 				}
 			}
 			if len(b.Actions) == 0 {
@@ -117,7 +132,7 @@ roles may (creto role show).`,
 				v, err := createAgentToken(ctx, env, w, b, o.out, o.ttl)
 				if _, refused := errors.AsType[*creto.RefusedError](err); refused && b.Link.IsZero() {
 					f := cmdenv.Explain(err)
-					return &cmdenv.Failure{Code: f.Code, Err: err, Hints: append(f.Hints, "an agent acts only under a delegation link: name one that it holds with --under LINK")}
+					return &cmdenv.Failure{Code: f.Code, Err: err, Hints: append(f.Hints, "an agent needs a delegation: pass one that it holds with --under LINK")}
 				}
 				if err != nil {
 					return err
@@ -128,12 +143,12 @@ roles may (creto role show).`,
 	}
 	f := c.Flags()
 	f.StringVar(&o.out, "out", "", "file to write the token to")
-	f.StringVar(&o.agent, "agent", "", "the agent or service that it speaks for")
-	f.StringVar(&o.under, "under", "", "the delegation link that the agent acts under")
-	f.StringVar(&o.account, "account", "", "the only account that it charges (default: each event says which)")
-	f.StringSliceVar(&o.kinds, "kind", nil, "a kind of events that it records; may be repeated (default: usage and usage.external; with --account or --under, usage)")
-	f.StringSliceVar(&o.held, "role", nil, "a role that a read token gives; may be repeated (default: everything that can be read)")
-	f.DurationVar(&o.ttl, "ttl", 0, "how long it is valid (default: 90 days for an agent's, until it is revoked for a read token)")
+	f.StringVar(&o.agent, "agent", "", "agent or service to record usage for (name or ID)")
+	f.StringVar(&o.under, "under", "", "ID of the agent's delegation link")
+	f.StringVar(&o.account, "account", "", "restrict the token to this account (default: each event names its account)")
+	f.StringSliceVar(&o.kinds, "kind", nil, "allowed event kind; repeatable (default: usage and usage.external; with --account or --under, usage)")
+	f.StringSliceVar(&o.held, "role", nil, "role of a read token; repeatable (default: full read access)")
+	f.DurationVar(&o.ttl, "ttl", 0, "lifetime (default: 90 days for an agent token, unlimited for a read token)")
 	return c
 }
 
@@ -146,17 +161,17 @@ func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []st
 	if b.Roles, err = parseRoles(held); err != nil {
 		return err
 	}
-	if ttl > 0 {
-		b.Expires = time.Now().Add(ttl).UnixNano()
-	}
-	body, err := b.Encode()
-	if err != nil {
-		return cmdenv.UsageError(err)
-	}
-	if err := cmdenv.CreateFile(out, []byte(token+"\n")); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write token: %w", err))
-	}
 	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+		if ttl > 0 {
+			b.Expires = tokenClock(ctx, w).Add(ttl).UnixNano()
+		}
+		body, err := b.Encode()
+		if err != nil {
+			return cmdenv.UsageError(err)
+		}
+		if err := cmdenv.CreateFile(out, []byte(token+"\n")); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("write token: %w", err))
+		}
 		r, err := w.Do(ctx, ledger.KindReadTokenAdd, body)
 		if err != nil {
 			return errors.Join(err, os.Remove(out))
@@ -174,7 +189,7 @@ func createAgentToken(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *
 	if err != nil {
 		return tokenView{}, err
 	}
-	b.Token, b.Expires = sha256.Sum256([]byte(text)), time.Now().Add(ttl).UnixNano()
+	b.Token, b.Expires = sha256.Sum256([]byte(text)), tokenClock(ctx, w).Add(ttl).UnixNano()
 	body, err := b.Encode()
 	if err != nil {
 		return tokenView{}, cmdenv.UsageError(err)
@@ -184,15 +199,44 @@ func createAgentToken(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *
 	}
 	r, err := w.Do(ctx, registry.KindTokenCreate, body)
 	if err != nil {
-		return tokenView{}, dropRefused(err, out, "whether the token counts is not known, and its file stays: see `creto token list`")
+		return tokenView{}, dropRefused(err, out, "the token may have been created, so its file was kept; check `creto token list`")
 	}
-	return tokenView{File: out, SHA256: cmdenv.HexOf(b.Token[:]), Expires: cmdenv.InstantNs(b.Expires), Index: cmdenv.Count(r.Index)}, nil
+	return tokenView{File: out, SHA256: cmdenv.HexOf(b.Token[:]), Expires: effectiveExpiry(ctx, env, w, b), Index: cmdenv.Count(r.Index)}, nil
+}
+
+// effectiveExpiry returns when a new token stops working, and warns if its delegation ends first.
+func effectiveExpiry(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *registry.TokenCreateBody) cmdenv.Instant {
+	until, tenant := b.Expires, w.Tenant()
+	if b.Link.IsZero() {
+		return cmdenv.InstantNs(until)
+	}
+	chain, err := cretov1.NewIdentityServiceClient(w.Client).GetChain(ctx, &cretov1.GetChainRequest{Tenant: tenant[:], LinkId: b.Link[:]})
+	if err != nil { // the token exists, so the command has succeeded
+		env.Infof("warning: cannot read the delegation, which may expire before the token; check `creto token list`")
+	}
+	for _, link := range chain.GetLinks() {
+		until = min(until, time.UnixMilli(link.GetExpiresMs()).UnixNano())
+	}
+	if until < b.Expires {
+		env.Infof("warning: the token expires with its delegation at %s; for a longer lifetime, use `creto delegation create --ttl`", cmdenv.InstantNs(until))
+	}
+	return cmdenv.InstantNs(until)
+}
+
+// tokenClock returns the time from which a lifetime counts. A test ledger's clock can be far ahead
+// of the local one, which is the fallback for a caller that cannot read the tenant.
+func tokenClock(ctx context.Context, w *cmdenv.Actor) time.Time {
+	tenant := w.Tenant()
+	r, _ := cretov1.NewIdentityServiceClient(w.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
+	return time.Unix(0, max(r.GetRead().GetTimeNs(), time.Now().UnixNano()))
 }
 
 func newTokenListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "list", Short: "List the tokens that speak for agents and services", Args: cmdenv.NoArgs,
+		Use: "list", Short: "List agent and service tokens", Args: cmdenv.NoArgs,
+		Long: `List agent and service tokens. The expiry and status account for the token's delegation and
+identity. With -o json, "token_expires" is the token's own expiry and "reason" explains an early end.`,
 		Example: "  creto token list\n  creto token list -o jsonl",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -207,7 +251,7 @@ func newTokenListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of tokens (default: all)")
 	return c
 }
 
@@ -215,14 +259,15 @@ func newTokenRotateCmd(env *cmdenv.Env) *cobra.Command {
 	var out string
 	var overlap, ttl time.Duration
 	c := &cobra.Command{
-		Use: "rotate FILE|SHA256", Short: "Make a token that takes another one's place",
-		Long: `Make a token that allows what another one does, and let that one end after an overlap: what it records in the meantime, and what is
-sent again under the new one, is counted once. Signed by the tenant's authority (--as).`,
+		Use: "rotate FILE|SHA256", Short: "Replace an agent token",
+		Long: `Create a token with the same permissions and delegation, and revoke the old one after --overlap.
+An event sent with both tokens counts once. Rotation does not extend the delegation. The tenant's
+authority signs the request (--as).`,
 		Example: "  creto token rotate gateway-token --as acme/authority.key --out gateway-token-2 --overlap 24h",
 		Args:    cmdenv.ExactArgs("FILE|SHA256"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file for the new token"), "name it with --out FILE")
+				return cmdenv.UsageError(errors.New("--out is required"), "pass --out FILE to store the new token")
 			}
 			digest, _, err := tokenNamed(args[0])
 			if err != nil {
@@ -240,7 +285,7 @@ sent again under the new one, is counted once. Signed by the tenant's authority 
 				if err != nil {
 					return err
 				}
-				until := time.Now().Add(overlap).UnixNano()
+				until := tokenClock(ctx, w).Add(overlap).UnixNano()
 				if overlap > 0 && until >= old.GetUntilNs() {
 					return env.PrintObject(v) // it ends by itself before that
 				}
@@ -249,15 +294,15 @@ sent again under the new one, is counted once. Signed by the tenant's authority 
 					return cmdenv.UsageError(err)
 				}
 				if _, err := w.Do(ctx, registry.KindTokenRevoke, body); err != nil {
-					return fmt.Errorf("the new token is in %s, but the old one did not end: %w", out, err)
+					return fmt.Errorf("the new token is in %s, but revoking the old one failed: %w", out, err)
 				}
 				return env.PrintObject(v)
 			})
 		},
 	}
 	c.Flags().StringVar(&out, "out", "", "file to write the new token to")
-	c.Flags().DurationVar(&overlap, "overlap", 0, "how long the old one still counts")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "how long the new one is valid (default: 90 days)")
+	c.Flags().DurationVar(&overlap, "overlap", 0, "how long the old token stays valid")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new token (default: 90 days)")
 	return c
 }
 
@@ -274,12 +319,12 @@ func findToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest) (*cretov
 				continue
 			}
 			if t.GetStatus() != "live" {
-				return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{"make a new one with `creto token create --agent`"}}
+				return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{cmp.Or(t.GetReason(), "create a new one with `creto token create --agent NAME`")}}
 			}
 			return t, nil
 		}
 		if cursor = r.GetNextCursor(); cursor == "" {
-			return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("no such token speaks for anybody"), Hints: []string{"`creto token list` shows those that do; a read token is made anew with `creto token create`"}}
+			return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("agent token not found"), Hints: []string{"see `creto token list`; to replace a read token, use `creto token create` and `creto token revoke`"}}
 		}
 	}
 }
