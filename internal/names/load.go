@@ -46,12 +46,8 @@ func Load(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 	g.SetLimit(parallelReads)
 	for i := range entries {
 		e := &entries[i]
-		g.Go(func() error {
-			p, err := Fetch(ctx, conn, tenant[:], e.index, e.ID[:])
-			if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
-				return nil // the event was pruned, and its name with it
-			}
-			e.Name = p.Name
+		g.Go(func() (err error) {
+			e.Name, err = FetchName(ctx, conn, tenant, e.index, e.ID)
 			return err
 		})
 	}
@@ -59,6 +55,15 @@ func Load(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 		return nil, err
 	}
 	return newDirectory(kind, tenant, entries), nil
+}
+
+// FetchName returns the name that the event at index gave to id, or "" if it was erased or pruned.
+func FetchName(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, index uint64, id nhi.ID) (string, error) {
+	p, err := Fetch(ctx, conn, tenant[:], index, id[:])
+	if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
+		return "", nil
+	}
+	return p.Name, err
 }
 
 func listPage(ctx context.Context, conn grpc.ClientConnInterface, tenant []byte, kind Kind, cursor string) (page []Entry, next string, err error) {
@@ -74,7 +79,7 @@ func listPage(ctx context.Context, conn grpc.ClientConnInterface, tenant []byte,
 		r, err := cretov1.NewIdentityServiceClient(conn).ListIdentities(ctx,
 			&cretov1.ListIdentitiesRequest{Tenant: tenant, PageSize: pageSize, Cursor: cursor})
 		for _, i := range r.GetIdentities() {
-			page = append(page, Entry{ID: toID(i.GetId()), Type: i.GetType(), Revoked: i.GetStatus() == "revoked", index: i.GetRegisteredIndex()})
+			page = append(page, Entry{ID: toID(i.GetId()), Type: i.GetType(), Status: i.GetStatus(), index: i.GetRegisteredIndex()})
 		}
 		return page, r.GetNextCursor(), err
 	case Customer:

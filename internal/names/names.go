@@ -6,11 +6,14 @@
 package names
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Kind is a type of named object.
@@ -25,15 +28,18 @@ const (
 
 // Entry is one account, identity or customer.
 type Entry struct {
-	ID      nhi.ID
-	Name    string // empty if there is none or it was erased
-	Type    string // account or identity type
-	Parent  nhi.ID // accounts only
-	Path    string // accounts only: "/" for the root, "/team/bot" below it
-	Revoked bool   // identities only
+	ID     nhi.ID
+	Name   string // empty if there is none or it was erased
+	Type   string // account or identity type
+	Parent nhi.ID // accounts only
+	Path   string // accounts only: "/" for the root, "/team/bot" below it
+	Status string // identities only
 
 	index uint64 // the event whose addendum holds the name
 }
+
+// Revoked reports whether the entry is a revoked identity.
+func (e Entry) Revoked() bool { return e.Status == registry.Revoked.String() }
 
 // String describes the entry in a list of candidates.
 func (e Entry) String() string {
@@ -118,15 +124,25 @@ func (d *Directory) Get(id nhi.ID) (Entry, bool) {
 	return e, ok
 }
 
+// Entries returns all entries by name, then in order of creation.
+func (d *Directory) Entries() []Entry {
+	return slices.SortedFunc(maps.Values(d.byID), func(a, b Entry) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.index, b.index))
+	})
+}
+
 // Matches returns the entries that a name or path refers to. Revoked identities match only if no
 // other identity does, so that a name can be reused.
 func (d *Directory) Matches(name string) []Entry {
 	all := d.byName[name]
-	if active := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool { return e.Revoked }); len(active) > 0 {
+	if active := slices.DeleteFunc(slices.Clone(all), Entry.Revoked); len(active) > 0 {
 		return active
 	}
 	return all
 }
+
+// AllMatches is like Matches but always includes revoked identities.
+func (d *Directory) AllMatches(name string) []Entry { return d.byName[name] }
 
 // Resolve returns the ID for a name or path, or a *NotFoundError or *AmbiguousError. Text that
 // has the form of an ID is always taken as an ID.

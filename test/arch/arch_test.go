@@ -83,7 +83,8 @@ func TestCheckFinds(t *testing.T) {
 			"cmd/creto/a.go": imports("main", "github.com/hashicorp/raft"),
 		}, []string{"cmd/creto/a.go: room cmd must not import github.com/hashicorp/raft: it stays in consensus"}},
 		{"command groups import each other", map[string]string{
-			cliRoot + "/meter/a.go": imports("meter", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
+			cliRoot + "/meter/doc.go": "// Package meter is a command group.\npackage meter\n",
+			cliRoot + "/meter/a.go":   imports("meter", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
 		}, []string{cliRoot + "/meter/a.go: must not import " + cliRoot + "/billing: imports run from main to cli, a command group and cmdenv"}},
 		{"a domain imports the application layer", map[string]string{
 			"meter/a.go": imports("meter", own+"internal/invoicing"),

@@ -36,6 +36,11 @@ type ReadyFile struct {
 	Metrics      []string `json:"metrics"`       // URL prefixes
 	Sockets      []string `json:"admin_sockets"`
 	Test         bool     `json:"test"`
+
+	// Set by "creto dev".
+	KeyDir      string `json:"key_dir,omitempty"`      // holds the keys of named agents and humans
+	OwnerKey    string `json:"owner_key,omitempty"`    // key file of the human who owns new agents
+	ApproverKey string `json:"approver_key,omitempty"` // key file of a second human
 }
 
 // WriteReady writes the file whole or not at all, readable by its owner only: it holds a token.

@@ -81,7 +81,7 @@ FILE about a node's (node.yaml). Environment and flags are taken into account.`
 }
 
 // EnvNames are the variables that `creto env` prints, in order.
-var EnvNames = []string{"addr", "ca", "cert", "key", "token", "tenant", "trust", "authority", "admin"}
+var EnvNames = []string{"addr", "ca", "cert", "key", "token", "tenant", "trust", "authority", "admin", "owner", "key_dir"}
 
 // envView is what `creto env` prints, for programs: variables with their values.
 type envView map[string]string

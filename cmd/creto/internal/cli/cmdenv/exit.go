@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger/verify"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -243,6 +244,8 @@ func Explain(err error) *Failure {
 		return f
 	}
 	switch {
+	case errors.Is(err, agents.ErrNoProfile):
+		hint("run `creto agent create NAME`, or set CRETO_KEY_DIR to the directory that has the agent's files")
 	case errors.Is(err, names.ErrUnsigned):
 		f.Code = ExitSignature
 	case errors.Is(err, context.Canceled):

@@ -54,6 +54,13 @@ func (env *Env) directory(ctx context.Context, kind names.Kind, limit int, retry
 	return env.names.loaded[kind], err
 }
 
+// ForgetNames discards the names read so far. Call it after creating a named object.
+func (env *Env) ForgetNames() {
+	env.names.mu.Lock()
+	defer env.names.mu.Unlock()
+	clear(env.names.loaded)
+}
+
 // ResolveAccount returns the account that an ID, name or path refers to.
 func (env *Env) ResolveAccount(ctx context.Context, text string) (nhi.ID, error) {
 	return env.resolve(ctx, names.Account, text)

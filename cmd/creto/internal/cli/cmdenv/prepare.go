@@ -1,9 +1,15 @@
 package cmdenv
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/internal/agents"
 )
 
 // Prepare resolves the settings, and the names in them, before a command runs.
@@ -13,13 +19,83 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 	if err := s.Resolve(c, env.Getenv); err != nil {
 		return err
 	}
-	if c.Annotations[LocalOnly] != "" || c.Annotations[ShowsBad] != "" {
+	s.as = env.keyFile(s.as)
+	if f := lookup(c, "agent"); f != nil && f.Changed {
+		if err := env.useAgent(f.Value.String()); err != nil {
+			return err
+		}
+	}
+	if c.Annotations[ShowsBad] != "" || c.Annotations[LocalOnly] != "" && s.From["account"] != "--account" {
 		return nil
 	}
 	env.enableLabels(c.Context())
 	if account := s.Values["account"]; account != "" {
 		if s.Account, err = env.ResolveAccount(c.Context(), account); err != nil {
 			return fmt.Errorf("%s: %w", s.From["account"], err)
+		}
+	}
+	return nil
+}
+
+// KeyStore returns the current tenant's key directory.
+func (env *Env) KeyStore() (agents.Store, error) {
+	tenant, err := env.Tenant()
+	if err != nil {
+		return agents.Store{}, err
+	}
+	root := env.Settings.keyDir
+	if root == "" {
+		config, err := os.UserConfigDir()
+		if err != nil {
+			return agents.Store{}, LocalError(fmt.Errorf("find the key directory: %w", err), "set CRETO_KEY_DIR")
+		}
+		root = filepath.Join(config, "creto", "keys")
+	}
+	return agents.NewStore(root, tenant), nil
+}
+
+// OwnerKeyFile returns the key file of the human who delegates to new agents, or "".
+func (env *Env) OwnerKeyFile() string {
+	return cmp.Or(env.Settings.as, env.keyFile(env.Settings.owner))
+}
+
+// keyFile returns the stored key of that name, unless text is the path of a file.
+func (env *Env) keyFile(text string) string {
+	if info, err := os.Stat(text); err == nil && !info.IsDir() || agents.CheckName(text) != nil {
+		return text
+	}
+	if store, err := env.KeyStore(); err == nil {
+		if _, err := os.Stat(store.KeyFile(text)); err == nil {
+			return store.KeyFile(text)
+		}
+	}
+	return text
+}
+
+// useAgent applies --agent. It overrides the environment, but not --link or --account.
+func (env *Env) useAgent(name string) error {
+	s := &env.Settings
+	if s.From["as"] == "--as" {
+		return UsageError(errors.New("--agent and --as both select the signer; use one of them"))
+	}
+	store, err := env.KeyStore()
+	if err != nil {
+		return err
+	}
+	p, err := store.Load(name)
+	if err != nil {
+		return err
+	}
+	values := map[string]string{"as": store.KeyFile(p.Name), "link": p.Link.String(), "account": p.Account.String()}
+	if s.token == "" && s.tokenFile == "" && s.Cert == "" {
+		values["token_file"] = store.TokenFile(p.Name)
+	}
+	for _, t := range SettingTable {
+		if value, ok := values[t.Name]; ok && s.From[t.Name] != "--"+t.flag() {
+			if err := t.set(s, value); err != nil {
+				return err
+			}
+			s.From[t.Name], s.Values[t.Name] = "--agent", value
 		}
 	}
 	return nil

@@ -33,6 +33,8 @@ type Settings struct {
 	as             string
 	Authority      string
 	admin          string
+	owner          string
+	keyDir         string
 	Link           nhi.LinkID
 	Account        nhi.ID
 	passphraseFile string
@@ -86,6 +88,8 @@ var SettingTable = []Setting{
 	{Name: "as", Env: "CRETO_AS", usage: "key file of the identity that signs, whatever the command", set: func(s *Settings, v string) error { s.as = v; return nil }},
 	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, usage: "key file of the tenant's authority, which signs its commands unless as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
 	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, usage: "key file of an admin, who signs an admin's commands unless as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
+	{Name: "owner", Env: "CRETO_OWNER", noFlag: true, usage: "key file or name of the human who owns new agents, unless --as is set", set: func(s *Settings, v string) error { s.owner = v; return nil }},
+	{Name: "key_dir", Env: "CRETO_KEY_DIR", noFlag: true, usage: "directory for the credentials of named agents and humans (default creto/keys in the user's configuration directory)", set: func(s *Settings, v string) error { s.keyDir = v; return nil }},
 	{Name: "link", Env: "CRETO_LINK", usage: "delegation chain to act under, by its last link's id", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
 	{Name: "account", Env: "CRETO_ACCOUNT", usage: "account to charge: name, path or id", set: func(s *Settings, v string) error {
 		s.Account, _ = nhi.ParseID(v) // Prepare resolves a name
@@ -127,6 +131,7 @@ func (s *Settings) Flags(root *cobra.Command) {
 		f.StringP(t.flag(), t.short, "", t.usage+" ["+t.Env+"]"+defaultOf(t))
 	}
 	OneOf(root, "output", formats...)
+	f.String("agent", "", "act as this agent: use its key, delegation and account")
 	f.BoolVarP(&s.Quiet, "quiet", "q", false, "print ids only")
 	f.StringVar(&s.ConfigFile, "config", "", "configuration file [CRETO_CONFIG] (default creto/config.yaml in the user's configuration folder)")
 	f.StringVar(&s.ReadyFile, "ready", "", "ready file of a development cluster, which has addresses, token and certificates [CRETO_READY]")
@@ -295,6 +300,7 @@ func ReadySettings(r *node.ReadyFile) map[string]string {
 	m := map[string]string{
 		"addr": strings.Join(r.GRPC, ","), "ca": r.CA, "cert": r.AdminCert, "key": r.AdminKey, "token": r.ReadToken,
 		"tenant": r.Tenant, "trust": r.Trust, "authority": r.AuthorityKey, "admin": r.AdminSigner,
+		"owner": r.OwnerKey, "key_dir": r.KeyDir,
 	}
 	for k, v := range m {
 		if v == "" {

@@ -72,7 +72,7 @@ func (env *Env) Signer(ctx context.Context, by Role) (keyfile.Key, *nhi.PrivateK
 // hintOfSigner says whom CRETO_AS kept from signing, where the usual signer of a command might have had the authority.
 func (s *Settings) hintOfSigner(by Role, err error) string {
 	usual := map[Role]string{ByAuthority: s.Authority, ByAdmin: s.admin}[by]
-	if _, refused := errors.AsType[*creto.RefusedError](err); !refused || usual == "" || usual == s.as || s.as == "" || s.From["as"] == "--as" {
+	if _, refused := errors.AsType[*creto.RefusedError](err); !refused || usual == "" || usual == s.as || s.as == "" || strings.HasPrefix(s.From["as"], "--") {
 		return ""
 	}
 	return fmt.Sprintf("signed with %s, as %s says; --as %s signs as whoever usually does this", s.as, s.From["as"], ShellQuote(usual))

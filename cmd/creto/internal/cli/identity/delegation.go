@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,8 +21,8 @@ import (
 type delegationCreated struct {
 	Link    string         `json:"link_id"`
 	Depth   cmdenv.Count   `json:"depth"`
-	Issuer  string         `json:"issuer"`
-	Subject string         `json:"subject"`
+	Issuer  string         `json:"issuer" table:"identity"`
+	Subject string         `json:"subject" table:"identity"`
 	Expires cmdenv.Instant `json:"expires"`
 	Index   cmdenv.Count   `json:"index"`
 }
@@ -89,11 +88,11 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	if o.to == "" {
 		return cmdenv.UsageError(errors.New("nobody to delegate to"), "name an identity with --to ID")
 	}
-	to, err := cmdenv.ParseID("--to", o.to)
+	to, err := env.ResolveIdentity(c.Context(), o.to)
 	if err != nil {
 		return err
 	}
-	scopes, err := parseScopes(o.scopes)
+	scopes, err := env.ResolveScopes(c.Context(), o.scopes)
 	if err != nil {
 		return err
 	}
@@ -252,34 +251,6 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 		Link: id.String(), Depth: cmdenv.Count(l.Depth), Issuer: l.Issuer.String(), Subject: l.Subject.String(), Expires: cmdenv.InstantNs(l.Expires * 1e6),
 		Index: cmdenv.Count(r.Index),
 	})
-}
-
-// parseScopes parses ACTION[,ACTION…]:RESOURCE[:METER=MAX…].
-func parseScopes(texts []string) ([]registry.Scope, error) {
-	var out []registry.Scope
-	for _, t := range texts {
-		actions, rest, ok := strings.Cut(t, ":")
-		if !ok || actions == "" || rest == "" {
-			return nil, cmdenv.UsageError(fmt.Errorf("--scope %q is not ACTION[,ACTION…]:RESOURCE[:METER=MAX…]", t))
-		}
-		s := registry.Scope{Actions: strings.Split(actions, ","), Caps: make(map[string]uint64)}
-		parts := strings.Split(rest, ":")
-		end := len(parts)
-		for end > 1 && strings.Contains(parts[end-1], "=") {
-			end--
-		}
-		s.Resource = strings.Join(parts[:end], ":")
-		caps, err := cmdenv.ParseQuantities(parts[end:])
-		if err != nil {
-			return nil, err
-		}
-		for _, q := range caps {
-			s.Caps[q.Meter] = q.N
-		}
-		slices.Sort(s.Actions)
-		out = append(out, s)
-	}
-	return out, nil
 }
 
 // parseBudgets parses METER:LIMIT:WINDOW.

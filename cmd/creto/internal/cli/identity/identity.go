@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -98,7 +99,9 @@ creto event get INDEX --addenda, INDEX being the leaf that this prints, until cr
 				return err
 			}
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file for the key"), "name it with --out FILE")
+				if o.out, err = storedKeyFile(env, o.name); err != nil {
+					return err
+				}
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(_ context.Context, w *cmdenv.Actor) error {
 				id, err := cmdenv.NewID()
@@ -128,6 +131,18 @@ creto event get INDEX --addenda, INDEX being the leaf that this prints, until cr
 	f.StringVar(&o.out, "out", "", "file to write the key to")
 	f.BoolVar(&o.plain, "plain", false, "leave the key without a passphrase")
 	return c
+}
+
+// storedKeyFile returns the path in the key directory at which --as NAME finds a key.
+func storedKeyFile(env *cmdenv.Env, name string) (string, error) {
+	if agents.CheckName(name) != nil {
+		return "", cmdenv.UsageError(errors.New("no file for the key"), "pass --out FILE, or a --name of letters, digits, '.', '_' and '-' to use the key directory")
+	}
+	store, err := env.KeyStore()
+	if err != nil {
+		return "", err
+	}
+	return store.KeyFile(name), os.MkdirAll(store.Dir, 0o700)
 }
 
 // dropRefused removes the file of a new key that was refused: the command can then be repeated under the same name. After any
@@ -213,7 +228,7 @@ Signed by the identity's current key, or by the tenant's authority (--as). An ag
 		Example: "  creto identity rotate ID --as ada.key --out ada-2.key --overlap 1h",
 		Args:    cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("identity", args[0])
+			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -276,7 +291,7 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 		Example: "  creto identity " + verb + " ID --as acme/authority.key --reason left",
 		Args:    cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("identity", args[0])
+			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -320,7 +335,7 @@ func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto identity show ID\n  creto identity show ID --as-of 120 -o json",
 		Args:    cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("identity", args[0])
+			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -376,12 +391,12 @@ func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
 type linkView struct {
 	ID         string         `json:"link_id"`
 	Depth      uint32         `json:"depth"`
-	Issuer     string         `json:"issuer"`
-	Subject    string         `json:"subject"`
+	Issuer     string         `json:"issuer" table:"identity"`
+	Subject    string         `json:"subject" table:"identity"`
 	Parent     string         `json:"parent,omitempty" table:"-"`
 	NotBefore  cmdenv.Instant `json:"not_before"`
 	Expires    cmdenv.Instant `json:"expires"`
-	Scopes     []string       `json:"scopes"`
+	Scopes     []string       `json:"scopes" table:"account"`
 	Budgets    []string       `json:"budgets,omitempty"`
 	Oversight  []string       `json:"oversight,omitempty"`
 	Redelegate bool           `json:"redelegate"`

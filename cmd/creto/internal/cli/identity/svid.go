@@ -43,7 +43,7 @@ asked what the identity is.`,
   creto event list --cert ada-svid/cert.pem --key ada-svid/key.pem --ca ada-svid/bundle.pem`,
 		Args: cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("identity", args[0])
+			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
 				return err
 			}

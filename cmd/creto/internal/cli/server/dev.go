@@ -26,12 +26,12 @@ func NewDevCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
-		Long: `Run a cluster of three nodes in this process, on loopback, with a tenant "demo", and print where everything is and what to
-try. It is ready in about a second.
+		Long: `Run a three-node cluster in this process, on loopback, with one tenant and two humans:
+dev-owner and dev-approver.
 
-For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev clock), and keys have no
-passphrase. Without --dir everything is deleted at the end. --ready FILE is written once writes work; creto env reads it.
-An interrupt, or SIGTERM, ends the cluster in order.`,
+For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
+clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
+written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C or SIGTERM.`,
 		Example: `  creto dev
   creto dev --dir ./data --port 0 --ready dev.json
   eval "$(creto env --ready dev.json)"`,
@@ -41,16 +41,16 @@ An interrupt, or SIGTERM, ends the cluster in order.`,
 			return dev(c.Context(), env, o.dir, o.port, o.logLevel)
 		},
 	}
-	c.Flags().StringVar(&o.dir, "dir", "", "directory to keep (default: a temporary one)")
-	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first of the ports; 0 takes free ones")
-	c.Flags().StringVar(&o.logLevel, "log-level", "", "also log, at debug, info, warn or error, to stderr")
+	c.Flags().StringVar(&o.dir, "dir", "", "persistent data directory (default: a temporary one)")
+	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first port to listen on; 0 picks free ports")
+	c.Flags().StringVar(&o.logLevel, "log-level", "", "log to stderr at this level: debug, info, warn or error")
 	c.AddCommand(newDevClockCmd(env))
 	return c
 }
 
 func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel string) error {
 	if port < 0 || port > 65535-30 {
-		return cmdenv.UsageError(fmt.Errorf("--port %d is no port with 30 others above it", port))
+		return cmdenv.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
 	}
 	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
 	if logLevel != "" {
@@ -68,13 +68,17 @@ func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel st
 		return cmdenv.LocalError(err)
 	}
 	if r, err := node.ReadReady(env.Settings.ReadyFile); err == nil && running(r.PID) {
-		env.Infof("%s was the ready file of a cluster that runs as process %d; it names this one now", env.Settings.ReadyFile, r.PID)
+		env.Infof("warning: overwriting %s, the ready file of a cluster running as process %d", env.Settings.ReadyFile, r.PID)
 	}
 	stopped := make(chan error, 1)
 	err = func() error {
 		r, err := d.Ready()
 		if err != nil {
 			return err
+		}
+		// A kept cluster must start even if its read token was revoked or its tenant erased.
+		if err := addDevHumans(ctx, d, r); err != nil {
+			env.Infof("warning: %v", err)
 		}
 		ready := env.Settings.ReadyFile
 		if ready == "" {
@@ -132,7 +136,7 @@ func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took t
 	}
 	data := r.DataDir
 	if !kept {
-		data += "  (deleted at the end; --dir keeps it)"
+		data += "  (deleted on exit; --dir keeps it)"
 	}
 	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
 For development only: the clock can be moved, keys have no passphrase.
@@ -140,6 +144,7 @@ For development only: the clock can be moved, keys have no passphrase.
   grpc       %s
   http       %s/v1
   tenant     %s  (demo)
+  humans     `+devOwner+`, `+devApprover+`
   tiles      %s
              %s
   metrics    %s/metrics
@@ -151,15 +156,16 @@ For development only: the clock can be moved, keys have no passphrase.
 Try, in another shell:
 
   eval "$(creto env --ready %s)"
-  creto cluster status
-  creto identity create --type human --out %s --plain
+  creto agent create bot --quota tokens=1000/day
+  creto usage add tokens=900 --agent bot
+  creto usage add tokens=200 --agent bot   # refused
   creto event list
   creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
   creto load --ready %s --events 2000
 
-Ctrl-C ends it.
+Press Ctrl-C to stop.
 `, took.Seconds(), strings.Join(r.GRPC, " "), r.API, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
-		data, ready, cmdenv.ShellQuote(ready), cmdenv.ShellQuote(filepath.Join(r.DataDir, "ada.key")), cmdenv.ShellQuote(ready))
+		data, ready, cmdenv.ShellQuote(ready), cmdenv.ShellQuote(ready))
 	return err
 }
 

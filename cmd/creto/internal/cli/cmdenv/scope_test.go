@@ -1,10 +1,8 @@
-package identity
+package cmdenv
 
 import (
 	"slices"
 	"testing"
-
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 )
 
 func TestParseScopes(t *testing.T) {
@@ -17,7 +15,7 @@ func TestParseScopes(t *testing.T) {
 	if err != nil || s[0].Resource != "account:abc" || !slices.Equal(s[0].Actions, []string{"quota.*", "usage"}) || s[0].Caps["tokens"] != 5 || s[0].Caps["calls"] != 2 {
 		t.Errorf("scope: got %+v, %v", s, err)
 	}
-	if _, err := cmdenv.ParseQuantities([]string{"a=1", "a=2"}); err == nil {
+	if _, err := ParseQuantities([]string{"a=1", "a=2"}); err == nil {
 		t.Error("a meter that comes twice: want an error")
 	}
 }

@@ -1,0 +1,115 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// delegationOptions are the flags that create and renew share.
+type delegationOptions struct {
+	authority string
+	scopes    []string
+	ttl       time.Duration
+}
+
+func (o *delegationOptions) addFlags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&o.authority, "authority", "", "key file of the tenant's authority [CRETO_AUTHORITY]")
+	f.StringArrayVar(&o.scopes, "scope", nil, "allowed `ACTION[,ACTION…][:RESOURCE]`, by default on the agent's account; repeatable")
+	f.DurationVar(&o.ttl, "ttl", agents.DefaultTTL, "lifetime of a new delegation and token")
+}
+
+type issueFunc func(context.Context, *agents.Manager, agents.Delegation) (*agents.Profile, error)
+
+// issue reads the keys, runs fn and prints the agent with its token.
+func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParent bool, fn issueFunc) error {
+	store, err := env.KeyStore()
+	if err != nil {
+		return err
+	}
+	delegation, err := o.delegation(ctx, env, hasParent)
+	if err != nil {
+		return err
+	}
+	path := cmp.Or(o.authority, env.Settings.Authority)
+	if path == "" {
+		return cmdenv.UsageError(errors.New("the tenant's authority key is required"), "pass --authority KEYFILE or set CRETO_AUTHORITY")
+	}
+	authority, err := readSigner(ctx, env, path, "authority")
+	if err != nil {
+		return err
+	}
+	return withManager(ctx, env, func(ctx context.Context, m *agents.Manager) error {
+		m.Store, m.Authority = store, authority
+		p, err := fn(ctx, m, delegation)
+		if err != nil {
+			return withHint(err)
+		}
+		env.ForgetNames()
+		view, err := describe(ctx, env, m, p.ID)
+		if err != nil {
+			return err
+		}
+		if view.Token, err = store.Token(p.Name); err != nil {
+			return err
+		}
+		return env.PrintObject(view)
+	})
+}
+
+func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, hasParent bool) (d agents.Delegation, err error) {
+	d.TTL = o.ttl
+	for _, text := range o.scopes {
+		scopes := []registry.Scope{{Actions: strings.Split(text, ",")}}
+		if strings.Contains(text, ":") {
+			if scopes, err = env.ResolveScopes(ctx, []string{text}); err != nil {
+				return d, err
+			}
+		}
+		d.Scopes = append(d.Scopes, scopes...)
+	}
+	if strings.HasPrefix(env.Settings.From["as"], "--") && hasParent {
+		return d, cmdenv.UsageError(fmt.Errorf("%s does not apply to a sub-agent: its parent delegates to it", env.Settings.From["as"]))
+	}
+	if path := env.OwnerKeyFile(); path != "" && !hasParent {
+		d.Owner, err = readSigner(ctx, env, path, "human", "service")
+	}
+	return d, err
+}
+
+// readSigner reads a key of the current tenant that has one of the given types.
+func readSigner(ctx context.Context, env *cmdenv.Env, path string, types ...string) (agents.Signer, error) {
+	file, key, err := env.ReadKey(ctx, path)
+	switch {
+	case err != nil:
+	case !slices.Contains(types, file.Role):
+		err = cmdenv.UsageError(fmt.Errorf("key %s has type %s; expected %s", path, file.Role, strings.Join(types, " or ")))
+	case !file.Tenant.IsZero() && file.Tenant != env.Settings.Tenant:
+		err = cmdenv.UsageError(fmt.Errorf("key %s belongs to tenant %s, not to %s", path, file.Tenant, env.Settings.Tenant))
+	}
+	return agents.Signer{ID: file.ID, Key: key}, err
+}
+
+func withHint(err error) error {
+	if e, ok := errors.AsType[*agents.RenewError](err); ok {
+		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`")
+	}
+	switch {
+	case errors.Is(err, agents.ErrNoOwner):
+		return cmdenv.UsageError(err, "pass --as HUMAN; `creto identity create --type human --name NAME` creates one")
+	case errors.Is(err, agents.ErrOtherOwner):
+		return cmdenv.LocalError(err, "pass the current or the new owner with --as")
+	}
+	return err
+}

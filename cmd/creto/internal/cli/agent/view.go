@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+type agentRow struct {
+	Name    string         `json:"name"`
+	ID      string         `json:"id"`
+	Status  string         `json:"status"`
+	Owner   string         `json:"owner" table:"identity"`
+	Parent  string         `json:"parent,omitempty" table:"identity"`
+	Account string         `json:"account" table:"account"`
+	Expires cmdenv.Instant `json:"expires"`
+}
+
+func (r agentRow) QuietID() string { return r.ID }
+
+type agentView struct {
+	agentRow
+	Link      string      `json:"link_id"`
+	Scopes    []string    `json:"scopes" table:"account"`
+	Quotas    []quotaView `json:"quotas"`
+	KeyFile   string      `json:"key_file,omitempty"`
+	TokenFile string      `json:"token_file,omitempty"`
+	Token     string      `json:"token,omitempty" table:"-"`
+}
+
+type quotaView struct {
+	Meter     string       `json:"meter"`
+	Period    string       `json:"period"`
+	Limit     cmdenv.Count `json:"limit"`
+	Remaining cmdenv.Count `json:"remaining"`
+}
+
+func (q quotaView) String() string {
+	return fmt.Sprintf("%s=%d/%s (%d remaining)", q.Meter, q.Limit, q.Period, q.Remaining)
+}
+
+func rowOf(info agents.Info) agentRow {
+	row := agentRow{Name: info.Name, ID: info.ID.String(), Status: info.Status, Account: cmdenv.IDOf(info.Account[:])}
+	for depth, link := range info.Chain {
+		if depth == 0 {
+			row.Owner = cmdenv.IDOf(link.GetIssuer())
+		} else {
+			row.Parent = cmdenv.IDOf(link.GetIssuer())
+		}
+		row.Expires = cmdenv.InstantNs(link.GetExpiresMs() * 1e6)
+	}
+	return row
+}
+
+func describe(ctx context.Context, env *cmdenv.Env, m *agents.Manager, id nhi.ID) (agentView, error) {
+	info, err := m.Get(ctx, id)
+	if err != nil {
+		return agentView{}, err
+	}
+	view := agentView{agentRow: rowOf(info), Scopes: []string{}, Quotas: []quotaView{}}
+	if n := len(info.Chain); n > 0 {
+		link, err := registry.DecodeLink(info.Chain[n-1].GetBody())
+		if err != nil {
+			return view, fmt.Errorf("read delegation: %w", err)
+		}
+		view.Link, view.Scopes = cmdenv.HashOf(info.Chain[n-1].GetLinkId()), cmdenv.Map(link.Scopes, cmdenv.FormatScope)
+	}
+	if !info.Account.IsZero() {
+		counters, err := m.Quotas(ctx, info.Account)
+		if err != nil {
+			return view, err
+		}
+		for _, c := range counters {
+			view.Quotas = append(view.Quotas, quotaView{c.GetMeter(), c.GetPeriod(), cmdenv.Count(c.GetLimit()), cmdenv.Count(c.GetRemaining())})
+		}
+	}
+	if store, err := env.KeyStore(); err == nil {
+		if p, err := store.Load(id.String()); err == nil {
+			view.KeyFile, view.TokenFile = store.KeyFile(p.Name), store.TokenFile(p.Name)
+		}
+	}
+	return view, nil
+}

@@ -1,0 +1,119 @@
+// Package agents creates and renews agents. An agent is an identity with a key, an account, a
+// delegation and an API token; the ledger has no record that groups them.
+//
+// Creation takes several events. The IDs are saved in a [Store] before the first event, and each
+// step checks the ledger before it writes, so repeating an interrupted call finishes it. The
+// delegation comes after the quotas, so an agent can never act without them.
+package agents
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Signer is an identity and its private key.
+type Signer struct {
+	ID  nhi.ID
+	Key *nhi.PrivateKey
+}
+
+// Manager manages the agents of one tenant.
+type Manager struct {
+	Client    *creto.Client
+	Tenant    nhi.ID
+	Store     Store
+	Authority Signer // the tenant's authority; not needed for List
+}
+
+type body interface{ Encode() ([]byte, error) }
+
+func submit(ctx context.Context, as *creto.Agent, kind string, b body, opts ...creto.EventOption) error {
+	raw, err := b.Encode()
+	if err == nil {
+		_, err = as.Do(ctx, kind, raw, opts...)
+	}
+	return err
+}
+
+func (m *Manager) connect(ctx context.Context, as Signer, link nhi.LinkID) (*creto.Agent, error) {
+	return creto.Connect(ctx, creto.AgentConfig{Client: m.Client, Tenant: m.Tenant, ID: as.ID, Signer: as.Key, Link: link})
+}
+
+func (m *Manager) identity(ctx context.Context, id nhi.ID) (*cretov1.GetIdentityResponse, error) {
+	return cretov1.NewIdentityServiceClient(m.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: m.Tenant[:], Id: id[:]})
+}
+
+// readSigner reads a key file that has no passphrase.
+func readSigner(path string) (Signer, error) {
+	file, _, err := keyfile.Read(path, nil)
+	if err != nil {
+		return Signer{}, fmt.Errorf("read key %s: %w", path, err)
+	}
+	key, err := file.Private()
+	return Signer{file.ID, key}, err
+}
+
+// EnsureHuman registers a human with an unencrypted key in the store, unless the store's key of
+// that name is registered already. It is meant for development clusters.
+func (m *Manager) EnsureHuman(ctx context.Context, name string) error {
+	unlock, err := m.Store.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	id, err := nhi.NewID(rand.Reader)
+	if err != nil {
+		return err
+	}
+	authority, err := m.connect(ctx, m.Authority, nhi.LinkID{})
+	if err != nil {
+		return err
+	}
+	return m.ensureIdentity(ctx, authority, name, registry.Human, id)
+}
+
+// ensureIdentity registers the store's key of that name. If there is none, it creates one for id.
+func (m *Manager) ensureIdentity(ctx context.Context, authority *creto.Agent, name string, typ registry.Type, id nhi.ID) error {
+	path := m.Store.KeyFile(name)
+	signer, readErr := readSigner(path)
+	if readErr == nil {
+		id = signer.ID
+	} else if !errors.Is(readErr, fs.ErrNotExist) {
+		return readErr
+	}
+	if _, err := m.identity(ctx, id); status.Code(err) != codes.NotFound {
+		if err != nil {
+			return err
+		}
+		return readErr // a new key cannot replace the lost key of a registered identity
+	}
+	if readErr != nil {
+		key, err := nhi.GenerateKey(rand.Reader)
+		if err != nil {
+			return err
+		}
+		file := keyfile.Key{Role: typ.String(), Tenant: m.Tenant, ID: id, Suite: key.Public().Suite(), Seed: key.Seed()}
+		if err := keyfile.WritePlain(path, file); err != nil {
+			return err
+		}
+		signer = Signer{id, key}
+	}
+	registration, err := registry.NewRegistration(signer.Key, authority.LedgerID(), m.Tenant, id, typ)
+	if err != nil {
+		return err
+	}
+	return submit(ctx, authority, registry.KindRegister, registration, (&names.Personal{Name: name}).Addendum()...)
+}

@@ -1,0 +1,193 @@
+package agents
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const accountType = "agent"
+
+// Spec describes an agent to create.
+type Spec struct {
+	Name          string
+	Parent        string           // the delegating agent; empty if Delegation.Owner delegates
+	ParentAccount nhi.ID           // default: the parent agent's account, or the root account
+	Quotas        []kind.QuotaBody // Create fills in the account
+	Delegation
+}
+
+// Create creates the parts of an agent that do not exist yet, and sets its quotas. It returns an
+// error if the agent exists with another parent, owner, parent account or scope.
+func (m *Manager) Create(ctx context.Context, spec Spec) (*Profile, error) {
+	if err := cmp.Or(CheckName(spec.Name), spec.check()); err != nil {
+		return nil, err
+	}
+	unlock, err := m.Store.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	issuer, err := m.issuer(ctx, spec.Parent, spec.Owner)
+	if err != nil {
+		return nil, err
+	}
+	spec.Parent = issuer.profile.Name
+	parentAccount := cmp.Or(spec.ParentAccount, issuer.profile.Account, m.Tenant)
+	accounts, err := names.Load(ctx, m.Client, m.Tenant, names.Account, names.MaxEntries)
+	if err != nil {
+		return nil, fmt.Errorf("list accounts: %w", err)
+	}
+	p, err := m.profile(ctx, spec.Name, accounts, parentAccount)
+	if err != nil {
+		return nil, err
+	}
+	if !p.Link.IsZero() {
+		if err := m.checkUnchanged(ctx, p, spec, issuer); err != nil {
+			return nil, err
+		}
+	}
+	account, accountExists := accounts.Get(p.Account)
+	if accountExists && account.Parent != parentAccount && (p.Link.IsZero() || !spec.ParentAccount.IsZero()) {
+		return nil, fmt.Errorf("agent %q already has the account %s; move that account to change its parent", p.Name, account.Path)
+	}
+	p.Parent = spec.Parent
+	if err := m.Store.save(p); err != nil {
+		return nil, err
+	}
+
+	authority, err := m.connect(ctx, m.Authority, nhi.LinkID{})
+	if err != nil {
+		return nil, err
+	}
+	if err := m.ensureIdentity(ctx, authority, p.Name, registry.Agent, p.ID); err != nil {
+		return nil, fmt.Errorf("register identity: %w", err)
+	}
+	if !accountExists {
+		b := kind.AccountBody{ID: p.Account, Type: accountType}
+		if parentAccount != m.Tenant {
+			b.Parent = parentAccount
+		}
+		opts := append((&names.Personal{Name: p.Name}).Addendum(), creto.WithAccount(b.Parent))
+		if err := submit(ctx, authority, kind.Account, &b, opts...); err != nil {
+			return nil, fmt.Errorf("create account: %w", err)
+		}
+	}
+	if err := m.setQuotas(ctx, authority, p.Account, spec.Quotas); err != nil {
+		return nil, fmt.Errorf("set quota: %w", err)
+	}
+	if !p.Link.IsZero() {
+		return p, nil
+	}
+	return p, m.delegate(ctx, authority, issuer, p, issuer.scopesFor(p.Account, spec.Scopes), spec.TTL)
+}
+
+// profile returns the stored profile of an agent, or a new one if the name is free.
+func (m *Manager) profile(ctx context.Context, name string, accounts *names.Directory, parentAccount nhi.ID) (*Profile, error) {
+	identities, err := names.Load(ctx, m.Client, m.Tenant, names.Identity, names.MaxEntries)
+	if err != nil {
+		return nil, fmt.Errorf("list identities: %w", err)
+	}
+	switch p, err := m.Store.read(name); {
+	case err == nil:
+		if known, _ := identities.Get(p.ID); !known.Revoked() {
+			return p, nil
+		}
+		if err := m.Store.Remove(p.ID); err != nil {
+			return nil, err
+		}
+	case !errors.Is(err, ErrNoProfile):
+		return nil, err
+	}
+	if same := identities.Matches(name); len(same) > 0 && !same[0].Revoked() {
+		return nil, fmt.Errorf("the name %q belongs to %s %s, which has no agent profile in %s; choose another name",
+			name, same[0].Type, same[0].ID, m.Store.Dir)
+	}
+	if _, err := os.Lstat(m.Store.KeyFile(name)); err == nil {
+		return nil, fmt.Errorf("%s belongs to another identity; choose another name", m.Store.KeyFile(name))
+	}
+	p := &Profile{Name: name}
+	if p.ID, err = nhi.NewID(rand.Reader); err != nil {
+		return nil, err
+	}
+	// The successor of a revoked agent keeps its account, so replacing an agent resets no quota.
+	for _, account := range accounts.Matches(name) {
+		if account.Parent != parentAccount {
+			continue
+		}
+		if account.Type != accountType || !p.Account.IsZero() {
+			return nil, fmt.Errorf("the %s account %s already exists; choose another name or parent account", account.Type, account.Path)
+		}
+		p.Account = account.ID
+	}
+	if p.Account.IsZero() {
+		p.Account, err = nhi.NewID(rand.Reader)
+	}
+	return p, err
+}
+
+// checkUnchanged returns an error if spec asks for another delegation than the agent has, or if the
+// agent's credentials no longer work.
+func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, issuer *issuer) error {
+	if p.Parent != spec.Parent {
+		return fmt.Errorf("agent %q already exists with a different parent (%s); revoke it first or choose another name", p.Name, cmp.Or(p.Parent, "none"))
+	}
+	link, invalid, err := m.link(ctx, p.Link)
+	switch {
+	case err != nil:
+		return err
+	case invalid != "":
+		return &RenewError{p.Name, "its delegation is not valid (" + invalid + ")"}
+	case link.Issuer != issuer.ID:
+		return &RenewError{p.Name, "it already exists with a different owner"}
+	case len(spec.Scopes) > 0 && !sameScopes(link.Scopes, issuer.scopesFor(p.Account, spec.Scopes)):
+		return &RenewError{p.Name, "it already exists with a different scope"}
+	}
+	tokens, err := m.tokens(ctx)
+	if err != nil {
+		return err
+	}
+	token, err := m.Store.Token(p.Name)
+	digest := sha256.Sum256([]byte(token))
+	if err != nil || !slices.ContainsFunc(tokens[p.ID], func(t *cretov1.Token) bool {
+		return bytes.Equal(t.GetId(), digest[:]) && t.GetStatus() == "live"
+	}) {
+		return &RenewError{p.Name, "its stored token is missing or revoked"}
+	}
+	return nil
+}
+
+// setQuotas sets each quota unless the account already has it with the same limit and mode.
+func (m *Manager) setQuotas(ctx context.Context, authority *creto.Agent, account nhi.ID, quotas []kind.QuotaBody) error {
+	have, err := m.Quotas(ctx, account)
+	if err != nil {
+		return err
+	}
+	for _, q := range quotas {
+		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool {
+			period, last, _ := kind.ParseSpan(c.GetPeriod())
+			return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && last == q.Last &&
+				c.GetLimitSet() == q.Limit && c.GetMode() == q.Mode.String()
+		}) {
+			continue
+		}
+		q.Account = account
+		if err := submit(ctx, authority, kind.Set, &q, creto.WithAccount(account)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package agents
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// DefaultTTL is the usual lifetime of an agent's delegation and token.
+const DefaultTTL = 90 * 24 * time.Hour
+
+// defaultActions lets an agent spend and ask for approval. It lists quota actions one by one,
+// because "quota.*" would let the agent set its own limits.
+var defaultActions = []string{
+	oversight.Cancel, oversight.Claim, oversight.Report, oversight.Request,
+	meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage,
+}
+
+// ErrNoOwner reports that a top-level agent has nobody to delegate to it.
+var ErrNoOwner = errors.New("an agent needs a human owner or a parent agent")
+
+// RenewError reports a problem that renewing the agent fixes.
+type RenewError struct{ Agent, Cause string }
+
+func (e *RenewError) Error() string { return fmt.Sprintf("agent %q: %s", e.Agent, e.Cause) }
+
+// Delegation describes the delegation and token to issue.
+type Delegation struct {
+	Owner  Signer           // the delegating human or service; unused if there is a parent agent
+	Scopes []registry.Scope // replaces the default; an empty resource means the agent's account
+	TTL    time.Duration
+}
+
+func (d Delegation) check() error {
+	if d.TTL < time.Minute || d.TTL > registry.MaxTokenLife {
+		return fmt.Errorf("lifetime %s is out of range: use 1m to %.0fh", d.TTL, time.Duration(registry.MaxTokenLife).Hours())
+	}
+	for _, s := range d.Scopes {
+		// Encoding a placeholder link validates the scope before anything is written.
+		s.Resource, s.Actions = cmp.Or(s.Resource, "*"), slices.Compact(slices.Sorted(slices.Values(s.Actions)))
+		link := registry.Link{
+			V: 1, Suite: nhi.SuiteMLDSA65Ed25519, Ledger: nhi.Digest{1}, Tenant: nhi.ID{1}, Issuer: nhi.ID{1}, IssuerKey: nhi.KeyID{1},
+			Subject: nhi.ID{2}, SubjectKey: nhi.KeyID{2}, NotBefore: 1, Expires: 2, Scopes: []registry.Scope{s},
+		}
+		if _, err := link.Encode(); err != nil {
+			return fmt.Errorf("invalid scope %q: %w", strings.Join(s.Actions, ","), err)
+		}
+	}
+	return nil
+}
+
+// issuer is the identity that delegates. Profile and link are set if it is an agent.
+type issuer struct {
+	Signer
+	profile Profile
+	link    *registry.Link
+}
+
+func (m *Manager) issuer(ctx context.Context, parent string, owner Signer) (*issuer, error) {
+	if parent == "" {
+		if owner.Key == nil {
+			return nil, ErrNoOwner
+		}
+		return &issuer{Signer: owner}, nil
+	}
+	p, err := m.Store.Load(parent)
+	if err != nil {
+		return nil, fmt.Errorf("parent %w", err)
+	}
+	link, invalid, err := m.link(ctx, p.Link)
+	switch {
+	case err != nil:
+		return nil, err
+	case invalid != "":
+		return nil, fmt.Errorf("parent %w", &RenewError{p.Name, "its delegation is not valid (" + invalid + ")"})
+	case link.Depth >= link.MaxDepth:
+		return nil, fmt.Errorf("parent agent %q cannot delegate: a chain has at most %d agents", p.Name, link.MaxDepth+1)
+	}
+	signer, err := readSigner(m.Store.KeyFile(p.Name))
+	return &issuer{signer, *p, link}, err
+}
+
+// link returns the last link of a chain and, if the chain is not valid now, the reason.
+func (m *Manager) link(ctx context.Context, id nhi.LinkID) (link *registry.Link, invalid string, err error) {
+	chain, err := m.chain(ctx, id[:])
+	if err != nil {
+		return nil, "", err
+	}
+	raw := chain.GetLinks()[len(chain.GetLinks())-1].GetBody()
+	if registry.LinkIDOf(raw) != id {
+		return nil, "", fmt.Errorf("read delegation %s: the server returned a different one", id)
+	}
+	if !chain.GetLive() {
+		invalid = cmp.Or(chain.GetReason(), "unknown reason")
+	}
+	link, err = registry.DecodeLink(raw)
+	return link, invalid, err
+}
+
+// chain returns a delegation chain with at least one link.
+func (m *Manager) chain(ctx context.Context, id []byte) (*cretov1.GetChainResponse, error) {
+	r, err := cretov1.NewIdentityServiceClient(m.Client).GetChain(ctx, &cretov1.GetChainRequest{Tenant: m.Tenant[:], LinkId: id})
+	if err == nil && len(r.GetLinks()) == 0 {
+		err = errors.New("the server returned an empty chain")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read delegation %x: %w", id, err)
+	}
+	return r, nil
+}
+
+// scopesFor returns the scopes of a delegation to the agent with the given account. By default a
+// sub-agent gets what its parent may do on the parent's account, limited to its own account.
+func (i *issuer) scopesFor(account nhi.ID, asked []registry.Scope) []registry.Scope {
+	scopes := slices.Clone(asked)
+	switch {
+	case len(scopes) > 0:
+	case i.link == nil:
+		scopes = []registry.Scope{{Actions: defaultActions}}
+	default:
+		for _, s := range i.link.Scopes {
+			if s.Resource == "*" || s.Resource == registry.AccountResource(i.profile.Account) {
+				scopes = append(scopes, registry.Scope{Actions: s.Actions, Caps: s.Caps})
+			}
+		}
+	}
+	for n, s := range scopes {
+		scopes[n].Resource = cmp.Or(s.Resource, registry.AccountResource(account))
+		scopes[n].Actions = slices.Compact(slices.Sorted(slices.Values(s.Actions)))
+	}
+	slices.SortFunc(scopes, registry.Scope.Compare)
+	return slices.CompactFunc(scopes, func(a, b registry.Scope) bool { return a.Compare(b) == 0 })
+}
+
+func sameScopes(a, b []registry.Scope) bool {
+	return slices.CompareFunc(a, b, registry.Scope.Compare) == 0
+}
+
+// delegate registers a new delegation and a token that expires with it, then stores both.
+func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *issuer, p *Profile, scopes []registry.Scope, ttl time.Duration) error {
+	link, err := m.newLink(ctx, authority.LedgerID(), from, p, ttl)
+	if err != nil {
+		return err
+	}
+	link.Scopes = scopes
+	raw, signature, id, err := registry.SignLink(from.Key, link)
+	if err != nil {
+		return fmt.Errorf("create delegation: %w", err)
+	}
+	b := &registry.RegisterLinkBody{Body: raw, Signature: signature, Evidence: registry.Evidence{Kind: registry.CompositeKey}}
+	if from.link == nil {
+		if b.Countersignature, err = registry.Countersign(m.Authority.Key, id); err != nil {
+			return err
+		}
+	}
+	sender, err := m.connect(ctx, from.Signer, from.profile.Link)
+	if err != nil {
+		return err
+	}
+	if err := submit(ctx, sender, registry.KindRegisterLink, b); err != nil {
+		return fmt.Errorf("create delegation: %w", err)
+	}
+
+	token, err := registry.NewToken(rand.Reader, m.Tenant)
+	if err != nil {
+		return err
+	}
+	if err := submit(ctx, authority, registry.KindTokenCreate, &registry.TokenCreateBody{
+		Token: sha256.Sum256([]byte(token)), Agent: p.ID, Link: id, Account: p.Account,
+		Actions: []string{meter.Usage}, Expires: time.UnixMilli(link.Expires).UnixNano(),
+	}); err != nil {
+		return fmt.Errorf("create token: %w", err)
+	}
+	if err := m.Store.saveToken(p.Name, token); err != nil {
+		return err
+	}
+	p.Link = id
+	return m.Store.save(p)
+}
+
+// newLink returns an unsigned link to the agent's stored key that is valid for ttl of ledger time.
+func (m *Manager) newLink(ctx context.Context, ledger nhi.Digest, from *issuer, p *Profile, ttl time.Duration) (*registry.Link, error) {
+	subject, err := readSigner(m.Store.KeyFile(p.Name))
+	if err != nil {
+		return nil, err
+	}
+	r, err := m.identity(ctx, p.ID)
+	if err != nil {
+		return nil, err
+	}
+	if status := r.GetIdentity().GetStatus(); status != registry.Active.String() {
+		return nil, fmt.Errorf("agent %q is %s", p.Name, status)
+	}
+	key := subject.Key.Public().ID()
+	if !bytes.Equal(r.GetIdentity().GetKeyId(), key[:]) {
+		return nil, fmt.Errorf("%s is not the current key of agent %q; replace it with the rotated key", m.Store.KeyFile(p.Name), p.Name)
+	}
+	var nonce [16]byte
+	rand.Read(nonce[:]) // never fails
+	now := time.Unix(0, r.GetRead().GetTimeNs())
+	notBefore, expires := now.Add(-time.Minute).UnixMilli(), now.Add(ttl).UnixMilli()
+	if from.link != nil {
+		link := registry.Child(from.link, from.profile.Link, p.ID, key, nonce)
+		link.NotBefore, link.Expires = max(notBefore, link.NotBefore), min(expires, link.Expires)
+		return link, nil
+	}
+	return &registry.Link{
+		Ledger: ledger, Tenant: m.Tenant, Issuer: from.ID, Subject: p.ID, SubjectKey: key, Nonce: nonce,
+		NotBefore: notBefore, Expires: expires, Redelegate: true, MaxDepth: registry.MaxLinks - 1,
+	}, nil
+}
