@@ -27,7 +27,7 @@ var (
 	ErrNoAccount = errors.New("account does not exist")
 	ErrNoLink    = errors.New("link does not exist")
 	ErrNoLease   = errors.New("lease does not exist")
-	ErrTooWide   = errors.New("query covers too much: narrow its window, account or grouping")
+	ErrTooWide   = errors.New("query range too large: narrow the time range, account or grouping")
 	ErrNoZone    = errors.New("system log has no rules for the tenant's time zone")
 )
 

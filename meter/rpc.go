@@ -182,7 +182,7 @@ func (s *service) queryUsage(ctx context.Context, req *cretov1.QueryUsageRequest
 			q.ByLink = true
 		case "meter": // sums of different meters are never added up, so this says nothing new
 		default:
-			return nil, status.Error(codes.InvalidArgument, "group_by is none of account, agent, meter, link")
+			return nil, status.Error(codes.InvalidArgument, "group_by must be one of account, agent, meter, link")
 		}
 	}
 	res := &cretov1.QueryUsageResponse{}
@@ -222,7 +222,7 @@ func (s *service) ListAccounts(ctx context.Context, req *cretov1.ListAccountsReq
 	var after nhi.ID
 	if req.GetCursor() != "" {
 		if after, err = nhi.ParseID(req.GetCursor()); err != nil {
-			return nil, status.Error(codes.InvalidArgument, "cursor is not one that a page ended with")
+			return nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 		}
 	}
 	size := int(req.GetPageSize())

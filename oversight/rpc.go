@@ -135,7 +135,7 @@ func (s *service) ListApprovals(ctx context.Context, req *cretov1.ListApprovalsR
 	if req.GetState() != "" {
 		var ok bool
 		if q.State, ok = kind.ParseState(req.GetState()); !ok {
-			return nil, status.Error(codes.InvalidArgument, "state is none of an approval request's")
+			return nil, status.Error(codes.InvalidArgument, "state is not a valid approval request state")
 		}
 	}
 	if q.Agent, err = parseID("agent", req.GetAgent(), true); err != nil {
@@ -149,7 +149,7 @@ func (s *service) ListApprovals(ctx context.Context, req *cretov1.ListApprovalsR
 	}
 	if c := req.GetCursor(); c != "" {
 		if q.Before, err = strconv.ParseUint(c, 10, 64); err != nil || q.Before == 0 {
-			return nil, status.Error(codes.InvalidArgument, "cursor is not one that this service gave")
+			return nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 		}
 	}
 	var res *cretov1.ListApprovalsResponse

@@ -96,7 +96,7 @@ func (s *service) Connect(stream grpc.BidiStreamingServer[cretov1.NodeMessage, c
 	ctx := stream.Context()
 	id, ok := s.cfg.Peer(ctx)
 	if !ok {
-		return status.Error(codes.Unauthenticated, "the connection presents no sandbox node's SVID")
+		return status.Error(codes.Unauthenticated, "the client certificate is not a sandbox node's SVID")
 	}
 	messages := make(chan *cretov1.NodeMessage)
 	ended := make(chan error, 1)
@@ -175,7 +175,7 @@ func (c *connection) hello(h *cretov1.NodeHello) error {
 		return err
 	}
 	if c.node != nhi.ID(fill16(h.GetNodeId())) {
-		return status.Error(codes.PermissionDenied, "the hello names another node than the SVID")
+		return status.Error(codes.PermissionDenied, "the node in the hello message does not match the SVID")
 	}
 	c.tenant = tenant
 	return nil
@@ -257,7 +257,7 @@ func bodyOf[T any](snap *ledger.Snapshot, t ledger.Tenant, index uint64, decode 
 // sends it again. Sequence 0 is what a node does not keep: the registration of what it offers.
 func (c *connection) report(ctx context.Context, r *cretov1.NodeReport) error {
 	if r == nil {
-		return status.Error(codes.InvalidArgument, "a message that is no report")
+		return status.Error(codes.InvalidArgument, "expected a report message")
 	}
 	refused, err := c.submit(ctx, r.GetSubmitRequest())
 	if err != nil {
@@ -322,7 +322,7 @@ func (c *connection) submissions(envelopes []*cretov1.Envelope) (subs []edge.Sub
 	}
 	for _, e := range envelopes {
 		if len(e.GetKeyId()) != len(nhi.KeyID{}) {
-			return nil, "key_id has not 32 bytes"
+			return nil, "key_id must be 32 bytes"
 		}
 		sub := edge.Submission{Envelope: &nhi.Envelope{
 			Payloads: e.GetPayloads(), KeyID: nhi.KeyID(e.GetKeyId()), Signature: e.GetSignature(), Batch: e.GetBatch(),
@@ -435,13 +435,13 @@ func (s *service) ListSandboxes(ctx context.Context, req *cretov1.ListSandboxesR
 	if req.GetState() != "" {
 		var ok bool
 		if state, ok = ParseState(req.GetState()); !ok {
-			return nil, status.Error(codes.InvalidArgument, "state is none of claimed, running, finished, killed, failed, expired")
+			return nil, status.Error(codes.InvalidArgument, "state must be one of claimed, running, finished, killed, failed, expired")
 		}
 	}
 	from := uint64(0)
 	if req.GetCursor() != "" {
 		if from, err = strconv.ParseUint(req.GetCursor(), 10, 64); err != nil || from == 0 {
-			return nil, status.Error(codes.InvalidArgument, "cursor is not one that this service gave")
+			return nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 		}
 	}
 	limit := int(req.GetPageSize())

@@ -86,7 +86,7 @@ func (it *item) measure() error {
 		}
 	}
 	if it.size > maxCommandBytes {
-		return &InvalidError{-1, fmt.Errorf("%d bytes with addenda are more than a command's %d", it.size, maxCommandBytes)}
+		return &InvalidError{-1, fmt.Errorf("size with addenda is %d bytes; the limit is %d", it.size, maxCommandBytes)}
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 			return nil, &InvalidError{i, fmt.Errorf("kind %q is unknown", ev.Kind)}
 		}
 		if active := v.Active(); kind.Since > active {
-			return nil, &InvalidError{i, fmt.Errorf("kind %q exists from feature level %d on, the ledger is at level %d: %w", ev.Kind, kind.Since, active, ledger.ErrUnknownKind)}
+			return nil, &InvalidError{i, fmt.Errorf("kind %q requires feature level %d, but the ledger is at level %d: %w", ev.Kind, kind.Since, active, ledger.ErrUnknownKind)}
 		}
 		if kind.Check != nil {
 			if err := kind.Check(ev); err != nil {

@@ -226,14 +226,14 @@ func (e *Edge) failed(sub *Submission, err error) []Result {
 // bound holds a call against what can be said without looking at signatures.
 func bound(subs []Submission) error {
 	if len(subs) == 0 || len(subs) > MaxEnvelopes {
-		return &InvalidError{-1, fmt.Errorf("%d envelopes are not between 1 and %d", len(subs), MaxEnvelopes)}
+		return &InvalidError{-1, fmt.Errorf("request has %d envelopes; it must have between 1 and %d", len(subs), MaxEnvelopes)}
 	}
 	for i := range subs {
 		if err := subs[i].Envelope.Check(); err != nil {
 			return &InvalidError{-1, err}
 		}
 		if n := len(subs[i].Addenda); n != 0 && n != len(subs[i].Envelope.Payloads) {
-			return &InvalidError{-1, fmt.Errorf("addenda of %d payloads, of which there are %d", n, len(subs[i].Envelope.Payloads))}
+			return &InvalidError{-1, fmt.Errorf("addenda are given for %d payloads, but the envelope has %d", n, len(subs[i].Envelope.Payloads))}
 		}
 	}
 	return nil
@@ -288,7 +288,7 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 			return results, nil
 		}
 	}
-	return e.ended(sub, results, fmt.Errorf("submit: authority kept changing while it was decided, or the ledger's time is behind: %w", ErrUnavailable))
+	return e.ended(sub, results, fmt.Errorf("submit: permissions kept changing during authorization, or ledger time is behind: %w", ErrUnavailable))
 }
 
 // ended answers an envelope whose last round ended in an error, which is about the events that were stale until then: what became of

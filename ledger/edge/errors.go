@@ -12,11 +12,11 @@ var (
 	ErrPushback = errors.New("too many events are waiting")
 	// ErrUnavailable: no leader, or leadership changed underway. The events may have been committed: try again with the same
 	// ids, which cannot take effect twice.
-	ErrUnavailable = errors.New("no leader can commit now")
+	ErrUnavailable = errors.New("no leader is available to commit")
 	// ErrUnknownTenant: there is no such tenant.
 	ErrUnknownTenant = errors.New("unknown tenant")
 	// ErrUnauthenticated: the key is unknown or the signature does not hold. Which of the two is not said.
-	ErrUnauthenticated = errors.New("signature is not by a key registered here")
+	ErrUnauthenticated = errors.New("signature does not match a registered key")
 )
 
 // RetryAfter is what callers are told to wait after ErrPushback and ErrUnavailable.

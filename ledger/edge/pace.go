@@ -43,7 +43,7 @@ var errPanicked = errors.New("panicked")
 type BusyError struct{ After time.Duration }
 
 func (e *BusyError) Error() string {
-	return "the node has as many events under way as it can commit in time"
+	return "the node is overloaded: too many events in flight"
 }
 
 // Is makes the error match ErrPushback.

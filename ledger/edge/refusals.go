@@ -26,7 +26,7 @@ type RefusalsError struct {
 }
 
 func (e *RefusalsError) Error() string {
-	return fmt.Sprintf("key %s… has had too many events refused: the next refusal is recorded in %s", e.Key.String()[:16], e.After)
+	return fmt.Sprintf("key %s… has had too many events refused: retry in %s", e.Key.String()[:16], e.After)
 }
 
 // Is makes the error match ErrPushback.

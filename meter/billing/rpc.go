@@ -24,7 +24,7 @@ const (
 )
 
 // ErrNotFound is returned by queries about what nobody has proposed or issued.
-var ErrNotFound = errors.New("the ledger knows nothing of it")
+var ErrNotFound = errors.New("billing record not found")
 
 // RegisterService registers BillingService, which answers from reads. It offers no writes: those are signed events.
 func (Billing) RegisterService(r grpc.ServiceRegistrar, m *meter.Meter, reads meter.Reads) {
@@ -67,7 +67,7 @@ func sizeOf(size uint32) int {
 	return int(min(size, maxPageSize))
 }
 
-var errCursor = status.Error(codes.InvalidArgument, "cursor is not one that a page ended with")
+var errCursor = status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 
 // ListBooks pages through the price books. The cursor is the hash of the last one of the page before.
 func (s *service) ListBooks(ctx context.Context, req *cretov1.ListBooksRequest) (*cretov1.ListBooksResponse, error) {
@@ -102,7 +102,7 @@ func (s *service) ListBooks(ctx context.Context, req *cretov1.ListBooksRequest) 
 // GetBook returns a price book.
 func (s *service) GetBook(ctx context.Context, req *cretov1.GetBookRequest) (*cretov1.GetBookResponse, error) {
 	if len(req.GetSha256()) != len(nhi.Digest{}) {
-		return nil, status.Error(codes.InvalidArgument, "sha256 has not 32 bytes")
+		return nil, status.Error(codes.InvalidArgument, "sha256 must be 32 bytes")
 	}
 	hash := nhi.Digest(req.GetSha256())
 	res := &cretov1.GetBookResponse{}
@@ -143,7 +143,7 @@ const (
 func (s *service) ListInvoices(ctx context.Context, req *cretov1.ListInvoicesRequest) (*cretov1.ListInvoicesResponse, error) {
 	limit := sizeOf(req.GetPageSize())
 	if n := len(req.GetCustomer()); n != 0 && n != len(nhi.ID{}) {
-		return nil, status.Error(codes.InvalidArgument, "customer has not 16 bytes")
+		return nil, status.Error(codes.InvalidArgument, "customer must be 16 bytes")
 	}
 	if len(req.GetCursor()) > kind.MaxInvoiceNumber {
 		return nil, errCursor
@@ -182,7 +182,7 @@ func (s *service) GetInvoice(ctx context.Context, req *cretov1.GetInvoiceRequest
 		number, index := req.GetNumber(), indexOf(req.Index)
 		if b := req.GetBilled(); b != nil {
 			if len(b.GetCustomer()) != len(nhi.ID{}) || b.GetTimeNs() < 0 || b.GetTimeNs() == Forever || req.Index != nil {
-				return status.Error(codes.InvalidArgument, "billed names no customer and moment, or an index beside them")
+				return status.Error(codes.InvalidArgument, "billed requires a customer and a valid time, and cannot be combined with index")
 			}
 			number, _ = BilledFor(v, nhi.ID(b.GetCustomer()), b.GetTimeNs(), b.GetTimeNs()+1)
 		}

@@ -18,7 +18,7 @@ const maxEntries = 100
 func (s *service) ListFunds(ctx context.Context, req *cretov1.ListFundsRequest) (*cretov1.ListFundsResponse, error) {
 	who := req.GetCustomer()
 	if len(who) != len(nhi.ID{}) && (len(who) != 0 || req.GetOpen() != nil) {
-		return nil, status.Error(codes.InvalidArgument, "customer has not 16 bytes")
+		return nil, status.Error(codes.InvalidArgument, "customer must be 16 bytes")
 	}
 	var after []byte
 	if req.GetCursor() != "" {
@@ -71,7 +71,7 @@ func (s *service) open(v ledger.View, customer nhi.ID, q *cretov1.OpenFunds) (li
 // GetFund returns a wallet or a contract with its history.
 func (s *service) GetFund(ctx context.Context, req *cretov1.GetFundRequest) (*cretov1.GetFundResponse, error) {
 	if len(req.GetId()) != len(nhi.ID{}) {
-		return nil, status.Error(codes.InvalidArgument, "id has not 16 bytes")
+		return nil, status.Error(codes.InvalidArgument, "id must be 16 bytes")
 	}
 	res := &cretov1.GetFundResponse{}
 	err := s.view(ctx, req.GetTenant(), func(v ledger.View, info *cretov1.ReadInfo) error {

@@ -25,7 +25,7 @@ func (s *service) ListPayers(ctx context.Context, req *cretov1.ListPayersRequest
 			}
 		}
 		if named != 1 || len(list) == maxPageSize {
-			return nil, status.Error(codes.InvalidArgument, "sources are more than 1,000, or not each an account, an external id or a lease")
+			return nil, status.Error(codes.InvalidArgument, "at most 1,000 sources are allowed, each with exactly one of account, external ID or lease")
 		}
 		source := Source{Last: r.GetLastIndex(), Lease: r.GetLeaseId()}
 		copy(source.Account[:], r.GetAccount())
@@ -60,7 +60,7 @@ func (s *service) ListPayers(ctx context.Context, req *cretov1.ListPayersRequest
 // ListFees returns what a subscription costs, whatever is used. Of the time that is still to come it says nothing.
 func (s *service) ListFees(ctx context.Context, req *cretov1.ListFeesRequest) (*cretov1.ListFeesResponse, error) {
 	if len(req.GetSubscription()) != len(nhi.ID{}) || req.GetFromNs() < 0 {
-		return nil, status.Error(codes.InvalidArgument, "subscription has not 16 bytes, or the time begins before 1970")
+		return nil, status.Error(codes.InvalidArgument, "subscription must be 16 bytes, and the start time must not be before 1970")
 	}
 	id := nhi.ID(req.GetSubscription())
 	res := &cretov1.ListFeesResponse{}

@@ -27,7 +27,7 @@ const (
 
 // Errors of questions.
 var (
-	ErrTooWide = errors.New("question covers too much: narrow its window, account or grouping")
+	ErrTooWide = errors.New("query range too large: narrow the time range, account or grouping")
 	ErrNoZone  = errors.New("system log has no rules for the tenant's time zone")
 )
 
@@ -39,7 +39,7 @@ type ScaleError struct {
 
 // Error names the leaf.
 func (e *ScaleError) Error() string {
-	return fmt.Sprintf("the scale of meter %s changed at leaf %d: ask about the time before and after it apart", e.Meter, e.Index)
+	return fmt.Sprintf("the scale of meter %s changed at leaf %d: query the ranges before and after the change separately", e.Meter, e.Index)
 }
 
 // Question asks what a meter comes to by its definition, from the events themselves. meter.QueryUsage answers faster where sums by
@@ -162,7 +162,7 @@ func (w *measuring) begin(m *meter.Meter) (err error) {
 	w.said = meaning(w.v, q.Meter, last)
 	w.rule = aggregate.NewRule(&w.said.MeterBody, w.said.outside(w.snap))
 	if w.rule.Aggregation == kind.WeightedSum && (q.Window != 0 || q.Minutes) {
-		return &kind.InvalidError{Field: "window", Reason: "does not go with a weighted sum: ask for one period at a time"}
+		return &kind.InvalidError{Field: "window", Reason: "cannot be used with a weighted sum: query one period at a time"}
 	}
 	meters.Back(w.v, []byte(q.Meter), last, func(_ *row, since uint64) bool {
 		if since > w.first && since > 0 && meaning(w.v, q.Meter, since-1).Scale != w.said.Scale {

@@ -77,7 +77,7 @@ func (s *service) ListMeters(ctx context.Context, req *cretov1.ListMetersRequest
 		return nil, err
 	}
 	if req.GetCursor() != "" && kind.CheckMeter(req.GetCursor()) != nil {
-		return nil, status.Error(codes.InvalidArgument, "cursor is not one that a page ended with")
+		return nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 	}
 	size := int(req.GetPageSize())
 	if size == 0 {
@@ -161,12 +161,12 @@ func (s *service) queryMeter(ctx context.Context, req *cretov1.QueryMeterRequest
 	q := Question{Meter: req.GetName(), From: req.GetFromTimeNs(), To: req.GetToTimeNs(), Progress: progress, GroupBy: req.GetGroupBy(), Zone: req.GetZone()}
 	for _, id := range req.GetAccount() {
 		if len(id) != len(nhi.ID{}) {
-			return nil, status.Error(codes.InvalidArgument, "account is no id")
+			return nil, status.Error(codes.InvalidArgument, "account is not a valid ID")
 		}
 		q.Accounts = append(q.Accounts, nhi.ID(id))
 	}
 	if n := len(req.GetAgent()); n != 0 && n != len(q.Agent) {
-		return nil, status.Error(codes.InvalidArgument, "agent is no id")
+		return nil, status.Error(codes.InvalidArgument, "agent is not a valid ID")
 	}
 	copy(q.Agent[:], req.GetAgent())
 	switch req.GetWindow() {

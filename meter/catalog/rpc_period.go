@@ -24,7 +24,7 @@ func (s *service) ListDefinitions(ctx context.Context, req *cretov1.ListDefiniti
 		return nil, err
 	}
 	if len(req.GetNames()) > MaxNames || req.GetFromTimeNs() < 0 || req.GetToTimeNs() < req.GetFromTimeNs() {
-		return nil, status.Error(codes.InvalidArgument, "names are more than 64, or the period begins before 1970 or after its end")
+		return nil, status.Error(codes.InvalidArgument, "at most 64 names are allowed, and the period must not start before 1970 or after its end")
 	}
 	for _, name := range req.GetNames() {
 		if err := kind.CheckMeter(name); err != nil {

@@ -30,8 +30,8 @@ const (
 
 // Errors of questions.
 var (
-	ErrTooWide   = errors.New("question covers too much: narrow its window, account or link")
-	ErrLong      = errors.New("the window has more leaves than QueryCost reads: ask by StreamCost")
+	ErrTooWide   = errors.New("query range too large: narrow the time range, account or link")
+	ErrLong      = errors.New("the time range has too many leaves for QueryCost: use StreamCost")
 	ErrNoAccount = errors.New("account does not exist")
 	ErrNoLink    = errors.New("link does not exist")
 )

@@ -15,7 +15,7 @@ import (
 // for "".
 func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question, meter string, now int64) (*invoice.Figure, error) {
 	if !q.Account.IsZero() && !q.Link.IsZero() {
-		return nil, &kind.InvalidError{Field: "account", Reason: "stands beside a link: a figure is one's or the other's"}
+		return nil, &kind.InvalidError{Field: "account", Reason: "cannot be combined with link"}
 	}
 	w, err := begin(s, t, q, now)
 	if err != nil {

@@ -207,7 +207,7 @@ func (s *service) GetCostProof(req *cretov1.GetCostProofRequest, stream grpc.Ser
 	var head []byte
 	err = s.logs.Snapshot(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		if q.To > info.GetTimeNs() {
-			return &kind.InvalidError{Field: "to", Reason: "is not before " + time.Unix(0, info.GetTimeNs()).UTC().Format(time.RFC3339Nano) + ": what is still to come cannot be proved"}
+			return &kind.InvalidError{Field: "to", Reason: "is not before " + time.Unix(0, info.GetTimeNs()).UTC().Format(time.RFC3339Nano) + ": a range that ends in the future cannot be proved"}
 		}
 		news := func(done, total uint64) *cretov1.ExportChunk { return &cretov1.ExportChunk{Done: done, Total: total} }
 		f, err := scan.Run(s.scans, stream, tenant[:], news, func(p scan.Progress) (*invoice.Figure, error) {

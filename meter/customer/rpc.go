@@ -79,7 +79,7 @@ func pageOf(size uint32, cursor string) (limit int, after []byte, err error) {
 		return limit, nil, nil
 	}
 	if after, err = hex.DecodeString(cursor); err != nil || len(after) > kind.MaxMeterSize {
-		return 0, nil, status.Error(codes.InvalidArgument, "cursor is not one that a page ended with")
+		return 0, nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 	}
 	return limit, after, nil
 }
@@ -249,7 +249,7 @@ func (s *service) ResolvePayer(ctx context.Context, req *cretov1.ResolvePayerReq
 		case *cretov1.ResolvePayerRequest_ExternalCustomerId:
 			p, ok = Resolve(v, kind.External(tenant, kind.ExternalCustomer, of.ExternalCustomerId), index)
 		default:
-			return status.Error(codes.InvalidArgument, "nothing is named that somebody could pay for")
+			return status.Error(codes.InvalidArgument, "an account or an external ID is required")
 		}
 		if !ok {
 			return ErrNobody

@@ -78,7 +78,7 @@ type charged struct {
 }
 
 // ErrNoAuthority means that the enforcer was made without Authorities and so cannot decide about actions.
-var ErrNoAuthority = errors.New("enforcer has no authorities to ask")
+var ErrNoAuthority = errors.New("enforcer has no Authorities configured")
 
 // Allow decides about an action and charges it, or refuses it and charges nothing. The error is a *ForbiddenError, an *ApprovalError, or a
 // *DeniedError, which names the quota. Where the enforcer does not know what is in force it waits, as long as ctx lasts.
@@ -117,7 +117,7 @@ func (e *Enforcer) Allow(ctx context.Context, a *Action) error {
 func (v *verdict) charge(ctx context.Context, a *Action) error {
 	for i := range a.Charges {
 		if most := v.charges[i].most; a.Charges[i].N > most {
-			return &ForbiddenError{Operation: a.Operation, Reason: fmt.Sprintf("the chain allows %d of %s in one action", most, a.Charges[i].Meter)}
+			return &ForbiddenError{Operation: a.Operation, Reason: fmt.Sprintf("the delegation chain allows at most %d of %s per action", most, a.Charges[i].Meter)}
 		}
 	}
 	if len(a.Charges) == 1 {
@@ -172,7 +172,7 @@ func (e *Enforcer) decideAction(ctx context.Context, j *judge, a *Action) (*verd
 			At: j.Time, Tree: path{a.Account, above},
 		}
 		if err := j.Chain.Allows(r); err != nil {
-			v.err = &ForbiddenError{Operation: a.Operation, Reason: "the chain does not allow it: " + registry.CodeOf(err).String()}
+			v.err = &ForbiddenError{Operation: a.Operation, Reason: "the delegation chain does not allow it: " + registry.CodeOf(err).String()}
 			return v, nil
 		}
 		for i, c := range a.Charges {

@@ -171,7 +171,7 @@ func (e *Enforcer) authority(ctx context.Context) (*judge, error) {
 		case <-e.ended:
 			return nil, ErrClosed
 		case <-ctx.Done():
-			return nil, fmt.Errorf("wait to know what the agent may do: %w", ctx.Err())
+			return nil, fmt.Errorf("wait for the agent's permissions: %w", ctx.Err())
 		}
 	}
 }

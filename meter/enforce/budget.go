@@ -198,7 +198,7 @@ func (b *Budget) wait(ctx context.Context, n uint64, hold bool) (*lease, error) 
 		return nil, b.err
 	}
 	if n > kind.MaxAmount { // asked for, it would have the others refused too
-		return nil, &DeniedError{Meter: p.meter, Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Hint: "no lease is as large: amounts are below 2^63"}}
+		return nil, &DeniedError{Meter: p.meter, Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Hint: "amount too large: must be below 2^63"}}
 	}
 	w := &waiter{n: n, slot: b.slot, hold: hold, done: make(chan answer, 1)}
 	if d := p.denied.Load(); d != nil && n >= d.from && p.e.now() < d.until {

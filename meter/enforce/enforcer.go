@@ -133,7 +133,7 @@ func New(c Config) (*Enforcer, error) {
 		c.TTL = DefaultTTL
 	}
 	if c.TTL < time.Second || c.TTL > kind.MaxLeaseTTL {
-		return nil, errors.New("make enforcer: leases last from a second to a day")
+		return nil, errors.New("make enforcer: lease duration must be between 1s and 24h")
 	}
 	if c.MaxHold == 0 {
 		c.MaxHold = DefaultMaxHold

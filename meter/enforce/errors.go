@@ -14,7 +14,7 @@ var (
 	// ErrClosed means that the enforcer has ended: nothing can be spent through it any more.
 	ErrClosed = errors.New("enforcer has ended")
 	// ErrBusy means that more calls wait for a lease of one budget than may.
-	ErrBusy = errors.New("too many calls wait for a lease")
+	ErrBusy = errors.New("too many calls are waiting for a lease")
 	// ErrTooMany means that more budgets, or sets of dimensions of one, were named than are kept: what differs each time is no dimension.
 	ErrTooMany = errors.New("too many different accounts, meters or dimensions")
 	// ErrAway is wrapped by errors of a Ledger that mean that nobody could be reached who decides.

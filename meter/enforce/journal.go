@@ -179,7 +179,7 @@ func (j *journal) keep(reports []*signed, marks map[*lease]uint64) error {
 		return raiseMarks(tx.Bucket(bucketLeases), marks)
 	})
 	if err != nil {
-		return fmt.Errorf("keep reports in the journal: %w", err)
+		return fmt.Errorf("write reports to the journal: %w", err)
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func (j *journal) forget(seq uint64, instead *signed) (next *signed, err error) 
 		return tx.Bucket(bucketReports).Put(key(seq), b)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("forget reports in the journal: %w", err)
+		return nil, fmt.Errorf("delete reports from the journal: %w", err)
 	}
 	_, next, err = j.oldest()
 	return next, err

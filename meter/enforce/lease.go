@@ -197,7 +197,7 @@ func (l *lease) statements(dst []Event, meter string, dims [][]kind.Dim, last bo
 		b := kind.UsageBody{Quantities: []verify.Quantity{{Meter: meter, N: n}}, Lease: l.id, From: l.next, To: l.next + 1, Dims: dims[i]}
 		body, err := b.Encode()
 		if err != nil {
-			return dst, fmt.Errorf("state what was spent: %w", err)
+			return dst, fmt.Errorf("report lease usage: %w", err)
 		}
 		l.next++
 		l.stated[i] += n

@@ -500,7 +500,7 @@ func (e *Enforcer) unfinished(err error) error {
 		err = errors.New("the ledger did not answer in time")
 	}
 	if e.journal != nil {
-		return fmt.Errorf("close leases: %w; the next run does it", err)
+		return fmt.Errorf("close leases: %w; they will be closed on the next run", err)
 	}
-	return fmt.Errorf("close leases: %w; what is left of them stays burned until it is written off", err)
+	return fmt.Errorf("close leases: %w; their unused balance stays unavailable until it is written off", err)
 }

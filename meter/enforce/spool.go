@@ -18,9 +18,9 @@ const DefaultSpool = 64 << 20
 // Errors of reports.
 var (
 	// ErrSpoolFull means that so much waits for the ledger already that nothing was kept of this.
-	ErrSpoolFull = errors.New("spool is full: too much waits for the ledger")
+	ErrSpoolFull = errors.New("spool is full: too many reports are waiting for the ledger")
 	// ErrNoJournal means that the enforcer has nowhere to keep what it is told.
-	ErrNoJournal = errors.New("enforcer has no journal to keep reports in")
+	ErrNoJournal = errors.New("enforcer needs a journal to store reports")
 )
 
 // Report says that n units were used although nothing was held for them, such as while the ledger was away. Once it returns nil they are on

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotItsFiles means that an invoice does not follow from the log and the price book that were given for it.
-var ErrNotItsFiles = errors.New("it was not made of this log and price book")
+var ErrNotItsFiles = errors.New("the invoice was not computed from this log and price book")
 
 // Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period.
 type Adjustment struct {
@@ -46,7 +46,7 @@ func (a *Adjustment) Lapsed(funds []Fund) []Return {
 // earlier one's log and book.
 func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
 	if earlier.Terms == nil {
-		return Fee{}, errors.New("adjust invoice: it is not one customer's")
+		return Fee{}, errors.New("adjust invoice: the invoice is not for a single customer")
 	}
 	same, err := compute(earlier.Terms)
 	if err != nil {
@@ -128,12 +128,12 @@ func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
 			continue
 		}
 		if seen[f.Adjusts.SHA256] || len(f.Adjusts.Reversed) == 0 || f.Days != f.Of {
-			return net, fmt.Errorf("read terms: %q stands there twice, names no leaf, or is prorated", f.Name)
+			return net, fmt.Errorf("read terms: %q is duplicated, references no leaf, or is prorated", f.Name)
 		}
 		seen[f.Adjusts.SHA256] = true
 		for _, index := range f.Adjusts.Reversed {
 			if !d.earlier[index] {
-				return net, fmt.Errorf("read terms: %q names leaf %d, which this period does not take back", f.Name, index)
+				return net, fmt.Errorf("read terms: %q references leaf %d, which is not reversed in this period", f.Name, index)
 			}
 		}
 		var zero price.Decimal

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrOtherPeriod means that two invoices are not about the same usage, so that their difference says nothing about prices.
-var ErrOtherPeriod = errors.New("the invoices are not made of the same log, period and customer")
+var ErrOtherPeriod = errors.New("the invoices differ in log, period or customer")
 
 // Change is what a line of an invoice would come to by other prices.
 type Change struct {

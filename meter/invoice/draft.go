@@ -30,11 +30,11 @@ const DimKind = "kind"
 
 // Errors of a draft.
 var (
-	ErrTooMany = errors.New("more different usage than one invoice can be made of")
+	ErrTooMany = errors.New("too many distinct usage groups for one invoice")
 	// ErrNoPayload means that the file has no events, and the invoice depends on what only they say.
-	ErrNoPayload = errors.New("what was used cannot be told apart without the events: export the log with --payloads")
+	ErrNoPayload = errors.New("event payloads are required to itemize usage: export the log with --payloads")
 	// ErrAgain means that Again was not asked.
-	ErrAgain = errors.New("the log has to be read again: it takes back usage that was counted")
+	ErrAgain = errors.New("the log must be read again: it reverses usage that was already counted")
 )
 
 // Draft adds up the usage of a period. It is not safe for concurrent use.

@@ -109,7 +109,7 @@ func (s *Sum) under(l nhi.LinkID) bool {
 	for !l.IsZero() && l != s.link {
 		parent, ok := s.parents[l]
 		if !ok {
-			s.err = fmt.Errorf("link %s was used, and the figure does not say what stands above it", l)
+			s.err = fmt.Errorf("link %s has usage, but the figure does not list its parent links", l)
 			return false
 		}
 		l = parent

@@ -51,7 +51,7 @@ func (f *Fund) check() error {
 	amounts := []price.Decimal{f.Amount, f.Price, f.RolloverMax, f.TopUpBelow, f.TopUpTo, f.Balance, f.Unbilled, f.Spent, f.Over, f.Drawn}
 	if !f.is(kind.Wallet) && !f.is(kind.Prepaid) && !f.is(kind.Postpaid) || f.Rollover > 100 || len(f.Renewals) > maxRenewals || len(f.Meters) > kind.MaxFundMeters ||
 		!slices.IsSortedFunc(f.Renewals, time.Time.Compare) || slices.ContainsFunc(amounts, func(d price.Decimal) bool { return d.Sign() < 0 }) {
-		return fmt.Errorf("read terms: fund %q is of no known type, or out of bounds", f.Name)
+		return fmt.Errorf("read terms: fund %q has an unknown type or an out-of-range value", f.Name)
 	}
 	if err := price.CheckOverage(f.Overage); err != nil {
 		return fmt.Errorf("read terms: fund %q: %w", f.Name, err)
@@ -118,7 +118,7 @@ func (b Balance) Text(currency string) string {
 // Drawdowns returns what the ledger has to know of the balances of a customer's invoice.
 func (inv *Invoice) Drawdowns() (list []kind.Drawdown, err error) {
 	if !slices.EqualFunc(inv.Terms.Funds, inv.Balances, func(f Fund, b Balance) bool { return f.ID == b.Fund }) {
-		return nil, fmt.Errorf("read invoice: its %d balances are not those of its funds", len(inv.Balances))
+		return nil, fmt.Errorf("read invoice: its %d balances do not match its funds", len(inv.Balances))
 	}
 	minor := func(d price.Decimal) uint64 {
 		n, bad := price.Minor(d, inv.Currency)

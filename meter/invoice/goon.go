@@ -17,14 +17,14 @@ const StepBilled = "billed before"
 func (d *Draft) goOn(inv *Invoice, p Period) (map[*price.Charge]*charged, error) {
 	billed := d.terms.Billed
 	if d.costs != nil {
-		return nil, errors.New("costs are split for all of a time, and not for the rest of a month")
+		return nil, errors.New("costs cannot be split for a partly billed period")
 	}
 	if inv.From != billed.From {
 		return nil, fmt.Errorf("the log begins at %s, and the month's first invoice at %s", inv.From, billed.From)
 	}
 	until := time.Unix(0, d.until)
 	if !until.After(p.From) || !until.Before(p.To) {
-		return nil, fmt.Errorf("read terms: the time until %s is billed, which is not within the log's", billed.To)
+		return nil, fmt.Errorf("read terms: already billed until %s, which is outside the log's period", billed.To)
 	}
 	inv.From = until.UTC().Format(time.RFC3339Nano)
 	var was Invoice

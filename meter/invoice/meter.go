@@ -96,7 +96,7 @@ func (d *Draft) checkUnits() error {
 		switch m := d.meters[name]; {
 		case m.unit == "" || m.unit == m.def.Unit:
 		case m.def.Unit == "":
-			return &MeterError{name, fmt.Sprintf("its prices are per %q, and no definition says what its unit is: `creto meter define`", m.unit)}
+			return &MeterError{name, fmt.Sprintf("its prices are per %q, but the meter has no unit: set one with `creto meter define`", m.unit)}
 		default:
 			return &MeterError{name, fmt.Sprintf("its prices are per %q, and its unit is %q: correct the book, or the definition", m.unit, m.def.Unit)}
 		}

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrFigureSize means that a figure is made of more accounts or links than a proof can name.
-var ErrFigureSize = errors.New("the figure is made of too many accounts or links to be proved at once")
+var ErrFigureSize = errors.New("the figure covers too many accounts or links for one proof")
 
 // EncodeProof returns what stands in front of the completeness file.
 func EncodeProof(f *Figure, b *price.Book) ([]byte, error) {
@@ -51,7 +51,7 @@ func ReadProof(file io.Reader) (*Figure, *price.Book, error) {
 	r := io.TeeReader(file, h)
 	magic := make([]byte, len(ProofMagic))
 	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != ProofMagic {
-		return nil, nil, errors.New("it is no cost proof")
+		return nil, nil, errors.New("the file is not a cost proof")
 	}
 	text, err := readPart(r, maxFigure)
 	if err != nil {
@@ -65,7 +65,7 @@ func ReadProof(file io.Reader) (*Figure, *price.Book, error) {
 	}
 	// One figure has one text: what a reader overlooks cannot stand in it.
 	if again, err := json.Marshal(f); err != nil || f.Version != FigureVersion || !bytes.Equal(again, text) {
-		return nil, nil, errors.New("read figure: it is of another version, or not written as this one is")
+		return nil, nil, errors.New("read figure: unsupported version or non-canonical encoding")
 	}
 	if text, err = readPart(r, maxBook); err != nil {
 		return nil, nil, fmt.Errorf("read price book: %w", err)
@@ -84,14 +84,14 @@ func ReadProof(file io.Reader) (*Figure, *price.Book, error) {
 	return f, book, nil
 }
 
-var errDamaged = errors.New("figure and price book are not what was written: their checksum does not fit")
+var errDamaged = errors.New("checksum mismatch in the figure and price book")
 
 // OtherBookError means that a proof holds another price book than its figure names.
 type OtherBookError struct{ Named, Given BookRef }
 
 // Error names both.
 func (e *OtherBookError) Error() string {
-	return fmt.Sprintf("the figure is made by price book %s %s, and the file holds %s %s", e.Named.ID, e.Named.SHA256, e.Given.ID, e.Given.SHA256)
+	return fmt.Sprintf("the figure was computed with price book %s %s, but the file contains %s %s", e.Named.ID, e.Named.SHA256, e.Given.ID, e.Given.SHA256)
 }
 
 func readPart(r io.Reader, most uint32) ([]byte, error) {
@@ -101,7 +101,7 @@ func readPart(r io.Reader, most uint32) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(n[:])
 	if size > most {
-		return nil, fmt.Errorf("%d bytes are too many", size)
+		return nil, fmt.Errorf("too large: %d bytes", size)
 	}
 	var b bytes.Buffer // grows with what is there, not with what a stranger says
 	if _, err := io.CopyN(&b, r, int64(size)); err != nil {
@@ -190,7 +190,7 @@ func (f *Figure) expect(o *verify.Options) error {
 	}
 	e := &o.Expect
 	if e.Tenant != nil && *e.Tenant != tenant || e.From != nil && !e.From.Equal(from) || e.To != nil && !e.To.Equal(to) {
-		return errors.New("the figure is about another tenant or time than was asked for")
+		return errors.New("the figure does not match the requested tenant or time range")
 	}
 	e.Tenant, e.From, e.To = &tenant, &from, &to
 	return nil
@@ -216,7 +216,7 @@ func (f *Figure) sentence() string {
 func fail(rep *verify.Report, step string, err error, lie bool) (*verify.Report, error) {
 	f := &verify.Failure{Step: step, Class: verify.ClassMalformed, ExitCode: verify.ExitMalformed, Detail: err.Error(), Err: err, Advice: "fetch the file again: creto usage prove"}
 	if lie {
-		f.Class, f.Advice = verify.ClassTampering, "keep the file, and ask whoever gave it to you how the figure came about"
+		f.Class, f.Advice = verify.ClassTampering, "keep the file and ask its sender how the figure was computed"
 	}
 	rep.Kind, rep.OK, rep.Statement, rep.Failure = KindCost, false, nil, f
 	rep.Steps = append(rep.Steps, verify.Step{Name: step, Detail: f.Detail})

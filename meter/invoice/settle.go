@@ -62,7 +62,7 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 		return net, nil
 	}
 	if b.Places != nil && *b.Places != price.CurrencyPlaces(b.Currency) {
-		return net, errors.New("wallets and contracts count in the smallest unit of their currency: leave `places` out of the price book")
+		return net, errors.New("wallets and contracts use the currency's minor unit: remove `places` from the price book")
 	}
 	payable(b, costs, exact, net)
 	accounts := make([]*account, len(t.Funds))

@@ -23,7 +23,7 @@ type spend struct {
 // cut checks the funds of a draft, and notes the instants at which one of them starts, renews or ends.
 func (d *Draft) cut(funds []Fund) error {
 	if len(funds) > kind.MaxFunds {
-		return fmt.Errorf("read terms: %d funds are more than a customer has", len(funds))
+		return fmt.Errorf("read terms: %d funds exceed the limit per customer", len(funds))
 	}
 	for i := range funds {
 		f := &funds[i]

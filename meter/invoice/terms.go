@@ -245,7 +245,7 @@ func (t *Terms) fees(b *price.Book) (priced []Fee, sum price.Decimal, err error)
 	for _, f := range t.Fees {
 		whole, err := price.Parse(f.Price)
 		if err != nil || f.Days < 0 || f.Of <= 0 || f.Days > f.Of {
-			return nil, sum, fmt.Errorf("read terms: fee %q is not for days of a period, or costs %q", f.Name, f.Price)
+			return nil, sum, fmt.Errorf("read terms: fee %q has invalid proration days or an invalid price %q", f.Name, f.Price)
 		}
 		amount := b.Round(price.Prorate(whole, f.Days, f.Of))
 		f.Amount = b.Text(amount)

@@ -149,10 +149,10 @@ func ParseBook(b []byte) (*Book, error) {
 		return nil, &BookError{Problem: err.Error()}
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, &BookError{Problem: "something follows the book"}
+		return nil, &BookError{Problem: "unexpected data after the price book"}
 	}
 	if key := RepeatedKey(json.NewDecoder(bytes.NewReader(b))); key != "" {
-		return nil, &BookError{Problem: "the key " + key + " stands twice in one object"}
+		return nil, &BookError{Problem: "the key " + key + " appears twice in one object"}
 	}
 	if err := book.Check(); err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (b *Book) Check() error {
 		c.that(!seen[charge.ID], where+".id", "used twice")
 		seen[charge.ID] = true
 		unit, priced := units[charge.Meter]
-		c.that(!priced || unit == charge.Unit, where+".unit", "not that of the meter's other charges")
+		c.that(!priced || unit == charge.Unit, where+".unit", "must match the unit of the meter's other charges")
 		units[charge.Meter] = charge.Unit
 		c.charge(where, charge)
 	}
@@ -102,9 +102,9 @@ func (c *checker) charge(where string, ch *Charge) {
 		c.bounds(where+".event", ch.Event.Minimum, ch.Event.Maximum)
 	}
 	if ch.Single() {
-		c.that(ch.Mode != Volume, where+".mode", "volume cannot be combined with prices of single events")
+		c.that(ch.Mode != Volume, where+".mode", "volume cannot be combined with per-event pricing")
 		for i, t := range ch.Tiers {
-			c.that(t.Packages == "", at(where+".tiers", i), "packages cannot be combined with prices of single events")
+			c.that(t.Packages == "", at(where+".tiers", i), "packages cannot be combined with per-event pricing")
 		}
 	}
 	c.notNegative(where+".factor", ch.Factor)
@@ -113,7 +113,7 @@ func (c *checker) charge(where string, ch *Charge) {
 	if m := ch.Commitment; m != nil {
 		c.notNegative(where+".commitment.amount", m.Amount)
 		c.notNegative(where+".commitment.units", m.Units)
-		c.that((m.Amount == nil) != (m.Units == nil), where+".commitment", "not either an amount or units")
+		c.that((m.Amount == nil) != (m.Units == nil), where+".commitment", "must have exactly one of amount and units")
 		if m.Overage != nil {
 			c.tiers(where+".commitment.overage", m.Overage)
 		}
@@ -132,17 +132,17 @@ func (c *checker) tiers(where string, tiers []Tier) {
 	var below Decimal
 	for i, t := range tiers {
 		at := at(where, i)
-		c.that(t.UpTo != nil || i == len(tiers)-1, at+".up_to", "missing: only the last tier has no end")
+		c.that(t.UpTo != nil || i == len(tiers)-1, at+".up_to", "missing: only the last tier may omit it")
 		if t.UpTo != nil {
-			c.that(below.Less(*t.UpTo), at+".up_to", "not above the tier before it")
+			c.that(below.Less(*t.UpTo), at+".up_to", "must be greater than in the previous tier")
 			below = *t.UpTo
 		}
 		c.notNegative(at+".price", t.Price)
 		c.notNegative(at+".percent", t.Percent)
 		c.notNegative(at+".flat", t.Flat)
 		c.positive(at+".per", t.Per)
-		c.that(t.Packages == "" || t.Packages == Up || t.Packages == Down, at+".packages", "neither up nor down")
-		c.that(t.Packages == "" || t.Price != nil && t.Per != nil, at+".packages", "without price and per")
+		c.that(t.Packages == "" || t.Packages == Up || t.Packages == Down, at+".packages", "must be up or down")
+		c.that(t.Packages == "" || t.Price != nil && t.Per != nil, at+".packages", "requires price and per")
 		c.that(t.Price != nil || t.Per == nil, at+".per", "without price")
 		c.that(len(t.ByKind) <= maxNames, at+".by_kind", "more than 100")
 		ways := 0

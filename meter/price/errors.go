@@ -44,7 +44,7 @@ func (e *UnpricedError) Error() string {
 	if of != nil {
 		what += " (" + strings.Join(of, ", ") + ")"
 	}
-	return "price " + what + ": no charge of the book covers it"
+	return "price " + what + ": no matching charge in the price book"
 }
 
 // Hint says what to do.

@@ -26,7 +26,7 @@ func (r *rating) single(events []Event, idle bool) (total Decimal, err error) {
 	for _, e := range events {
 		n := max(e.Count, 1)
 		if n > 1 && (free.open() || rule.Minimum != nil || rule.Maximum != nil) {
-			return Decimal{}, r.problem("prices single events, and was given a sum of several")
+			return Decimal{}, r.problem("uses per-event pricing and cannot price aggregated usage")
 		}
 		pays, all := free.take(e.Units)
 		if all {

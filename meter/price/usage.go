@@ -62,7 +62,7 @@ func (r *rating) convert(events []Event) ([]Event, error) {
 	}
 	if v.Round != "" && !r.book.follows(LinesConvertAlone) {
 		if slices.ContainsFunc(events, func(e Event) bool { return e.Charged != nil || e.Kind != "" }) {
-			return nil, r.problem("rounds converted units, and was given usage of several kinds or of a part of the period")
+			return nil, r.problem("rounds converted units and cannot price usage split by kind or covering part of the period")
 		}
 		events = []Event{{Units: sum(events), Count: count(events)}}
 	}

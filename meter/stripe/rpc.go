@@ -49,7 +49,7 @@ func pageOf(size uint32, cursor string) (limit int, after []byte, err error) {
 		return limit, nil, nil
 	}
 	if after, err = hex.DecodeString(cursor); err != nil || len(after) > maxCursor {
-		return 0, nil, status.Error(codes.InvalidArgument, "cursor is not one that a page ended with")
+		return 0, nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
 	}
 	return limit, after, nil
 }

@@ -36,7 +36,7 @@ type SlowError struct {
 
 // Error names the index.
 func (e *SlowError) Error() string {
-	return fmt.Sprintf("messages were not taken in time: go on from index %d", e.Next)
+	return fmt.Sprintf("the client read too slowly: resume from index %d", e.Next)
 }
 
 // pacing says how a stream goes on in time.
@@ -119,7 +119,7 @@ func (s *service) Watch(req *cretov1.WatchRequest, stream grpc.ServerStreamingSe
 // watcher reads a request.
 func (s *service) watcher(req *cretov1.WatchRequest) (*watcher, nhi.ID, error) {
 	if len(req.GetTenant()) != len(nhi.ID{}) {
-		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "tenant is no id")
+		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "tenant is not a valid ID")
 	}
 	w := &watcher{meter: s.meter, account: nhi.ID(req.GetTenant()), meters: req.GetMeters(), last: nowhere, said: make(map[uint64]uint64), seed: maphash.MakeSeed()}
 	switch len(req.GetAccount()) {
@@ -127,7 +127,7 @@ func (s *service) watcher(req *cretov1.WatchRequest) (*watcher, nhi.ID, error) {
 	case len(w.account):
 		w.account = nhi.ID(req.GetAccount())
 	default:
-		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "account is no id")
+		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "account is not a valid ID")
 	}
 	for _, m := range w.meters {
 		if err := kind.CheckMeter(m); err != nil {
@@ -142,7 +142,7 @@ func (s *service) watcher(req *cretov1.WatchRequest) (*watcher, nhi.ID, error) {
 	case "quotas":
 		w.quotas = true
 	default:
-		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "about is neither usage nor quotas")
+		return nil, nhi.ID{}, status.Error(codes.InvalidArgument, "about must be usage or quotas")
 	}
 	return w, nhi.ID(req.GetTenant()), nil
 }

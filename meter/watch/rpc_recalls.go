@@ -70,7 +70,7 @@ func (s *service) WatchRecalls(req *cretov1.WatchRecallsRequest, stream grpc.Ser
 
 func holderOf(req *cretov1.WatchRecallsRequest) (h recall.Holder, err error) {
 	if len(req.GetTenant()) != len(h.Tenant) || len(req.GetHolder()) != len(h.ID) || nhi.ID(req.GetHolder()).IsZero() {
-		return h, status.Error(codes.InvalidArgument, "tenant or holder is no id")
+		return h, status.Error(codes.InvalidArgument, "tenant or holder is not a valid ID")
 	}
 	if n := len(req.GetKeyId()); n != 0 && n != len(h.Key) {
 		return h, status.Errorf(codes.InvalidArgument, "key_id has %d bytes, want %d", n, len(h.Key))

@@ -28,7 +28,7 @@ func (e *Engine) CheckSoftActions(actions []string) error {
 		}
 		if len(held) > 0 {
 			found.add(string(p.id), p.compiled.Position().Line,
-				"it could hold back %s, which no approval can be used for: name the actions it is about, or leave these out with `unless { action in [...] }`",
+				"the policy could block %s, which cannot be approved: list the actions it applies to, or exclude these with `unless { action in [...] }`",
 				strings.Join(held, ", "))
 		}
 	}

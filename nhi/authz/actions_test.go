@@ -51,8 +51,8 @@ func TestCheckSoftActions(t *testing.T) {
 			continue
 		}
 		p, ok := errors.AsType[*PolicyError](err)
-		if !ok || p.ID != "x" || p.Line != 1 || !strings.Contains(p.Msg, "hold back "+tc.held+", which") {
-			t.Errorf("%s: got %v, want that it could hold back %s", tc.policy, err, tc.held)
+		if !ok || p.ID != "x" || p.Line != 1 || !strings.Contains(p.Msg, "could block "+tc.held+", which") {
+			t.Errorf("%s: got %v, want that it could block %s", tc.policy, err, tc.held)
 		}
 	}
 }

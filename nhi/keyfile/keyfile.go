@@ -102,7 +102,7 @@ func decode(b []byte) (Key, error) {
 		return Key{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	if p.Public().ID() != c.KeyID {
-		return Key{}, fmt.Errorf("%w: seed and key id disagree", ErrFormat)
+		return Key{}, fmt.Errorf("%w: the seed does not match the key ID", ErrFormat)
 	}
 	return k, nil
 }

@@ -53,7 +53,7 @@ func Connect(ctx context.Context, c AgentConfig) (*Agent, error) {
 	if c.LedgerID == (nhi.Digest{}) {
 		t, err := cretov1.NewIdentityServiceClient(c.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
 		if err != nil {
-			return nil, fmt.Errorf("connect: ask for the ledger's id: %w", err)
+			return nil, fmt.Errorf("connect: get ledger ID: %w", err)
 		}
 		if len(t.GetLedgerId()) != len(c.LedgerID) {
 			return nil, fmt.Errorf("connect: ledger id has %d bytes", len(t.GetLedgerId()))

@@ -91,7 +91,7 @@ func (e *OverdueError) Unwrap() error { return e.Err }
 
 // Hint says what to do.
 func (e *OverdueError) Hint() string {
-	return "ask another node, and the operator whether the cluster has a quorum; keep the receipts, and check them again"
+	return "try another node and check that the cluster has a quorum; keep the receipts and check them again later"
 }
 
 // Error says what differs.
@@ -253,7 +253,7 @@ func (k *checker) signature(ctx context.Context, r *kept) error {
 			return fmt.Errorf("read key of node %s: %w", r.signed.Node, err)
 		}
 		if pk.ID() != r.signed.Key { // the trust file vouches for the id, and the id for the key
-			return fmt.Errorf("read key of node %s: it is not the key of that id", r.signed.Node)
+			return fmt.Errorf("read key of node %s: the key does not match its ID", r.signed.Node)
 		}
 		k.keys[r.signed.Key] = pk
 	}
@@ -262,7 +262,7 @@ func (k *checker) signature(ctx context.Context, r *kept) error {
 		return fmt.Errorf("check receipt: %w", err)
 	}
 	if receipt.LedgerID != k.trust.LedgerID {
-		return fmt.Errorf("check receipt: it is of ledger %x, the trust file of %x", receipt.LedgerID, k.trust.LedgerID)
+		return fmt.Errorf("check receipt: the receipt is for ledger %x, but the trust file is for %x", receipt.LedgerID, k.trust.LedgerID)
 	}
 	r.receipt = receipt
 	return nil
@@ -321,9 +321,9 @@ func (k *checker) withheld(ctx context.Context, tenant nhi.ID, r *kept, heads *c
 	case err != nil:
 		return late(fmt.Errorf("check export: %w", err))
 	case h.From > r.receipt.Time || h.To <= r.receipt.Time:
-		return late(errors.New("the cluster gives the log of another time"))
+		return late(errors.New("the cluster returned the log for a different time range"))
 	}
-	e := &EvidenceError{Receipt: r.raw, File: k.file(r), Leaf: have, Err: fmt.Errorf("%w: leaf %d, of which %d are there at that time", ErrWithheld, r.receipt.Index, h.B)}
+	e := &EvidenceError{Receipt: r.raw, File: k.file(r), Leaf: have, Err: fmt.Errorf("%w: leaf %d is missing; the log had %d leaves at that time", ErrWithheld, r.receipt.Index, h.B)}
 	if kept.left >= 0 {
 		e.Proof = file.Bytes()
 	}

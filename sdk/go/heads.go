@@ -52,13 +52,13 @@ func (e *HeadError) Hint() string {
 // What else can be wrong with a head; match it with errors.Is. None of these accuses anybody.
 var (
 	// ErrHeadNotCompared: the cluster could not be asked, or not in time.
-	ErrHeadNotCompared = errors.New("the cluster's head was not compared")
+	ErrHeadNotCompared = errors.New("could not compare the cluster's checkpoint with the saved one")
 	// ErrHeadUnsigned: the cluster shows another history, which no key of the trust file answers for.
-	ErrHeadUnsigned = errors.New("the ledger is another one than was seen before, and nobody whom the trust file names has signed it")
+	ErrHeadUnsigned = errors.New("the ledger differs from the one seen before and is not signed by a key in the trust file")
 	// ErrHeadDamaged: the file of the remembered head is not what was written. Until it is removed, nothing can be compared.
-	ErrHeadDamaged = errors.New("the remembered head is damaged")
+	ErrHeadDamaged = errors.New("the saved checkpoint is corrupt")
 	// ErrHeadBusy: other processes moved on what is remembered, each time that the cluster had been found to extend it.
-	ErrHeadBusy = errors.New("other processes change the remembered head faster than it is compared")
+	ErrHeadBusy = errors.New("other processes keep updating the saved checkpoint")
 )
 
 // Head is a published head of a ledger's spine.
@@ -82,7 +82,7 @@ func (c *Client) CheckHead(ctx context.Context, s *HeadStore, t *verify.Trust) (
 		// What is remembered is read before the cluster is asked, so that an honest cluster's answer is not older than it.
 		resp, err := cretov1.NewLedgerServiceClient(c).GetHeads(ctx, &cretov1.GetHeadsRequest{})
 		if err != nil {
-			return Head{}, notCompared(fmt.Errorf("ask for the newest head: %w", err))
+			return Head{}, notCompared(fmt.Errorf("get latest checkpoint: %w", err))
 		}
 		k := &headCheck{client: c, store: s, trust: t}
 		next, grown, err := k.check(ctx, before, resp.GetSpineCheckpoint())
@@ -227,7 +227,7 @@ func (k *headCheck) compare(ctx context.Context, old, next Head) error {
 func (k *headCheck) holds(ctx context.Context, old Head) error {
 	_, root, err := k.consistency(ctx, old.Size, old.Size)
 	if err == nil && root != old.Root {
-		err = fmt.Errorf("the cluster's root at size %d is another one", old.Size)
+		err = fmt.Errorf("the cluster has a different root at size %d", old.Size)
 	}
 	if err != nil {
 		return k.unproven(old, Head{}, err)
@@ -243,7 +243,7 @@ func (k *headCheck) consistency(ctx context.Context, from, to uint64) ([]nhi.Dig
 		return nil, root, err
 	}
 	if len(r.GetFromRoot()) != len(root) || len(r.GetHashes()) > verify.MaxProofHashes {
-		return nil, root, errors.New("read answer: no root, or more hashes than a proof has")
+		return nil, root, errors.New("read response: missing root or too many proof hashes")
 	}
 	copy(root[:], r.GetFromRoot())
 	path := make([]nhi.Digest, len(r.GetHashes()))
@@ -271,7 +271,7 @@ func (k *headCheck) unproven(old, next Head, err error) error {
 			return fmt.Errorf("%w: %w", ErrHeadUnsigned, perr)
 		}
 	}
-	what := fmt.Errorf("it had published size %d, and now shows size %d and no proof that one extends the other: %w", old.Size, next.Size, err)
+	what := fmt.Errorf("the cluster published size %d and now reports size %d without a consistency proof: %w", old.Size, next.Size, err)
 	file := filepath.Join(k.store.dir, fmt.Sprintf("rollback-%s-%d.note", hex.EncodeToString(k.trust.LedgerID[:8]), old.Size))
 	if err := replaceFile(file, old.Note); err != nil {
 		return errors.Join(what, fmt.Errorf("write evidence: %w", err))
@@ -287,7 +287,7 @@ func (k *headCheck) forked(small, large Head, prefix *nhi.Digest, path []nhi.Dig
 	}
 	_, verdict := verify.VerifyForkFile(file, k.trust, verify.Options{})
 	if f, ok := errors.AsType[*verify.Failure](verdict); !ok || f.ExitCode != verify.ExitConsistency {
-		return fmt.Errorf("%w: size %d contradicts it, and is no evidence: %w", ErrHeadUnsigned, large.Size, verdict)
+		return fmt.Errorf("%w: size %d conflicts with the saved checkpoint, but the evidence does not verify: %w", ErrHeadUnsigned, large.Size, verdict)
 	}
 	name := filepath.Join(k.store.dir, fmt.Sprintf("fork-%s-%d-%d-%s.creto-proof", hex.EncodeToString(k.trust.LedgerID[:8]), small.Size, large.Size, hex.EncodeToString(large.Root[:4])))
 	if err := replaceFile(name, file); err != nil {

@@ -57,7 +57,7 @@ func (e *MismatchError) Unwrap() error { return e.Err }
 
 // Hint says what to do.
 func (e *MismatchError) Hint() string {
-	return "do not decide; keep this output and tell whoever runs the cluster"
+	return "do not approve or deny this request; keep this output and contact the cluster operator"
 }
 
 // CheckApproval fetches a request and everything that it takes to verify it: the agent's event, its signature, and the key that
@@ -112,7 +112,7 @@ func (a *Agent) signedQuestion(ctx context.Context, request uint64, v *cretov1.E
 	case nhi.PayloadDigest(v.GetPayload()) != leaf.Payload || ev.Agent != leaf.Agent || ev.Link != leaf.Link || ev.Account != leaf.Account:
 		return nil, nil, differs(request, "leaf", nil)
 	case sha256.Sum256(v.GetSignature()) != leaf.Signature:
-		return nil, nil, differs(request, "signature", errors.New("the leaf commits to another one"))
+		return nil, nil, differs(request, "signature", errors.New("the leaf commits to a different value"))
 	}
 	key, err := a.registeredKey(ctx, request, ev.Agent, v.GetKeyId())
 	if err != nil {
@@ -148,9 +148,9 @@ func (a *Agent) registeredKey(ctx context.Context, request uint64, agent nhi.ID,
 	keyID := key.ID()
 	switch {
 	case !bytes.Equal(keyID[:], id) || !bytes.Equal(r.GetKeyId(), id):
-		return nil, differs(request, "key", errors.New("it is not the key of that id"))
+		return nil, differs(request, "key", errors.New("the key does not match its ID"))
 	case !bytes.Equal(r.GetOwner(), agent[:]):
-		return nil, differs(request, "key", errors.New("it is not one of the agent's"))
+		return nil, differs(request, "key", errors.New("the key does not belong to the agent"))
 	}
 	return key, nil
 }
@@ -222,7 +222,7 @@ func (q *Question) hold(p *cretov1.Approval, leaf *verify.Leaf) error {
 	}
 	switch {
 	case !bytes.Equal(p.GetRequestDigest(), q.RequestDigest[:]):
-		return differs(leaf.Index, "request digest", errors.New("policies, policy, end, chains or humans are not those it covers"))
+		return differs(leaf.Index, "request digest", errors.New("the digest does not match the policies, expiry, approval chains or approvers shown"))
 	case p.GetShortCode() != kind.ShortCode(q.RequestDigest):
 		return differs(leaf.Index, "short code", nil)
 	}

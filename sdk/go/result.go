@@ -102,24 +102,24 @@ func (e *RefusedError) Error() string {
 func (e *RefusedError) Hint() string {
 	switch {
 	case e.Result.State == StateConflict:
-		return "an id names one intent for ever: use a new id for a new intent"
+		return "this event ID was used for different content; use a new ID"
 	case e.Result.State == StateStale:
-		return "send the same bytes again"
+		return "retry with the same signed envelope"
 	case e.Result.State == StateInvalid:
-		return "correct the event; the same bytes will be refused again"
+		return "fix the event; resending it unchanged will fail again"
 	}
 	switch e.Result.Outcome {
 	case verify.OutcomeNeedsApproval:
 		if e.Kind == approval.Claim {
-			return "wait for the decision with `creto approval await`; if the policy has changed since it was asked for, ask again"
+			return "wait for the decision with `creto approval await`; if the policy has changed since the request, request approval again"
 		}
-		return "no approval can be used for an event of this kind: a soft policy (`creto policy show`) or the chain's own oversight holds it back, and has to be changed"
+		return "events of this kind cannot be approved; change the soft policy (`creto policy show`) or the delegation's oversight setting that blocks it"
 	case verify.OutcomeQuotaExhausted:
 		return "wait for the period to end, or have the limit raised with `creto quota set`"
 	case verify.OutcomeDenied:
-		return "no policy permits it, or one reads what the event does not say: see `creto policy show`"
+		return "no policy permits it, or a policy reads an attribute that the event lacks: see `creto policy show`"
 	case verify.OutcomeExpired, verify.OutcomeRevoked:
-		return "see what became of the chain with `creto delegation show`"
+		return "check the delegation's status with `creto delegation show`"
 	}
 	return ""
 }

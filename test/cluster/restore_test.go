@@ -270,7 +270,7 @@ func TestRaft34(t *testing.T) {
 	}
 	_, err = h.CLI(t.Context(), append(finish, sigs...)...)
 	h.ok(err)
-	if out, err := h.CLI(t.Context(), append(finish, sigs...)...); err == nil || !bytes.Contains([]byte(out), []byte("prepare and sign anew")) {
+	if out, err := h.CLI(t.Context(), append(finish, sigs...)...); err == nil || !bytes.Contains([]byte(out), []byte("prepare and sign a new statement")) {
 		t.Errorf("a second time: got %v\n%s", err, out)
 	}
 	h.opt.Nodes = 1

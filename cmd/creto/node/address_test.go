@@ -36,7 +36,7 @@ func TestAddressOfAMemberIsRefused(t *testing.T) {
 		return err
 	}
 	err = add(c.Servers()[0].PeerAddr())
-	if err == nil || !strings.Contains(err.Error(), "has the address") || status.Code(err) == codes.Unavailable {
+	if err == nil || !strings.Contains(err.Error(), "already uses address") || status.Code(err) == codes.Unavailable {
 		t.Errorf("the address of a member: got %v, want it refused", err)
 	}
 	snap, err := c.Servers()[0].ledger.Read()

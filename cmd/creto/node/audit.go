@@ -75,7 +75,7 @@ func (s *Server) proposeDispute(ctx context.Context, tenant nhi.ID, index uint64
 		return 0, err
 	}
 	if level < audit.Level {
-		return 0, fmt.Errorf("a leaf can be disputed from level %d on, not at %d", audit.Level, level)
+		return 0, fmt.Errorf("disputing a leaf requires feature level %d; the cluster is at level %d", audit.Level, level)
 	}
 	r, err := propose(ctx, s.raft, &ledger.Command{Type: ledger.CommandDispute, Time: s.now(), Tenant: tenant, Index: index})
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *Server) proposeDispute(ctx context.Context, tenant nhi.ID, index uint64
 // Dispute has a leaf voided whose signature does not hold. What the caller says is believed by nobody: every node verifies it.
 func (n *nodeService) Dispute(ctx context.Context, req *cretov1.DisputeRequest) (*cretov1.DisputeResponse, error) {
 	if !n.s.raft.Leading() {
-		return nil, &Error{Kind: KindUnavailable, Message: "this node does not lead"}
+		return nil, &Error{Kind: KindUnavailable, Message: "this node is not the leader"}
 	}
 	var tenant nhi.ID
 	if len(req.GetTenant()) != 0 && len(req.GetTenant()) != len(tenant) {

@@ -347,7 +347,7 @@ func (g *guard) permits(ctx context.Context, action roles.Action, on roles.Resou
 func (g *guard) allow(ctx context.Context, c caller, method string) error {
 	r, known := methods[method]
 	if !known {
-		return refuse(KindDenied, "%s is not for anybody", method)
+		return refuse(KindDenied, "%s is denied to all callers", method)
 	}
 	open := func(on roles.Resource) bool { return g.engine.Allows(0, r.action, on) }
 	if r.on != onCluster {
@@ -378,7 +378,7 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 		return nil
 	case r.action == roles.NodePeer && c.system(spiffe.RoleNode):
 		// Its SVID is the cluster's. Either it was removed, or this node has just started and does not know it yet.
-		return refuse(KindUnavailable, "this node knows no voter of that id yet")
+		return refuse(KindUnavailable, "this node does not know a voter with that ID yet")
 	case c.principal.System && h.own == 0 && !g.serving():
 		return fmt.Errorf("%w: this node does not know yet whether %s is a member", edge.ErrUnavailable, c.principal)
 	}
@@ -388,7 +388,7 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 // denied names what the caller holds, which it may know, and not who holds more.
 func (g *guard) denied(method string, action roles.Action, h held) error {
 	return &Error{
-		Kind: KindDenied, Message: fmt.Sprintf("%s is not for this caller: %s is needed, the caller's roles are %s", method, action, h.own|h.token),
+		Kind: KindDenied, Message: fmt.Sprintf("permission denied for %s: requires %s; the caller's roles are %s", method, action, h.own|h.token),
 		Hint: "creto role show lists which roles permit it",
 	}
 }

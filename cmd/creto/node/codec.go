@@ -32,7 +32,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
 	if m, ok := d.message.(proto.Message); ok && !admission.Parts(buf.ReadOnlyData(), m.ProtoReflect().Descriptor()) {
-		d.err = &Error{Kind: KindInvalid, Message: "the request has too many parts", Hint: "send less at a time"}
+		d.err = &Error{Kind: KindInvalid, Message: "the request has too many fields or list elements", Hint: "split it into smaller requests"}
 		return nil
 	}
 	d.err = c.CodecV2.Unmarshal(mem.BufferSlice{buf}, d.message)
@@ -57,7 +57,7 @@ func (s typedStream) RecvMsg(m any) error {
 		return e
 	}
 	if d.err != nil {
-		return &Error{Kind: KindInvalid, Message: "the request is no message of its method's type", Cause: d.err}
+		return &Error{Kind: KindInvalid, Message: "the request does not match the method's message type", Cause: d.err}
 	}
 	return nil
 }

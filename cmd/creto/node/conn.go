@@ -43,7 +43,7 @@ func (c *connState) principal(source *spiffe.Source, state tlsState) (spiffe.Pri
 	}
 	if err != nil {
 		_ = c.raw.Close()
-		return spiffe.Principal{}, &Error{Kind: KindUnauthenticated, Message: "the connection's certificate holds no longer", Hint: "connect again, with a new one", Cause: err}
+		return spiffe.Principal{}, &Error{Kind: KindUnauthenticated, Message: "the client certificate is no longer valid", Hint: "reconnect with a new certificate", Cause: err}
 	}
 	until := now.Add(principalRecheck)
 	for _, cert := range state.PeerCertificates {

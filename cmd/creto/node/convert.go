@@ -125,7 +125,7 @@ func results(in []edge.Result) []*cretov1.Result {
 			p.LeafHash = r.LeafHash[:]
 			p.TimeQuality = qualityText(r.Quality)
 			if p.Reason == "" {
-				p.Reason = fmt.Sprintf("the id was used by leaf %d with another intent, whose digest is %x", r.Index, r.First)
+				p.Reason = fmt.Sprintf("the event ID was already used by leaf %d with different content (intent digest %x)", r.Index, r.First)
 			}
 		case ledger.Invalid:
 			if p.Reason == "" && r.Err != nil {

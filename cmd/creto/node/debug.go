@@ -90,7 +90,7 @@ func (s *Server) debugHandlers(mux *http.ServeMux) {
 	serve := func(pattern string, write func(w http.ResponseWriter) error) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if s.cfg.PlainMetrics && !s.identity.Genesis.Test {
-				http.Error(w, "only with mutual TLS (plain_metrics is set)", http.StatusForbidden)
+				http.Error(w, "this endpoint requires mutual TLS, but plain_metrics is set", http.StatusForbidden)
 				return
 			}
 			allowed, err := s.mayDebug(r.Context(), r.TLS)
@@ -99,7 +99,7 @@ func (s *Server) debugHandlers(mux *http.ServeMux) {
 				return
 			}
 			if !allowed {
-				http.Error(w, "the ledger knows no active admin and no node of that certificate", http.StatusForbidden)
+				http.Error(w, "the client certificate does not belong to an active admin or node", http.StatusForbidden)
 				return
 			}
 			select {

@@ -43,7 +43,7 @@ func (c *clusterService) Drain(ctx context.Context, _ *cretov1.DrainRequest) (*c
 	select {
 	case <-idle:
 	case <-ctx.Done():
-		return nil, &Error{Kind: KindUnavailable, Message: "calls are still under way", Hint: "they are the last: try again", Cause: ctx.Err()}
+		return nil, &Error{Kind: KindUnavailable, Message: "calls are still in progress", Hint: "retry after the remaining calls finish", Cause: ctx.Err()}
 	}
 	s.log.InfoContext(ctx, "drained", "leader", leader)
 	return &cretov1.DrainResponse{LeaderId: leader}, nil
@@ -75,7 +75,7 @@ func (s *Server) elsewhere(ctx context.Context) (string, error) {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return "", fmt.Errorf("%w: no other node leads", edge.ErrUnavailable)
+			return "", fmt.Errorf("%w: no other node has become leader", edge.ErrUnavailable)
 		}
 	}
 }

@@ -107,22 +107,22 @@ func classify(err error) *Error {
 		}
 		return e
 	case errors.As(err, &slow):
-		return &Error{Kind: KindExhausted, Message: slow.Error(), Hint: "take messages as they come, or ask for less: by account, meter or subject",
+		return &Error{Kind: KindExhausted, Message: slow.Error(), Hint: "read messages faster, or filter by account, meter or subject",
 			Metadata: map[string]string{"from_index": strconv.FormatUint(slow.Next, 10)}}
 	case errors.As(err, &pruned):
-		e := &Error{Kind: KindPruned, Message: pruned.Error(), Cause: err, Hint: "what is left of it are its hash and the proofs that were fetched before",
+		e := &Error{Kind: KindPruned, Message: pruned.Error(), Cause: err, Hint: "only its hash and previously downloaded proofs remain",
 			Metadata: map[string]string{"since_index": strconv.FormatUint(pruned.Since, 10), "pruned_by_index": strconv.FormatUint(pruned.Leaf, 10)}}
 		if pruned.Time != 0 {
 			e.Metadata["since_time_ns"] = strconv.FormatInt(pruned.Time, 10)
-			e.Hint = "an interval can begin at " + time.Unix(0, pruned.Time).UTC().Format(time.RFC3339Nano)
+			e.Hint = "the earliest available start time is " + time.Unix(0, pruned.Time).UTC().Format(time.RFC3339Nano)
 		}
 		return e
 	case errors.Is(err, authn.ErrUnavailable):
 		return &Error{Kind: KindUnavailable, Message: authn.ErrUnavailable.Error(), Cause: err,
 			Hint: "retry with the same credentials and event IDs, on this node or another"}
 	case errors.Is(err, keyring.ErrUnavailable):
-		return &Error{Kind: KindUnavailable, Message: "the key-encryption key cannot be reached now", Cause: err,
-			Hint: "send again after the delay; the node's log says what is wrong with its token or service"}
+		return &Error{Kind: KindUnavailable, Message: "the key-encryption key is unavailable", Cause: err,
+			Hint: "retry after the delay; see the node's log for the PKCS#11 or Vault error"}
 	case errors.As(err, &invalid):
 		return &Error{Kind: KindInvalid, Message: invalid.Error(), Cause: err}
 	case errors.Is(err, edge.ErrUnauthenticated):
@@ -136,20 +136,20 @@ func classify(err error) *Error {
 		return &Error{Kind: KindInvalid, Message: ledger.ErrCursor.Error(), Cause: err}
 	case errors.As(err, &refusals):
 		return &Error{Kind: KindExhausted, Message: refusals.Error(), Cause: err, After: refusals.After,
-			Hint: "what this key asks is refused: find out why (creto event list --key-id) before it asks again"}
+			Hint: "check why this key's events are refused (creto event list --key-id) before retrying"}
 	case errors.Is(err, consensus.ErrDiskFull) && !errors.Is(err, consensus.ErrAmbiguous):
-		return &Error{Kind: KindExhausted, Message: "the leader's disk is nearly full: nothing is recorded until there is room", Cause: err,
-			Hint: "make room on the leader's disk (creto cluster status names it), then send again with the same ids"}
+		return &Error{Kind: KindExhausted, Message: "the leader's disk is nearly full: writes are paused until space is freed", Cause: err,
+			Hint: "free disk space on the leader (see creto cluster status), then retry with the same event IDs"}
 	case errors.As(err, &busy):
 		return &Error{Kind: KindExhausted, Message: busy.Error(), Cause: err, After: busy.After,
-			Hint: "send again after the delay, with the same ids", Metadata: map[string]string{"bound": boundPace}}
+			Hint: "retry after the delay with the same event IDs", Metadata: map[string]string{"bound": boundPace}}
 	case errors.Is(err, edge.ErrPushback), errors.Is(err, consensus.ErrPushback):
 		return &Error{Kind: KindExhausted, Message: "too many events are waiting", Cause: err,
-			Hint: "send again after the delay, with the same ids"}
+			Hint: "retry after the delay with the same event IDs"}
 	case errors.Is(err, edge.ErrUnavailable), errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrAmbiguous),
 		errors.Is(err, consensus.ErrClosed), errors.Is(err, ledger.ErrNoLedger), errors.Is(err, ledger.ErrClosed):
-		return &Error{Kind: KindUnavailable, Message: "no leader can answer now", Cause: err,
-			Hint: "send again after the delay, with the same ids: an event cannot take effect twice"}
+		return &Error{Kind: KindUnavailable, Message: "no leader is available", Cause: err,
+			Hint: "retry after the delay with the same event IDs; duplicates are not applied twice"}
 	}
 	return &Error{Kind: KindInternal, Message: "internal error", Cause: err}
 }

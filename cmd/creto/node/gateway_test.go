@@ -322,7 +322,7 @@ func TestDropInsResolveNames(t *testing.T) {
 		{"again under another token", openMeter, s.token, "b", s.account.String(), "204", 0},
 		{"an external id", openMeter, both, "c", alike, "204", 7},
 		{"a token without external ids", lago, s.token, "d", "sub_1", "--kind usage.external", 0},
-		{"a token for nothing else", openMeter, external, "e", s.account.String(), "cannot charge by its id", 0},
+		{"a token for nothing else", openMeter, external, "e", s.account.String(), "cannot charge by ID", 0},
 	} {
 		before := s.spent("prompt_tokens")
 		got := exchange(t, s.Servers()[0].APIURL(), fmt.Sprintf(tt.form, tt.token, tt.id, tt.payer))

@@ -310,7 +310,7 @@ func (w *wrapper) check(method string, req any) error {
 		limit = maxLargeMessage
 	}
 	if proto.Size(m) > limit {
-		return &Error{Kind: KindInvalid, Message: fmt.Sprintf("request is larger than %d bytes", limit), Hint: "send less at a time"}
+		return &Error{Kind: KindInvalid, Message: fmt.Sprintf("request is larger than %d bytes", limit), Hint: "split it into smaller requests"}
 	}
 	if err := w.validate.Validate(m); err != nil {
 		return &Error{Kind: KindInvalid, Message: err.Error(), Cause: err}

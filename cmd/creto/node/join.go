@@ -52,7 +52,7 @@ var joinRoles = map[string]registry.Role{"voter": registry.RoleVoter, "sandbox":
 
 // errJoin is the one refusal of a token that does not admit: unknown, used, expired, or of another role.
 func errJoin() error {
-	return &Error{Kind: KindDenied, Message: "the join token does not admit this node", Hint: "tokens admit one node, in one role, once: ask an admin for a new one"}
+	return &Error{Kind: KindDenied, Message: "the join token is not valid for this node", Hint: "a join token is single-use and valid for one role; ask an admin for a new one"}
 }
 
 // Join admits a node that knows a token. The token is used up on the log, and the node registered there, before it gets
@@ -97,7 +97,7 @@ func (c *clusterService) Join(ctx context.Context, req *cretov1.JoinRequest) (*c
 		return nil, &Error{Kind: KindInvalid, Message: err.Error(), Cause: err}
 	}
 	if err := registry.CheckPossession(add.Suite, add.Public, s.identity.LedgerID, nhi.ID{}, id, registry.Node, add.Possession); err != nil {
-		return nil, &Error{Kind: KindInvalid, Message: "the node's key is malformed, or its possession is not proved", Cause: err}
+		return nil, &Error{Kind: KindInvalid, Message: "the node's key or its proof of possession is invalid", Cause: err}
 	}
 	err = s.enrol(ctx, known, asked, add)
 	if e, ok := errors.AsType[*Error](err); ok && e.Kind == KindConflict {
@@ -282,7 +282,7 @@ func (c *JoinConfig) join(ctx context.Context) (*JoinResult, error) {
 		return nil, fmt.Errorf("role %q is not voter or sandbox", c.Role)
 	}
 	if c.Node.SPIFFE.EndpointSocket != "" && role != registry.RoleVoter {
-		return nil, errors.New("only a voter has its certificate from a Workload API")
+		return nil, errors.New("only voters can use a certificate from a Workload API")
 	}
 	if !strings.HasPrefix(c.Token, joinTokenPrefix) {
 		return nil, fmt.Errorf("token does not begin with %q", joinTokenPrefix)
@@ -354,13 +354,13 @@ func (c *JoinConfig) request(role registry.Role, k *datadir.JoinKeys, id nhi.Dig
 // take writes what an answer brings, and then gives up the means to ask again.
 func (c *JoinConfig) take(role registry.Role, k *datadir.JoinKeys, resp *cretov1.JoinResponse, id nhi.Digest, source *spiffe.Source, bundle *spiffe.Bundle) error {
 	if ledger.LedgerID(resp.GetGenesis()) != id {
-		return errors.New("the answer's genesis is not that of the ledger the node was to join")
+		return errors.New("the genesis in the join response belongs to a different ledger")
 	}
 	var svid *spiffe.SVID
 	var roots *spiffe.Bundle
 	switch endpoint := c.Node.SPIFFE.EndpointSocket; {
 	case endpoint == "" && len(resp.GetSvidChain()) == 0:
-		return errors.New("this cluster's nodes have their certificates from a SPIFFE Workload API: name the endpoint of this machine's")
+		return errors.New("this cluster uses certificates from a SPIFFE Workload API: specify this machine's endpoint")
 	case endpoint == "":
 		var err error
 		if svid, roots, err = answeredSVID(bundle.TrustDomain(), k.TLS, resp.GetSvidChain(), resp.GetBundle()); err != nil {

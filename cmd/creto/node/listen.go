@@ -55,7 +55,7 @@ func (s *Server) listen() error {
 }
 
 // ErrInUse is returned where another process runs in a node's directory.
-var ErrInUse = errors.New("another process listens there")
+var ErrInUse = errors.New("address is in use by another process")
 
 // maxSocketPath is the longest path that every system takes for a socket.
 const maxSocketPath = 100

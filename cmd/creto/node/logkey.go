@@ -17,7 +17,7 @@ type LogKeyError struct {
 }
 
 func (e *LogKeyError) Error() string {
-	return fmt.Sprintf("%s is of log key %s, the ledger's is %s", e.File, e.Got, e.Want)
+	return fmt.Sprintf("%s contains log key %s, but the ledger uses %s", e.File, e.Got, e.Want)
 }
 
 // Hint says what to do about it.

@@ -126,10 +126,10 @@ func TestRecoveryRefusesALogBelowTheMark(t *testing.T) {
 		want  string // "" = it may go on
 	}{
 		"as it is":                       {nil, ""},
-		"an old log and state":           {map[string]string{"raft": old, datadir.StateDir: old}, "it has lost its end"},
-		"an old log":                     {map[string]string{"raft": old}, "it has lost its end"},
+		"an old log and state":           {map[string]string{"raft": old, datadir.StateDir: old}, "log is truncated"},
+		"an old log":                     {map[string]string{"raft": old}, "log is truncated"},
 		"an old state beside the log":    {map[string]string{datadir.StateDir: old}, ""}, // which has the rest
-		"marks of another history":       {map[string]string{datadir.LocalDir: filepath.Join(other, "node1")}, "signed was"},
+		"marks of another history":       {map[string]string{datadir.LocalDir: filepath.Join(other, "node1")}, "but the node signed"},
 		"marks of its past, all of them": {map[string]string{"raft": old, datadir.StateDir: old, datadir.LocalDir: old}, ""},
 	} {
 		d := mix(t, node1, k.parts)

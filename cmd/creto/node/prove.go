@@ -13,7 +13,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-var errUnproven = &Error{Kind: KindUnavailable, Message: "this node's own state is not confirmed yet", Hint: "ask another node, or wait until a head of the quorum confirms it"}
+var errUnproven = &Error{Kind: KindUnavailable, Message: "this node's own state is not confirmed yet", Hint: "use another node, or wait until a quorum-signed checkpoint confirms the state"}
 
 // loadProof finds out whether this node has to have its state confirmed before it signs.
 func (s *Server) loadProof() error {

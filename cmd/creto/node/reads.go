@@ -255,7 +255,7 @@ func (s *Server) anchor(snap *ledger.Snapshot) (ledger.Anchor, error) {
 }
 
 // errNotPublished: what is asked for is sequenced and not yet under a checkpoint.
-var errNotPublished = &Error{Kind: KindUnavailable, Message: "not published yet", Hint: "a checkpoint follows within a second while a quorum of the nodes is up; wait, or ask with wait set"}
+var errNotPublished = &Error{Kind: KindUnavailable, Message: "not published yet", Hint: "a checkpoint is published within a second while a quorum is up; retry, or set wait in the request"}
 
 // snapshots gives queries of whole logs what they read.
 type snapshots struct{ s *Server }

@@ -31,7 +31,7 @@ import (
 func (c *clusterService) Renew(ctx context.Context, req *cretov1.RenewRequest) (*cretov1.RenewResponse, error) {
 	s, conn := c.s, connOf(ctx)
 	if s.ca == nil {
-		return nil, &Error{Kind: KindUnavailable, Message: "this node does not have the cluster's CA", Hint: "ask the node whose ca_dir holds it"}
+		return nil, &Error{Kind: KindUnavailable, Message: "this node does not have the cluster's CA", Hint: "use the node that has the CA in its ca_dir"}
 	}
 	if conn == nil || len(conn.State.PeerCertificates) == 0 {
 		return nil, refuse(KindDenied, "only the holder of an SVID can renew it")

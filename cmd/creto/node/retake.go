@@ -49,9 +49,9 @@ var (
 	// ErrSound: there is no evidence against the node, and nothing to replace.
 	ErrSound = errors.New("nothing was found wrong with this node's log or state")
 	// ErrMarkAhead: the node has signed a later head than the state has that it would take.
-	ErrMarkAhead = errors.New("this node has signed a later head than that state has")
+	ErrMarkAhead = errors.New("this node has signed a checkpoint newer than the received state")
 	// ErrMarkBeside: the node has signed a head that the others contradict.
-	ErrMarkBeside = errors.New("this node has signed a head that the others contradict")
+	ErrMarkBeside = errors.New("this node has signed a checkpoint that conflicts with the other nodes")
 )
 
 // Retake replaces log and state of a stopped node that were found damaged by those of another node, until ctx ends. The node stays who it is, with
@@ -117,7 +117,7 @@ func (s *Server) evidenceAgainst(local *publish.Offline) (map[string][]byte, err
 func (s *Server) acknowledged(evidence []byte) (uint64, error) {
 	end, err := consensus.LogEnd(s.cfg.DataDir)
 	if err != nil {
-		return 0, fmt.Errorf("its log does not say where it ends: remove the node and let a new one join: %w", err)
+		return 0, fmt.Errorf("cannot find the end of the node's log: remove the node and join a new one: %w", err)
 	}
 	if evidence == nil {
 		return end, nil
@@ -127,7 +127,7 @@ func (s *Server) acknowledged(evidence []byte) (uint64, error) {
 		return 0, fmt.Errorf("read evidence against the log: %w", err)
 	}
 	if e.End > 0 && e.End-1 > end {
-		return 0, fmt.Errorf("its log ends at entry %d and has had %d: it has lost its end: remove the node and let a new one join", end, e.End-1)
+		return 0, fmt.Errorf("the node's log is truncated at entry %d of %d: remove the node and join a new one", end, e.End-1)
 	}
 	return end, nil
 }
@@ -183,7 +183,7 @@ func (s *Server) retake(ctx context.Context, local *publish.Offline) (*Retaken, 
 		return nil, err
 	}
 	if s.tookOver.IsZero() {
-		return nil, errors.New("what had been received before ends before this node's log, and was deleted: try again")
+		return nil, errors.New("the previously received state was older than this node's log and has been deleted: try again")
 	}
 	// The last: a crash before this line leaves evidence against state that is gone, and Retake is called once more.
 	return r, local.ForgetDiverged()
@@ -196,11 +196,11 @@ func marked(dir string, mark publish.Height) error {
 	}
 	_, err := ledger.LookAtCheckpoint(dir, nil, func(snap *ledger.Snapshot) error {
 		if snap.Epoch() < mark.Epoch {
-			return fmt.Errorf("%w: of epoch %d, the state ends at %d", ErrMarkAhead, mark.Epoch, snap.Epoch())
+			return fmt.Errorf("%w: it signed epoch %d, but the state ends at %d", ErrMarkAhead, mark.Epoch, snap.Epoch())
 		}
 		root, err := snap.RootAt(ledger.SpineSlot, mark.Size)
 		if err == nil && root != mark.Root {
-			err = fmt.Errorf("%w: at size %d it has signed root %x, theirs is %x: remove it and let a new one join", ErrMarkBeside, mark.Size, mark.Root[:8], root[:8])
+			err = fmt.Errorf("%w: at size %d it signed root %x, but theirs is %x: remove the node and join a new one", ErrMarkBeside, mark.Size, mark.Root[:8], root[:8])
 		}
 		return err
 	})
@@ -213,7 +213,7 @@ func (s *Server) fetchAny(ctx context.Context) (*transfer.Manifest, string, erro
 		ids := s.book.nodes()
 		ids = slices.DeleteFunc(ids, func(id nhi.ID) bool { return id == s.identity.ID })
 		if len(ids) == 0 {
-			return nil, "", fmt.Errorf("%w: name the others in %s, under peers", errNoAddress, datadir.ConfigFile)
+			return nil, "", fmt.Errorf("%w: list the other nodes under peers in %s", errNoAddress, datadir.ConfigFile)
 		}
 		m, from, errs, final := askEach(ids, func(id nhi.ID) (*transfer.Manifest, error) { return s.fetcher.Run(ctx, &peerSource{s, id}) })
 		if m != nil {

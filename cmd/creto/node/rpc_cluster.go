@@ -130,7 +130,7 @@ func (c *clusterService) TransferLeadership(ctx context.Context, _ *cretov1.Tran
 	s := c.s
 	if err := s.raft.TransferLeadership(ctx); err != nil {
 		if l, ok := errors.AsType[*consensus.NotLeaderError](err); ok {
-			return nil, &Error{Kind: KindUnavailable, Message: "this node does not lead", Hint: fmt.Sprintf("ask node %s", l.Leader.ID), Cause: err}
+			return nil, &Error{Kind: KindUnavailable, Message: "this node is not the leader", Hint: fmt.Sprintf("ask node %s", l.Leader.ID), Cause: err}
 		}
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *Server) leads() error {
 	if s.raft.Leading() {
 		return nil
 	}
-	return &Error{Kind: KindUnavailable, Message: "this node does not lead", Hint: fmt.Sprintf("ask node %s", s.raft.State().Leader.ID)}
+	return &Error{Kind: KindUnavailable, Message: "this node is not the leader", Hint: fmt.Sprintf("ask node %s", s.raft.State().Leader.ID)}
 }
 
 // ChangeMember commits an admin.member event that an admin has signed, on the leader only: two nodes could each find that a voter can be spared. The
@@ -244,7 +244,7 @@ func (c *clusterService) ChangeMember(ctx context.Context, req *cretov1.ChangeMe
 	if err != nil {
 		return nil, &Error{
 			Kind: KindUnavailable, Message: "the change is in the log and not yet in the Raft configuration", Cause: err,
-			Hint: "the leader makes it as soon as it can; see cluster status",
+			Hint: "the leader will apply it automatically; see creto cluster status",
 		}
 	}
 	return resp, nil
@@ -253,11 +253,11 @@ func (c *clusterService) ChangeMember(ctx context.Context, req *cretov1.ChangeMe
 // memberBody reads the one event of the envelope. Whether its signature holds is decided where every event's is.
 func memberBody(e *nhi.Envelope) (*ledger.MemberBody, error) {
 	if err := e.Check(); err != nil || len(e.Payloads) != 1 {
-		return nil, refuse(KindInvalid, "an envelope with one event of kind %s is wanted", ledger.KindMember)
+		return nil, refuse(KindInvalid, "expected an envelope with one event of kind %s", ledger.KindMember)
 	}
 	ev, err := nhi.DecodeEvent(e.Payloads[0])
 	if err != nil || ev.Kind != ledger.KindMember {
-		return nil, refuse(KindInvalid, "an event of kind %s is wanted", ledger.KindMember)
+		return nil, refuse(KindInvalid, "expected an event of kind %s", ledger.KindMember)
 	}
 	body := new(ledger.MemberBody)
 	if err := canon.Unmarshal(ev.Body, body); err != nil {
@@ -282,13 +282,13 @@ func changesMembers(subs []edge.Submission) bool {
 func (s *Server) caughtUp(ctx context.Context, id nhi.ID) error {
 	cc, err := s.conns.to(id)
 	if err != nil {
-		return &Error{Kind: KindUnavailable, Message: "the node has not been heard of yet", Hint: "start it, and wait until it has announced itself", Cause: err}
+		return &Error{Kind: KindUnavailable, Message: "the node has not contacted the cluster yet", Hint: "start it, and wait until it has announced itself", Cause: err}
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	theirs, err := cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{})
 	if err != nil {
-		return &Error{Kind: KindUnavailable, Message: "the node does not answer", Hint: "start it before it gets a vote", Cause: err}
+		return &Error{Kind: KindUnavailable, Message: "the node does not answer", Hint: "start the node before promoting it", Cause: err}
 	}
 	if own := s.raft.State().CommitIndex; theirs.GetAppliedIndex()+maxPromoteLag < own {
 		return &Error{

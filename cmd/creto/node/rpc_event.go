@@ -52,7 +52,7 @@ func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit 
 	if tenant.IsZero() && changesMembers(subs) {
 		return nil, &Error{
 			Kind: KindInvalid, Message: "members are changed through ClusterService.ChangeMember",
-			Hint: "the leader looks there whether a voter can be spared; creto cluster does it so",
+			Hint: "use creto cluster, or call that method, so that the leader can check the change is safe",
 		}
 	}
 	rs, err := commit(ctx, tenant, subs)
@@ -204,7 +204,7 @@ func query(f *cretov1.EventFilter) (ledger.Query, error) {
 		q.Outcome = &c
 	}
 	if q.FromTime < 0 || q.ToTime < 0 {
-		return q, refuse(KindInvalid, "filter times are not negative")
+		return q, refuse(KindInvalid, "filter times must not be negative")
 	}
 	return q, bad
 }

@@ -107,7 +107,7 @@ func (g *gatewayService) explainRefusals(ctx context.Context, tenant nhi.ID, tok
 func (g *gatewayService) token(ctx context.Context, tenant nhi.ID) (token *registry.Token, err error) {
 	of, id, ok := registry.ParseToken(string(callerOf(ctx).token))
 	if !ok || of != tenant {
-		return nil, &Error{Kind: KindUnauthenticated, Message: "this is for callers with a token that speaks for an agent or service", Hint: "creto token create --agent makes one"}
+		return nil, &Error{Kind: KindUnauthenticated, Message: "this method requires an agent or service token", Hint: "create one with creto token create --agent"}
 	}
 	token, err = g.s.tokens.LocalAgent(tenant, id)
 	return token, missing(err)
@@ -172,13 +172,13 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 	switch n := len(u.GetAccount()); {
 	case n == len(nhi.ID{}):
 		if e.Account = nhi.ID(u.GetAccount()); !t.Account.IsZero() && e.Account != t.Account {
-			return fmt.Errorf("the token charges account %s and no other", t.Account)
+			return fmt.Errorf("the token can charge only account %s", t.Account)
 		}
 	case n != 0:
 		return fmt.Errorf("account has %d bytes, want 16", n)
 	}
 	if e.Account.IsZero() { // the ledger would refuse it for good
-		return errors.New("neither the usage nor the token names an account")
+		return errors.New("an account is required, in the usage event or in the token")
 	}
 	return nil
 }
@@ -187,9 +187,9 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bool) ([]nhi.Addendum, error) {
 	switch {
 	case len(u.GetAccount()) > 0:
-		return nil, errors.New("an account and an external id are both given")
+		return nil, errors.New("specify either an account or an external ID, not both")
 	case !t.Covers(kind.ExternalUsage) || !t.Account.IsZero() && t.Account != e.Tenant:
-		return nil, errors.New("the token is not for usage.external on the tenant's root account")
+		return nil, errors.New("the token does not allow usage.external on the tenant's root account")
 	}
 	e.Kind, e.Account = kind.ExternalUsage, e.Tenant
 	sort, text := kind.ExternalCustomer, u.GetExternalCustomer()
@@ -199,7 +199,7 @@ func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened b
 	body := kind.ExternalUsageBody{External: kind.External(e.Tenant, sort, text), Quantities: make(map[string]uint64), Dims: u.GetDims(), Happened: happened}
 	for _, q := range u.GetQuantities() {
 		if _, twice := body.Quantities[q.GetMeter()]; twice {
-			return nil, fmt.Errorf("meter %s stands there twice", q.GetMeter())
+			return nil, fmt.Errorf("duplicate meter %s", q.GetMeter())
 		}
 		body.Quantities[q.GetMeter()] = q.GetN()
 	}
@@ -269,7 +269,7 @@ func (g *gatewayService) ListTokens(ctx context.Context, req *cretov1.ListTokens
 	if req.GetCursor() != "" {
 		b, err := base64.RawURLEncoding.Strict().DecodeString(req.GetCursor())
 		if err != nil || len(b) != len(after) {
-			return nil, refuse(KindInvalid, "cursor is not one of this call's")
+			return nil, refuse(KindInvalid, "invalid cursor: use the one returned with the previous page")
 		}
 		after = nhi.Digest(b)
 	}

@@ -30,7 +30,7 @@ func (i *identityService) read(ctx context.Context, tenant []byte, asOf *uint64,
 		at := v.NextIndex()
 		if asOf != nil {
 			if *asOf > at {
-				return refuse(KindInvalid, "as_of_index %d lies ahead of the log's size %d", *asOf, at)
+				return refuse(KindInvalid, "as_of_index %d exceeds the log size %d", *asOf, at)
 			}
 			at = *asOf
 		}
@@ -112,7 +112,7 @@ func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListI
 	if req.GetCursor() != "" {
 		b, err := base64.RawURLEncoding.Strict().DecodeString(req.GetCursor())
 		if err != nil || len(b) != len(after) {
-			return nil, refuse(KindInvalid, "cursor is not one of this call's")
+			return nil, refuse(KindInvalid, "invalid cursor: use the one returned with the previous page")
 		}
 		after = nhi.ID(b)
 	}

@@ -303,7 +303,7 @@ func (s *Server) openExport(snap *ledger.Snapshot, req *cretov1.ExportRequest) (
 // errNoLaterHead: only a head behind an interval proves that nothing of it is missing, and heads are made for new leaves.
 var errNoLaterHead = &Error{
 	Kind: KindUnavailable, Message: "the end of the interval is not published yet",
-	Hint: "it is within a second of the next event of any tenant; on a ledger that is quiet, record one, or leave the end out",
+	Hint: "it is published within a second of the next event in any tenant; on an idle ledger, record an event or omit the end time",
 }
 
 // errSlowExport ends an export whose reader is slow: the state that it is made from holds up the removal of erased bytes.

@@ -60,12 +60,12 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 		return resp, nil
 	}
 	if level != active+1 {
-		return nil, &Error{Kind: KindConflict, Message: fmt.Sprintf("level %d is active: %d cannot be next", active, level), Hint: "levels rise one at a time, and never fall"}
+		return nil, &Error{Kind: KindConflict, Message: fmt.Sprintf("feature level %d is active: cannot change to level %d", active, level), Hint: "feature levels increase one at a time and cannot be lowered"}
 	}
 	if missing := unfit(resp.GetVoters(), level); len(missing) > 0 {
 		return nil, &Error{
-			Kind: KindConflict, Message: fmt.Sprintf("not every voter knows level %d: %s", level, strings.Join(missing, "; ")),
-			Hint: "install the new version there and start it, or remove the node; then try again",
+			Kind: KindConflict, Message: fmt.Sprintf("not every voter supports level %d: %s", level, strings.Join(missing, "; ")),
+			Hint: "upgrade and start those nodes, or remove them; then retry",
 		}
 	}
 	// The lock is held until it is decided, whether or not the caller waits.
@@ -79,7 +79,7 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 	}
 	resp.ActiveLevel, resp.Result = a.Active, whole(edge.Result{EventResult: a.Event})
 	if a.Event.State == 0 {
-		return nil, &Error{Kind: KindConflict, Message: fmt.Sprintf("level %d was active by the time", a.Active), Hint: "see cluster status"}
+		return nil, &Error{Kind: KindConflict, Message: fmt.Sprintf("feature level %d became active during the request", a.Active), Hint: "see cluster status"}
 	}
 	s.log.InfoContext(ctx, "active level", "level", a.Active, "outcome", a.Event.Outcome.String())
 	return resp, nil
@@ -102,11 +102,11 @@ func finalizeOrder(env *cretov1.Envelope) (order []byte, level uint32, err error
 	}
 	e := subs[0].Envelope
 	if err := e.Check(); err != nil || len(e.Payloads) != 1 || len(subs[0].Addenda) > 0 {
-		return nil, 0, refuse(KindInvalid, "an envelope with one event of kind %s is wanted", ledger.KindFinalize)
+		return nil, 0, refuse(KindInvalid, "expected an envelope with one event of kind %s", ledger.KindFinalize)
 	}
 	ev, err := nhi.DecodeEvent(e.Payloads[0])
 	if err != nil || ev.Kind != ledger.KindFinalize {
-		return nil, 0, refuse(KindInvalid, "an event of kind %s is wanted", ledger.KindFinalize)
+		return nil, 0, refuse(KindInvalid, "expected an event of kind %s", ledger.KindFinalize)
 	}
 	body := new(ledger.FinalizeBody)
 	if err := canon.Unmarshal(ev.Body, body); err != nil {

@@ -119,7 +119,7 @@ func (r *retentionService) erasure(snap *ledger.Snapshot, t ledger.Tenant, index
 		return nil, err
 	}
 	if act.Leaf.Kind != registry.KindErase || !act.Leaf.Outcome.Code.Accepted() {
-		return nil, &Error{Kind: KindNotFound, Message: "not found", Hint: "an erasure is named by its own leaf, or by one whose addenda it has erased"}
+		return nil, &Error{Kind: KindNotFound, Message: "not found", Hint: "use the index of the erasure's leaf, or of a leaf whose addenda it erased"}
 	}
 	ev, err := nhi.DecodeEvent(act.Payload)
 	if err != nil {

@@ -226,11 +226,11 @@ func (s *Server) metricsHandler() http.Handler {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if !s.serving.Load() {
-			http.Error(w, "no leader that takes writes is known, or the genesis is not applied", http.StatusServiceUnavailable)
+			http.Error(w, "no writable leader is known, or the genesis is not applied yet", http.StatusServiceUnavailable)
 			return
 		}
 		if s.mixed.Load() {
-			http.Error(w, "time.leap is "+s.cfg.Time.Leap+" here and not so on the other voters: declare on every node what its time sources do, and restart it", http.StatusServiceUnavailable)
+			http.Error(w, "time.leap is "+s.cfg.Time.Leap+" on this node but differs on the other voters: set it on every node to match the node's time sources, then restart the node", http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ok")

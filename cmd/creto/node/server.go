@@ -255,7 +255,7 @@ func (s *Server) open() error {
 	}
 	s.opened.Store(s.ledger)
 	if g, raw, err := s.ledger.Genesis(); err == nil && string(raw) != string(s.identity.Raw) {
-		return fmt.Errorf("the state store is of ledger %x (cluster %q), the directory's genesis of %x", ledger.LedgerID(raw), g.Cluster, s.identity.LedgerID)
+		return fmt.Errorf("the state store belongs to ledger %x (cluster %q), but the directory's genesis belongs to %x", ledger.LedgerID(raw), g.Cluster, s.identity.LedgerID)
 	}
 	if err := s.checkLogKey(); err != nil {
 		return err
@@ -343,7 +343,7 @@ func (s *Server) openConsensus() error {
 	case string(start) == datadir.FirstRestore:
 		return datadir.ErrUnfinished
 	default:
-		return fmt.Errorf("first-start marker %q does not fit this node", start)
+		return fmt.Errorf("first-start marker %q does not match this node", start)
 	}
 	peerTLS := spiffe.AllowRoles(s.identity.Genesis.TrustDomain, spiffe.RoleNode)
 	s.standing = &standing{source: s.source, conns: make(map[net.Conn]*standingConn)}
@@ -672,7 +672,7 @@ func peerID(cs tlsState) (string, error) {
 		return "", err
 	}
 	if !p.System || p.Role != spiffe.RoleNode {
-		return "", fmt.Errorf("%w: %s is no node", spiffe.ErrNotAuthorized, p)
+		return "", fmt.Errorf("%w: %s is not a node", spiffe.ErrNotAuthorized, p)
 	}
 	return p.ID.String(), nil
 }

@@ -126,7 +126,7 @@ func (s *Server) settled(ctx context.Context, id nhi.ID) error {
 	}
 	if d := time.Since(h.since); d < wait {
 		return &Error{
-			Kind: KindUnavailable, Message: fmt.Sprintf("the node has been healthy for %v of %v", d.Round(time.Millisecond), wait),
+			Kind: KindUnavailable, Message: fmt.Sprintf("the node has been healthy for %v of the required %v", d.Round(time.Millisecond), wait),
 			Hint: "try again then", After: wait - d,
 		}
 	}
@@ -138,7 +138,7 @@ func (s *Server) addressFree(id nhi.ID, address string) error {
 	for _, m := range s.raft.State().Servers {
 		if m.Addr == address && m.ID != id.String() {
 			return &Error{
-				Kind: KindConflict, Message: fmt.Sprintf("member %s has the address %s", m.ID, address),
+				Kind: KindConflict, Message: fmt.Sprintf("member %s already uses address %s", m.ID, address),
 				Hint: "let the new node listen on another address or port, or remove that member first",
 			}
 		}
@@ -183,12 +183,12 @@ func spared(servers []consensus.Server, id string, all map[string]memberHealth, 
 	switch {
 	case left < least:
 		return &Error{
-			Kind: KindConflict, Message: fmt.Sprintf("%d voters would remain, and %d are wanted", left, least),
+			Kind: KindConflict, Message: fmt.Sprintf("%d voters would remain, but %d are required", left, least),
 			Hint: "let another node join and promote it first, or force the removal",
 		}
 	case all != nil && healthy <= left/2:
 		return &Error{
-			Kind: KindConflict, Message: fmt.Sprintf("of %d voters that would remain only %d answer and are not far behind", left, healthy),
+			Kind: KindConflict, Message: fmt.Sprintf("of the %d voters that would remain, only %d are reachable and caught up", left, healthy),
 			Hint: "bring the others back first, or force the removal",
 		}
 	}

@@ -36,7 +36,7 @@ const (
 )
 
 // ErrRestart is returned by Run when the node has received state of another node and takes it over at its next start: Restart does that.
-var ErrRestart = errors.New("node restarts with the state of another")
+var ErrRestart = errors.New("node is restarting with state received from a peer")
 
 // Restart closes a server whose Run has returned ErrRestart and opens it again, on the addresses that it had.
 func (s *Server) Restart() (*Server, error) {

@@ -173,4 +173,4 @@ func (s *Server) witnessedAnchor(snap *ledger.Snapshot) (ledger.Anchor, error) {
 	return ledger.Anchor{Size: h.Size, Note: h.Note}, nil
 }
 
-var errNoWitnesses = &Error{Kind: KindInvalid, Message: "this node has no policy of witnesses", Hint: "ask without witnessed, or configure witness.policy on the nodes"}
+var errNoWitnesses = &Error{Kind: KindInvalid, Message: "this node has no witness policy", Hint: "omit witnessed, or configure witness.policy on the nodes"}

@@ -79,12 +79,12 @@ func (h *handler) guard(next http.Handler) http.Handler {
 				host = r.Host
 			}
 			if host != "localhost" && net.ParseIP(strings.Trim(host, "[]")) == nil {
-				fail(w, http.StatusForbidden, "host is not this machine", "call 127.0.0.1")
+				fail(w, http.StatusForbidden, "the Host header must be localhost or an IP address", "call 127.0.0.1")
 				return
 			}
 			token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 			if subtle.ConstantTimeCompare([]byte(token), []byte(h.c.Token)) != 1 {
-				fail(w, http.StatusUnauthorized, "no valid token", "send the one that the enforcer wrote: Authorization: Bearer TOKEN")
+				fail(w, http.StatusUnauthorized, "no valid token", "send the token from the enforcer's token file: Authorization: Bearer TOKEN")
 				return
 			}
 		}
@@ -175,9 +175,9 @@ func serve(fn func(ctx context.Context, c *Call) (*Answer, error)) http.HandlerF
 		case errors.Is(err, errBadCall), errors.Is(err, enforce.ErrTooMany):
 			fail(w, http.StatusBadRequest, err.Error(), "")
 		case errors.Is(err, enforce.ErrSpoolFull):
-			fail(w, http.StatusInsufficientStorage, err.Error(), "nothing was kept: report it again when the cluster has answered, or give the enforcer a larger --spool")
+			fail(w, http.StatusInsufficientStorage, err.Error(), "the report was not saved; retry when the cluster is reachable, or increase the enforcer's --spool")
 		case err != nil:
-			fail(w, http.StatusServiceUnavailable, err.Error(), "the ledger cannot be asked: nothing was allowed; try again")
+			fail(w, http.StatusServiceUnavailable, err.Error(), "the request was not allowed because the ledger is unavailable; try again")
 		default:
 			reply(w, http.StatusOK, a)
 		}
@@ -208,7 +208,7 @@ func answer(err error) (*Answer, error) {
 	if e, ok := errors.AsType[*enforce.ApprovalError](err); ok {
 		return &Answer{
 			Decision: "needs_approval", Reason: e.Error(), Policies: e.Policies, Approval: e.Chains,
-			Hint: "ask with `creto approval request`, and claim what was approved",
+			Hint: "request approval with `creto approval request`, then claim it",
 		}, nil
 	}
 	return nil, err
@@ -314,7 +314,7 @@ func (h *handler) settle(_ context.Context, c *Call) (*Answer, error) {
 	delete(h.holds, c.Hold)
 	h.mu.Unlock()
 	if !ok {
-		return nil, bad("hold is not open: it was settled, or the enforcer has been started again and counted all of it")
+		return nil, bad("hold is not open: it was already settled, or was charged in full when the enforcer restarted")
 	}
 	return &Answer{Decision: "allow"}, o.hold.Settle(*c.Spent)
 }
@@ -353,9 +353,9 @@ func value(v any) (authz.Value, error) {
 	case json.Number:
 		n, err := x.Int64()
 		if err != nil || n == math.MinInt64 {
-			return authz.Value{}, errors.New("not a whole number of 64 bits: policies know no fractions")
+			return authz.Value{}, errors.New("must be a 64-bit integer: policies do not support fractions")
 		}
 		return authz.Long(n), nil
 	}
-	return authz.Value{}, errors.New("neither string, whole number nor boolean")
+	return authz.Value{}, errors.New("must be a string, integer or boolean")
 }

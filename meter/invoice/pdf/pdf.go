@@ -22,7 +22,7 @@ import (
 type GlyphError struct{ Rune rune }
 
 func (e *GlyphError) Error() string {
-	return fmt.Sprintf("a PDF's font has Latin, Greek and Cyrillic letters, and no %q", e.Rune)
+	return fmt.Sprintf("the PDF font supports only Latin, Greek and Cyrillic letters, not %q", e.Rune)
 }
 
 // Measures in mm, of A4.

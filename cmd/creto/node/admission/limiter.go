@@ -113,8 +113,8 @@ func (l *Limiter) Take(tenant nhi.ID, events, bytes int, withdraws func() bool) 
 	if wait > 0 {
 		l.refused++
 		return &Refusal{
-			Full: true, Message: fmt.Sprintf("the tenant's rate is used up: %d events and %d bytes a second", lim.EventsPerSecond, lim.BytesPerSecond),
-			Hint: "send again after the delay, with the same ids", After: max(wait, 10*time.Millisecond),
+			Full: true, Message: fmt.Sprintf("tenant rate limit exceeded: %d events and %d bytes per second", lim.EventsPerSecond, lim.BytesPerSecond),
+			Hint: "retry after the delay with the same event IDs", After: max(wait, 10*time.Millisecond),
 		}
 	}
 	if lim.EventsPerSecond >= 0 {
@@ -185,15 +185,15 @@ func (l *Limiter) Enter(tenant nhi.ID, lasting bool) (leave func(), err error) {
 		if int64(under.all) >= lim {
 			l.refused++
 			return nil, &Refusal{
-				Full: true, Message: fmt.Sprintf("the tenant has %d calls under way, as many as it may", lim),
-				Hint: "send again when others have ended, or to another node",
+				Full: true, Message: fmt.Sprintf("tenant has reached its limit of %d concurrent calls", lim),
+				Hint: "retry after other calls finish, or use another node",
 			}
 		}
 		if most := max(lim/2, 1); lasting && int64(under.lasting) >= most {
 			l.refused++
 			return nil, &Refusal{
-				Full: true, Message: fmt.Sprintf("the tenant follows something in %d calls, as many as it may", most),
-				Hint: "end some of them, or follow on another node",
+				Full: true, Message: fmt.Sprintf("tenant has reached its limit of %d open streams", most),
+				Hint: "close some streams, or use another node",
 			}
 		}
 	}

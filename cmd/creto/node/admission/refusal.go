@@ -13,8 +13,8 @@ type Refusal struct {
 func (r *Refusal) Error() string { return r.Message }
 
 var (
-	errCrowded   = &Refusal{Full: true, Message: "this node holds as many requests as it can", Hint: "send again after the delay, or to another node"}
-	errManyCalls = &Refusal{Full: true, Message: "too many calls at once", Hint: "send again when others have ended"}
-	errSlowBody  = &Refusal{Message: "the request did not come whole in time", Hint: "send it again"}
+	errCrowded   = &Refusal{Full: true, Message: "this node is at its request capacity", Hint: "retry after the delay, or use another node"}
+	errManyCalls = &Refusal{Full: true, Message: "too many calls at once", Hint: "retry after other calls finish"}
+	errSlowBody  = &Refusal{Message: "timed out reading the request", Hint: "send it again"}
 	errDraining  = &Refusal{Message: "this node is being drained", Hint: "continue on another node", After: time.Millisecond}
 )

@@ -227,7 +227,7 @@ func (b *bundler) ask(ctx context.Context, g *ledger.Genesis) {
 	case cfg.Listen.Metrics == "":
 		err = errors.New("the metrics listener is switched off (listen.metrics)")
 	case g == nil:
-		err = errors.New("without a genesis, whom to ask is not known")
+		err = errors.New("cannot query the cluster without a genesis file")
 	case !cfg.PlainMetrics:
 		scheme = "https://"
 		var source *spiffe.Source

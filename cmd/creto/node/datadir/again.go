@@ -13,7 +13,7 @@ import (
 )
 
 // ErrUnfinished says that a node was made by PrepareRestore and the admins' word is missing.
-var ErrUnfinished = errors.New("this node was restored from a backup, and does not begin before enough admins have signed its statement (creto restore finish)")
+var ErrUnfinished = errors.New("this node was restored from a backup and cannot start until enough admins sign the restore statement (creto restore finish)")
 
 // Again says what InitAgain has made.
 type Again struct {

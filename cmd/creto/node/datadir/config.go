@@ -204,7 +204,7 @@ func (a *AnchorConfig) check() error {
 		return fmt.Errorf("url %q of %s must be http:// or https://", a.URL, a.Name)
 	}
 	if a.Roots == "" {
-		return fmt.Errorf("roots of %s are missing: nobody's tokens are believed", a.Name)
+		return fmt.Errorf("roots of %s are missing: they are required to verify its timestamps", a.Name)
 	}
 	return nil
 }
@@ -279,11 +279,11 @@ func (s *StripeConfig) check() error {
 		return errors.New("needs a tenant and a key_file")
 	}
 	if s.Every < 0 || s.Every > time.Hour {
-		return errors.New("every is not a time of up to an hour")
+		return errors.New("every must be a duration between 0 and 1h")
 	}
 	u, err := url.Parse(s.URL)
 	if err != nil || s.URL != "" && (u.Host == "" || u.Scheme != "https" && !(u.Scheme == "http" && isLoopback(u.Host))) {
-		return fmt.Errorf("url %q is not https://, and only on loopback may it be http://host:port: the key goes there", s.URL)
+		return fmt.Errorf("url %q must use https:// to protect the API key; http://host:port is allowed only on loopback", s.URL)
 	}
 	return nil
 }
@@ -533,13 +533,13 @@ func (c *Config) Validate() error {
 			bad("spiffe.endpoint_socket: %v", err)
 		}
 		if c.CADir != "" {
-			bad("spiffe.endpoint_socket and ca_dir exclude one another: a node has its SVID from one of them")
+			bad("spiffe.endpoint_socket and ca_dir are mutually exclusive; set only one")
 		}
 	}
 	seen := make(map[nhi.ID]bool)
 	for i, p := range c.Peers {
 		if p.ID.IsZero() || seen[p.ID] {
-			bad("peers[%d].id is missing or stands there twice", i)
+			bad("peers[%d].id is missing or duplicated", i)
 		}
 		seen[p.ID] = true
 		address(fmt.Sprintf("peers[%d].peer", i), p.Peer, false)
@@ -555,13 +555,13 @@ func (c *Config) Validate() error {
 		bad("raft timers must satisfy 5ms ≤ heartbeat ≤ election and 0 < leader_lease ≤ heartbeat")
 	}
 	if c.Time.MaxError < 0 || c.Time.MaxError > timecert.MaxClockError {
-		bad("time.max_error must be 0 to %v: a clock that may be off by more does not count", timecert.MaxClockError)
+		bad("time.max_error must be between 0 and %v", timecert.MaxClockError)
 	}
 	if c.Time.Leap != LeapSmear && c.Time.Leap != LeapStep {
 		bad("time.leap %q is not %s or %s", c.Time.Leap, LeapSmear, LeapStep)
 	}
 	if len(c.KEKs) > maxKEKs {
-		bad("keks: %d are more than %d", len(c.KEKs), maxKEKs)
+		bad("keks has %d entries; at most %d are allowed", len(c.KEKs), maxKEKs)
 	}
 	for i, k := range c.KEKs {
 		n := 0
@@ -584,7 +584,7 @@ func (c *Config) Validate() error {
 			bad("time.anchors[%d]: %w", i, err)
 		}
 		if anchors[a.Name] {
-			bad("time.anchors[%d]: %q stands there twice", i, a.Name)
+			bad("time.anchors[%d]: duplicate name %q", i, a.Name)
 		}
 		anchors[a.Name] = true
 	}
@@ -595,15 +595,15 @@ func (c *Config) Validate() error {
 			bad("stripe[%d]: %w", i, err)
 		}
 		if billed[s.Tenant] {
-			bad("stripe[%d]: the tenant stands there twice", i)
+			bad("stripe[%d]: duplicate tenant", i)
 		}
 		billed[s.Tenant] = true
 	}
 	if c.Disk.MinFreePercent < -1 || c.Disk.MinFreePercent > 90 || c.Disk.BallastBytes < -1 {
-		bad("disk.min_free_percent must be −1 to 90, and disk.ballast_bytes −1 or a size")
+		bad("disk.min_free_percent must be between -1 and 90, and disk.ballast_bytes must be -1 or a size")
 	}
 	if w := c.Witness; w.Interval != 0 && w.Interval < witness.MinInterval || w.Refresh < 0 {
-		bad("witness.interval is below %v, or witness.refresh negative", witness.MinInterval)
+		bad("witness.interval must be at least %v, and witness.refresh must not be negative", witness.MinInterval)
 	}
 	if c.Limits.Connections < 1 || c.Limits.Streams < 1 {
 		bad("limits must be positive")
@@ -618,7 +618,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if c.Limits.RequestBytes < LargestRequest {
-		bad("limits.request_bytes must have room for one request of %d bytes", LargestRequest)
+		bad("limits.request_bytes must be at least %d, the maximum request size", LargestRequest)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("check configuration: %w", err)

@@ -104,10 +104,10 @@ func (c *InitConfig) validate() error {
 		errs = append(errs, errors.New("directory is missing"))
 	}
 	if n := len(c.Nodes); n < 1 || n > 9 || n%2 == 0 {
-		errs = append(errs, fmt.Errorf("%d nodes: an odd number up to 9 tolerates the most failures", n))
+		errs = append(errs, fmt.Errorf("%d nodes: the node count must be odd and between 1 and 9", n))
 	}
 	if c.Threshold > c.Admins {
-		errs = append(errs, fmt.Errorf("%d of %d admins cannot agree", c.Threshold, c.Admins))
+		errs = append(errs, fmt.Errorf("threshold %d exceeds the number of admins (%d)", c.Threshold, c.Admins))
 	}
 	seen := make(map[string]bool)
 	for i, n := range c.Nodes {

@@ -64,7 +64,7 @@ func OpenJoin(random io.Reader, dir string, token nhi.Digest) (*JoinKeys, error)
 	// A file that a crash has cut is of keys that nobody has heard of.
 	if err := canon.Unmarshal(raw, row); err != nil || row.V != 1 || row.Token != token {
 		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("give up keys of another join: %w", err)
+			return nil, fmt.Errorf("remove keys of a previous join: %w", err)
 		}
 		return newJoinKeys(random, path, token)
 	}
@@ -154,7 +154,7 @@ func clearJoin(dir string) error {
 	}
 	for _, e := range entries {
 		if name := e.Name(); name != pendingFile && !slices.Contains(written, name) {
-			return fmt.Errorf("directory %s has %s in it: %w", dir, name, fs.ErrExist)
+			return fmt.Errorf("directory %s already contains %s: %w", dir, name, fs.ErrExist)
 		}
 	}
 	for _, name := range written {
@@ -186,7 +186,7 @@ func (k *JoinKeys) Complete(dir string, role registry.Role, cfg Config, a *Joine
 		return err
 	}
 	if err := os.Remove(filepath.Join(dir, pendingFile)); err != nil {
-		return fmt.Errorf("give up keys of the join: %w", err)
+		return fmt.Errorf("remove pending join keys: %w", err)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ import (
 const maxSignature = 16 << 10
 
 // ErrLogShort says that a node's log, or its state, is not what the node has put its signature to: it has lost its end, or is another.
-var ErrLogShort = errors.New("the log does not hold what this node has signed")
+var ErrLogShort = errors.New("the log does not match what this node has signed")
 
 // offline is a stopped node, opened to be looked at and changed. Its store and its log are held until close.
 type offline struct {
@@ -127,7 +127,7 @@ func (o *offline) replay() error {
 		return err
 	}
 	if done, err = o.reached(mark); err == nil && !done {
-		err = fmt.Errorf("%w: it ends before epoch %d, whose head the node has signed: it has lost its end", ErrLogShort, mark.Epoch)
+		err = fmt.Errorf("%w: the log is truncated before epoch %d, whose checkpoint the node signed", ErrLogShort, mark.Epoch)
 	}
 	return errors.Join(err, o.state.Sync())
 }
@@ -146,7 +146,7 @@ func (o *offline) reached(mark publish.Height) (bool, error) {
 	}
 	root, err := snap.RootAt(ledger.SpineSlot, mark.Size)
 	if err == nil && mark.Size > 0 && root != mark.Root {
-		err = fmt.Errorf("%w: the state gives root %x at size %d, signed was %x", ErrLogShort, root[:8], mark.Size, mark.Root[:8])
+		err = fmt.Errorf("%w: the state has root %x at size %d, but the node signed %x", ErrLogShort, root[:8], mark.Size, mark.Root[:8])
 	}
 	return true, errors.Join(err, snap.Close())
 }
@@ -177,7 +177,7 @@ func (o *offline) recovery(voters []nhi.ID, now time.Time) (_ *ledger.Continuati
 		return nil, err
 	}
 	if c.Last < c.Applied {
-		return nil, fmt.Errorf("%w: it ends at entry %d, the state is at %d: it has lost its end", ErrLogShort, c.Last, c.Applied)
+		return nil, fmt.Errorf("%w: the log is truncated at entry %d, but the state is at %d", ErrLogShort, c.Last, c.Applied)
 	}
 	c.TailCount = c.Last - c.Applied
 	err = o.log.Entries(c.Applied+1, min(c.Last, c.Applied+ledger.MaxTail), func(e consensus.OfflineEntry) error {
@@ -206,7 +206,7 @@ func (o *offline) servers(snap *ledger.Snapshot, voters []nhi.ID) ([]consensus.S
 	for _, id := range voters {
 		i := slices.IndexFunc(members, func(m ledger.Member) bool { return m.ID == id && m.State == ledger.MemberVoter })
 		if i < 0 {
-			return nil, fmt.Errorf("node %s has no vote", id)
+			return nil, fmt.Errorf("node %s is not a voter", id)
 		}
 		out = append(out, consensus.Server{ID: id.String(), Addr: members[i].Address, Voter: true})
 	}
@@ -242,14 +242,14 @@ func (o *offline) finish(signed *ledger.SignedContinuation) (err error) {
 		return err
 	}
 	if c.How != ledger.Recovered || c.Node != o.identity.ID {
-		return fmt.Errorf("the statement is about another node, or no recovery")
+		return fmt.Errorf("the statement is not a recovery statement for this node")
 	}
 	_, last, term, err := o.log.Bounds()
 	if err != nil {
 		return err
 	}
 	if last != c.Last || term != c.Term {
-		return fmt.Errorf("the log ends at entry %d of term %d, the admins have signed %d of term %d: prepare and sign anew", last, term, c.Last, c.Term)
+		return fmt.Errorf("the log ends at entry %d of term %d, but the admins signed entry %d of term %d: prepare and sign a new statement", last, term, c.Last, c.Term)
 	}
 	servers, err := o.servers(snap, c.Voters)
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 )
 
 // ErrNodeMissing says that FinishRestore did not find the directories of all nodes.
-var ErrNodeMissing = errors.New("not every node of the statement is in this directory")
+var ErrNodeMissing = errors.New("a node in the restore statement is missing from this directory")
 
 // StatementFile is the statement in a directory that PrepareRestore has made.
 const StatementFile = "statement.cbor"
@@ -255,7 +255,7 @@ func FinishRestore(dir string, signed *ledger.SignedContinuation) error {
 	}
 	own, err := datadir.ReadFile(filepath.Join(dir, StatementFile), 1<<20)
 	if err == nil && !bytes.Equal(own, signed.Statement) {
-		err = errors.New("the admins have signed another statement than this directory's")
+		err = errors.New("the signed statement does not match the one in this directory")
 	}
 	if err != nil {
 		return fmt.Errorf("finish restore: %w", err)
@@ -280,10 +280,10 @@ func FinishRestore(dir string, signed *ledger.SignedContinuation) error {
 		done++
 	}
 	if done == 0 {
-		return errors.New("finish restore: the directory holds no node")
+		return errors.New("finish restore: the directory contains no nodes")
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("finish restore: %w: %s; the other %d may begin; unless an earlier call has finished what was moved away, put it back and call again",
+		return fmt.Errorf("finish restore: %w: %s; the other %d can start; move any unfinished node directory back and run the command again",
 			ErrNodeMissing, strings.Join(missing, ", "), done)
 	}
 	return nil

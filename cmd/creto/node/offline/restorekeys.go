@@ -25,7 +25,7 @@ type KEKError struct {
 
 func (e *KEKError) Error() string {
 	if len(e.Needed) == 0 {
-		return "the key-encryption keys do not open the keyring: " + e.Err.Error()
+		return "the key-encryption keys cannot decrypt the keyring: " + e.Err.Error()
 	}
 	var needed, held []string
 	for _, u := range e.Needed {
@@ -46,9 +46,9 @@ func (e *KEKError) Unwrap() error { return e.Err }
 // Hint says what an operator can do.
 func (e *KEKError) Hint() string {
 	if errors.Is(e.Err, keyring.ErrUnavailable) {
-		return "see that Vault or token can be reached from this machine, and try again"
+		return "check that Vault or the PKCS#11 token is reachable from this machine, then retry"
 	}
-	return "creto kek status of the old cluster names its keys: keys/kek of an old node with --kek, or its node.yaml with --keks; without --keyring everything but addenda is restored"
+	return "pass an old node's keys/kek with --kek, or its node.yaml with --keks (creto kek status on the old cluster lists the keys); omit --keyring to restore everything except addenda"
 }
 
 // restoreKeys are the key-encryption keys of a cluster that is restored.
@@ -70,7 +70,7 @@ func (c *RestoreConfig) openKeys(id nhi.Digest) (_ *restoreKeys, err error) {
 	}()
 	switch {
 	case c.KEK != "" && c.KEKs != "":
-		return nil, errors.New("a key-encryption key and a list of them")
+		return nil, errors.New("specify either one key-encryption key or a list of keys, not both")
 	case c.KEKs != "":
 		cfg, err := datadir.LoadConfig(c.KEKs)
 		if err != nil {
@@ -120,7 +120,7 @@ func (c *RestoreConfig) holdKeyring(k *restoreKeys, id nhi.Digest) error {
 		return fmt.Errorf("keyring: %w", err)
 	}
 	if b.LedgerID != id {
-		return fmt.Errorf("%w: the keyring is of ledger %x, the state of %x", backup.ErrOtherLedger, b.LedgerID[:8], id[:8])
+		return fmt.Errorf("%w: the keyring belongs to ledger %x, but the state belongs to %x", backup.ErrOtherLedger, b.LedgerID[:8], id[:8])
 	}
 	held := k.ring.Held()
 	if c.KEK == "" && c.KEKs == "" {
@@ -149,7 +149,7 @@ func (k *restoreKeys) place(dir string) error {
 				continue // the machine's
 			}
 			if !filepath.IsLocal(name) {
-				return fmt.Errorf("keks: %q leads out of the directory", name)
+				return fmt.Errorf("keks: path %q is outside the directory", name)
 			}
 			if err := copySecret(filepath.Join(k.dir, name), filepath.Join(dir, name)); err != nil {
 				return fmt.Errorf("keks: %w", err)

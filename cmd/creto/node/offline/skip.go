@@ -37,7 +37,7 @@ func PrepareSkip(dir string) (_ *Poison, err error) {
 		return nil
 	})
 	if err == nil && p == nil {
-		err = errors.New("no entry in this node's log stops it")
+		err = errors.New("no log entry is blocking this node")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("prepare skip: %w", err)
@@ -106,9 +106,9 @@ func (o *offline) probe(use func(before *ledger.Snapshot, found *Poison) error) 
 		case !ok || fatal.Index != e.Index:
 			return err
 		case fatal.Store:
-			return fmt.Errorf("this node's disk fails, not the command: %w", err)
+			return fmt.Errorf("the failure comes from this node's disk, not from the command: %w", err)
 		case before == nil:
-			return fmt.Errorf("the ledger has not begun, and nobody could agree: %w", err)
+			return fmt.Errorf("the ledger is not initialized, so it has no admins to approve a skip: %w", err)
 		}
 		found = poison(before, e, fatal)
 		return errFound
@@ -170,7 +170,7 @@ func (o *offline) finishSkip(signed *ledger.SignedSkip) (string, error) {
 		// A node that has not got that far gets the command from the others, and looks at it then.
 		_, last, _, err := o.log.Bounds()
 		if err == nil && index <= last && (found == nil || *found.Skip != *s) {
-			err = fmt.Errorf("%w: entry %d is not what stops this node", ledger.ErrSkip, index)
+			err = fmt.Errorf("%w: entry %d is not the one blocking this node", ledger.ErrSkip, index)
 		}
 		return err
 	})

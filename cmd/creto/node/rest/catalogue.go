@@ -123,14 +123,14 @@ func (r *reading) feed(d *catalog.Definition) error {
 	}
 	value := r.properties[property]
 	if value == nil {
-		return fmt.Errorf("property %q is missing: meter %s is made of it", property, d.Name)
+		return fmt.Errorf("property %q is missing: meter %s requires it", property, d.Name)
 	}
 	n, ok := quantity(value, d.Scale)
 	switch {
 	case !ok && d.Scale == 0:
-		return fmt.Errorf("property %q is not a whole number, which meter %s is made of", property, d.Name)
+		return fmt.Errorf("property %q must be an integer for meter %s", property, d.Name)
 	case !ok:
-		return fmt.Errorf("property %q is not a number from 0 on with at most %d decimal places, which meter %s is made of", property, d.Scale, d.Name)
+		return fmt.Errorf("property %q must be a non-negative number with at most %d decimal places for meter %s", property, d.Scale, d.Name)
 	}
 	r.read[property] = true
 	if !outside && d.Property != "" {
@@ -141,7 +141,7 @@ func (r *reading) feed(d *catalog.Definition) error {
 
 func (r *reading) add(name string, n uint64) error {
 	if was, twice := r.used[name]; twice && was != n {
-		return fmt.Errorf("quantity %s would be %d by one meter and %d by another", name, was, n)
+		return fmt.Errorf("quantity %s is ambiguous: one meter computes %d and another computes %d", name, was, n)
 	}
 	r.used[name] = n
 	return nil

@@ -59,13 +59,13 @@ func TestCatalogueMeasures(t *testing.T) {
 		{"zero is a quantity", "prompt", `{"tokens": 0}`, `{"prompt_tokens":0,"prompts":1} {}`},
 		{"a missing property", "prompt", `{"value": 5}`, `property "tokens" is missing: meter prompt_tokens is made of it`},
 		{"null", "prompt", `{"tokens": null}`, `property "tokens" is missing: meter prompt_tokens is made of it`},
-		{"no number", "prompt", `{"tokens": true}`, `property "tokens" is not a whole number, which meter prompt_tokens is made of`},
-		{"a part of a whole", "prompt", `{"tokens": 1.5}`, `property "tokens" is not a whole number, which meter prompt_tokens is made of`},
-		{"below zero", "prompt", `{"tokens": -1}`, `property "tokens" is not a whole number, which meter prompt_tokens is made of`},
+		{"no number", "prompt", `{"tokens": true}`, `property "tokens" must be an integer for meter prompt_tokens`},
+		{"a part of a whole", "prompt", `{"tokens": 1.5}`, `property "tokens" must be an integer for meter prompt_tokens`},
+		{"below zero", "prompt", `{"tokens": -1}`, `property "tokens" must be an integer for meter prompt_tokens`},
 		{"more places than the scale", "prompt", `{"tokens": 1, "timed": true, "seconds": 1.2345}`,
-			`property "seconds" is not a number from 0 on with at most 3 decimal places, which meter prompt_seconds is made of`},
+			`property "seconds" must be a non-negative number with at most 3 decimal places for meter prompt_seconds`},
 		{"more than an amount holds", "gpu", `{"value": 9223372036854775}`, `{"gpu":9223372036854775000} {}`},
-		{"beyond it", "gpu", `{"value": 9223372036854776}`, `property "value" is not a number from 0 on with at most 3 decimal places, which meter gpu is made of`},
+		{"beyond it", "gpu", `{"value": 9223372036854776}`, `property "value" must be a non-negative number with at most 3 decimal places for meter gpu`},
 		{"different values, of a type that is no meter's name", "com.example/Login", `{"user": 17}`, `{"users":1} {"user":"17"}`},
 		{"no value to tell apart", "com.example/Login", `{}`, `property "user" is missing: meter users counts its values`},
 		{"what the filters let through", "call", `{"plan": "pro", "paid_calls": 3}`, `{"paid_calls":3} {"plan":"pro"}`},
@@ -125,7 +125,7 @@ func TestLagoAmount(t *testing.T) {
 		{`"code": "payment"`, `{"properties":["property \"precise_total_amount_cents\" is missing: meter fees is made of it"]}`},
 		{`"code": "visit", "precise_total_amount_cents": "much"`, `{"precise_total_amount_cents":["invalid_format"]}`},
 		{`"code": "visit", "precise_total_amount_cents": [1]`, `{"precise_total_amount_cents":["invalid_format"]}`},
-		{`"code": "visit", "precise_total_amount_cents": 1, "properties": {"precise_total_amount_cents": 2}`, `{"precise_total_amount_cents":["is a property as well"]}`},
+		{`"code": "visit", "precise_total_amount_cents": 1, "properties": {"precise_total_amount_cents": 2}`, `{"precise_total_amount_cents":["must not also be set in properties"]}`},
 	} {
 		raw := `{"transaction_id": "t", "external_subscription_id": "s", ` + tt.event + `}`
 		got := ""

@@ -42,7 +42,7 @@ func events(mediaType string, body []byte) (raws []json.RawMessage, err error) {
 	}
 	var whole json.RawMessage
 	if err := decode(body, &whole); err != nil {
-		return nil, fmt.Errorf("the body is no JSON: %w", err)
+		return nil, fmt.Errorf("the body is not valid JSON: %w", err)
 	}
 	isArray := whole[0] == '['
 	switch {
@@ -53,12 +53,12 @@ func events(mediaType string, body []byte) (raws []json.RawMessage, err error) {
 			return nil, err
 		}
 	case kind == cloudEvent, kind == cloudEventBatch:
-		return nil, errors.New("the body is one event where a batch was announced, or the other way round")
+		return nil, errors.New("the body does not match the Content-Type (single event or batch)")
 	default:
 		return nil, errMediaType
 	}
 	if len(raws) == 0 || len(raws) > maxItems {
-		return nil, fmt.Errorf("%d events are not between 1 and %d", len(raws), maxItems)
+		return nil, fmt.Errorf("batch has %d events; it must have between 1 and %d", len(raws), maxItems)
 	}
 	return raws, nil
 }
@@ -73,9 +73,9 @@ func (h *handler) fromCloudEvent(ctx context.Context, c caller, raw json.RawMess
 	case e.SpecVersion != "1.0":
 		return nil, fmt.Errorf("specversion %q is not 1.0", e.SpecVersion)
 	case e.ID == "" || e.Source == "" || e.Type == "":
-		return nil, errors.New("id, source and type must be given")
+		return nil, errors.New("id, source and type are required")
 	case e.Binary != nil:
-		return nil, errors.New("data is binary and says no amount")
+		return nil, errors.New("binary data is not supported; send data as a JSON object")
 	}
 	payer, err := h.Resolver.Payer(ctx, c.tenant, c.token, kind.ExternalCustomer, e.Subject)
 	if err != nil {
@@ -164,7 +164,7 @@ func refusalOf(err error) *problem {
 	case errors.Is(err, errNoToken):
 		return newProblem(http.StatusUnauthorized, err.Error(), hintToken)
 	case errors.Is(err, errNoTenant):
-		return newProblem(http.StatusBadRequest, err.Error(), "write the tenant's id in the path instead; creto tenant show has it")
+		return newProblem(http.StatusBadRequest, err.Error(), "use the tenant ID in the path instead (see creto tenant show)")
 	case errors.Is(err, errMediaType):
 		return newProblem(http.StatusBadRequest, err.Error(), "send "+cloudEvent+", "+cloudEventBatch+" or "+plainJSON)
 	}

@@ -12,8 +12,8 @@ import (
 
 // Why the tenant "-" is none.
 var (
-	errNoTenant = errors.New(`the tenant "-" is that of a token which speaks for an agent or service; a read token names no tenant`)
-	errNoToken  = errors.New("no token, or an invalid one")
+	errNoTenant = errors.New(`tenant "-" requires an agent or service token; a read token does not identify a tenant`)
+	errNoToken  = errors.New("missing or invalid token")
 )
 
 // readToken is what the texts of read tokens begin with.

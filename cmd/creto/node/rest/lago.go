@@ -228,7 +228,7 @@ func (e *lagoEvent) all() (map[string]any, error) {
 		return nil, details{lagoAmount: {"invalid_format"}}
 	}
 	if _, twice := e.Properties[lagoAmount]; twice {
-		return nil, details{lagoAmount: {"is a property as well"}}
+		return nil, details{lagoAmount: {"must not also be set in properties"}}
 	}
 	all := map[string]any{lagoAmount: text}
 	maps.Copy(all, e.Properties)

@@ -128,7 +128,7 @@ func (q *meterQuestion) parse(v url.Values) error {
 		if text := v.Get(name); text != "" {
 			t, err := time.Parse(time.RFC3339Nano, text)
 			if err != nil {
-				return fmt.Errorf("%s %.64q is not a time as RFC 3339 has it", name, text)
+				return fmt.Errorf("%s %.64q is not an RFC 3339 timestamp", name, text)
 			}
 			*to = &t
 		}
@@ -157,13 +157,13 @@ func (q *meterQuestion) request(tenant nhi.ID, meter string) (req *cretov1.Query
 		return nil, fmt.Errorf("windowSize %.64q is not MINUTE, HOUR, DAY or MONTH", q.WindowSize)
 	}
 	if len(q.Subjects) > 0 && len(q.Customers) > 0 {
-		return nil, errors.New("ask by subject or by customer, not by both")
+		return nil, errors.New("filter by subject or by customer, not both")
 	}
 	if len(q.Subjects)+len(q.Customers) > maxSubjects {
 		return nil, fmt.Errorf("more than %d subjects or customers", maxSubjects)
 	}
 	if slices.Contains(q.GroupBy, bySubject) && len(q.Subjects) == 0 {
-		return nil, errors.New("to group by subject, name the subjects: the ledger knows them by digests")
+		return nil, errors.New("grouping by subject requires a subject filter, because the ledger stores subjects as hashes")
 	}
 	req = &cretov1.QueryMeterRequest{Tenant: tenant[:], Name: meter, Window: window, Zone: q.Zone}
 	if req.Zone == "" {
@@ -190,7 +190,7 @@ func (q *meterQuestion) request(tenant nhi.ID, meter string) (req *cretov1.Query
 			values = append(values, *f.Equal)
 		}
 		if len(values) == 0 || f.Equal != nil && len(f.In) > 0 {
-			return nil, fmt.Errorf("the filter of %.64q is neither $eq nor $in", name)
+			return nil, fmt.Errorf("the filter on %.64q must use $eq or $in", name)
 		}
 		req.Filters = append(req.Filters, &cretov1.MeterFilter{Dimension: name, Values: values})
 	}
@@ -240,7 +240,7 @@ func (h *handler) answer(by *reader, meter string, q *meterQuestion) (*meterAnsw
 		for _, text := range q.Customers {
 			id, err := nhi.ParseID(text)
 			if err != nil {
-				return nil, nil, fmt.Errorf("filterCustomerId %.64q is no id of a customer", text)
+				return nil, nil, fmt.Errorf("filterCustomerId %.64q is not a valid customer ID", text)
 			}
 			accounts, err := h.customer(by, id, nil)
 			if err != nil {

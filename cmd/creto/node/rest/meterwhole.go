@@ -15,8 +15,8 @@ const queryTime = 50 * time.Second
 
 // Errors of questions whose answer would be a part that looks like the whole: OpenMeter's answers have no place to say so.
 var (
-	errPruned = errors.New("events of this time have been pruned: ask from a later time on")
-	errTooFar = errors.New("there is more of this than one question covers: ask for shorter times, fewer groups or larger windows")
+	errPruned = errors.New("events in this range have been pruned: use a later start time")
+	errTooFar = errors.New("query range too large: use a shorter range, fewer groups or larger windows")
 )
 
 // wholeMeter returns all rows of a question, or none.

@@ -17,10 +17,10 @@ import (
 
 // What a caller can do about usage that is not recorded.
 const (
-	hintStale    = "nothing has happened: send the same again"
-	hintConflict = "an id names one thing for ever: give another one an id of its own"
-	hintInvalid  = "correct it; its id is still free"
-	hintRefused  = "a refusal is the last word on its id: when the reason is gone, send it under a new one"
+	hintStale    = "nothing was recorded; retry the same request"
+	hintConflict = "this idempotency key (event ID) was used for a different event; use a new one"
+	hintInvalid  = "fix the event and retry; you can reuse its ID"
+	hintRefused  = "fix the cause, then retry with a new idempotency key (event ID)"
 )
 
 // accepted says whether usage counts, since now or since it came for the first time.
@@ -74,7 +74,7 @@ func reasonOf(r *cretov1.Result) string {
 	if outcome == verify.OutcomeDenied || outcome == verify.OutcomeNeedsApproval {
 		var p ledger.PolicyRefusal
 		if canon.Unmarshal(detail, &p) == nil && len(p.Policies) > 0 {
-			return "held back by the policies " + strings.Join(p.Policies, ", ")
+			return "blocked by policies " + strings.Join(p.Policies, ", ")
 		}
 	}
 	var why registry.Refusal

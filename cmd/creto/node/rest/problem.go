@@ -38,10 +38,10 @@ func newProblem(code int, detail, hint string) *problem {
 }
 
 // hintToken is for whoever shows no token that counts.
-const hintToken = "send the header Authorization: Bearer TOKEN; creto token create makes one"
+const hintToken = "send the header Authorization: Bearer TOKEN; create a token with creto token create"
 
 func unauthorized() *problem {
-	return newProblem(http.StatusUnauthorized, "no token, or one that opens nothing here", hintToken)
+	return newProblem(http.StatusUnauthorized, "missing or invalid token", hintToken)
 }
 
 // errBusy says that too many bodies are being read.
@@ -50,7 +50,7 @@ var errBusy = status.Error(codes.Unavailable, "too many requests are being read"
 // problemOf says of an error of this node's services what they said, and of any other that the request is at fault.
 func problemOf(err error) *problem {
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return newProblem(http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", tooLarge.Limit), "send less at a time")
+		return newProblem(http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", tooLarge.Limit), "split it into smaller requests")
 	}
 	st, ok := status.FromError(err)
 	if !ok {

@@ -44,7 +44,7 @@ func (h *handler) begin(w http.ResponseWriter, r *http.Request) (c caller, body 
 	return c, body, end, nil
 }
 
-var errUnauthorized = errors.New("no token that speaks for an agent or service")
+var errUnauthorized = errors.New("missing or invalid agent or service token")
 
 // record hands usage to the node's own service, in the name of the caller.
 func (h *handler) record(ctx context.Context, c caller, usage []*cretov1.Usage) ([]*cretov1.Result, error) {
@@ -54,7 +54,7 @@ func (h *handler) record(ctx context.Context, c caller, usage []*cretov1.Usage) 
 		return nil, err
 	}
 	if len(resp.GetResults()) != len(usage) {
-		return nil, errors.New("the answer is not about what was asked")
+		return nil, errors.New("the response does not match the request")
 	}
 	return resp.GetResults(), nil
 }
@@ -113,7 +113,7 @@ func decode(raw []byte, v any) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something follows the JSON value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	return nil
 }

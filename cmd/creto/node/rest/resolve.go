@@ -58,8 +58,8 @@ func (u *Used) check() error {
 
 // Errors of names that a token cannot charge.
 var (
-	ErrUnknownAccount = errors.New("names no account, and the token takes no external ids: make one with --kind usage --kind usage.external")
-	ErrOnlyExternal   = errors.New("is an account that the token cannot charge by its id: make one with --kind usage --kind usage.external, without --account")
+	ErrUnknownAccount = errors.New("is not a known account, and the token does not allow external IDs: create a token with --kind usage --kind usage.external")
+	ErrOnlyExternal   = errors.New("is an account that this token cannot charge by ID: create a token with --kind usage --kind usage.external, without --account")
 	ErrNoPayer        = errors.New("names no account")
 )
 

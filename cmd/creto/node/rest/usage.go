@@ -56,7 +56,7 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 	}
 	answer, err := answerJSON.Marshal(resp)
 	if err != nil {
-		problemOf(status.Error(codes.Internal, "the answer cannot be written")).write(w)
+		problemOf(status.Error(codes.Internal, "cannot encode the response")).write(w)
 		return
 	}
 	p := worst(resp.GetResults())
@@ -66,7 +66,7 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 	}
 	out := refusedUsage{problem: p}
 	if err := json.Unmarshal(answer, &out.recordedUsage); err != nil {
-		problemOf(status.Error(codes.Internal, "the answer cannot be written")).write(w)
+		problemOf(status.Error(codes.Internal, "cannot encode the response")).write(w)
 		return
 	}
 	p.writeAs(w, out)

@@ -114,7 +114,7 @@ func watchRequest(r *http.Request) (req *cretov1.WatchRequest, token string, err
 	if last := r.Header.Get("Last-Event-ID"); last != "" { // sent by itself, so it stands above what the page asked for at first
 		n, err := strconv.ParseUint(last, 10, 53)
 		if err != nil {
-			return nil, "", errors.New("Last-Event-ID is no index")
+			return nil, "", errors.New("Last-Event-ID is not a valid index")
 		}
 		n++
 		req.FromIndex = &n

@@ -111,7 +111,7 @@ replace() { # UNIT PEER METRICS: a machine is gone, disk and all; the page repla
 	sed 's/^/    /' "$admin/join.err"
 	printf 'time:\n  max_error: 100ms\n' >>"$DIR/node.yaml"
 	chown -R creto:creto "$DIR"
-	hold "the address of the dead node is refused, while that is a member" bash -c "creto cluster add $NEW $2 2>&1 | grep -q 'has the address $2'"
+	hold "the address of the dead node is refused, while that is a member" bash -c "creto cluster add $NEW $2 2>&1 | grep -q 'already uses address $2'"
 	page 0 replace-a-node "creto cluster add"
 	page 0 replace-a-node "systemctl start creto"
 	ready "$1"
