@@ -8,8 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -55,11 +53,4 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 		return nil, fmt.Errorf("decode response: %w", err)
 	}
 	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), r.Time}, nil
-}
-
-func getInvoice(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, number string) (*cretov1.Invoice, error) {
-	r, err := cretov1.NewBillingServiceClient(conn).GetInvoice(ctx, &cretov1.GetInvoiceRequest{
-		Tenant: tenant[:], Which: &cretov1.GetInvoiceRequest_Number{Number: number},
-	})
-	return r.GetInvoice(), err
 }

@@ -22,6 +22,8 @@ const (
 	NoSalt                             // the hash would reveal personal data
 	Unpriced                           // the book has no price for some usage
 	ExcessCredit                       // credit notes would exceed the total
+	UnknownName                        // no price book, wallet or contract has this name
+	AmbiguousName                      // several have this name
 	AmountMismatch                     // recomputing the invoice gives another result
 	MeterMismatch                      // the catalog has other meter definitions
 	RecordMismatch                     // the ledger has another invoice under this number

@@ -85,6 +85,11 @@ func UnpricedUsage(inv *invoice.Invoice) string {
 			list = append(list, u.String())
 		}
 	}
+	return summarize(list)
+}
+
+// summarize joins the first maxNamed items and counts the rest.
+func summarize(list []string) string {
 	if more := len(list) - maxNamed; more > 0 {
 		list = append(list[:maxNamed], fmt.Sprintf("and %d more", more))
 	}

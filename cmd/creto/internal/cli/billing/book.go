@@ -24,8 +24,8 @@ type bookRow struct {
 	Standing  string         `json:"standing"` // proposed, active
 	Effective cmdenv.Instant `json:"effective"`
 	Until     cmdenv.Instant `json:"until,omitzero"` // when the next book of this id takes its place
-	Proposed  string         `json:"proposed_by"`
-	Activated string         `json:"activated_by,omitempty"`
+	Proposed  string         `json:"proposed_by" table:"identity"`
+	Activated string         `json:"activated_by,omitempty" table:"identity"`
 	Since     cmdenv.Count   `json:"since_index"`
 	SHA256    string         `json:"sha256"`
 }
@@ -57,12 +57,13 @@ func signBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string
 
 func newPricePublishCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "publish FILE", Short: "Propose a price book, for somebody else to approve",
-		Long: `Propose a price book. It is in force from its effective time on, once another person has approved it; a later book of the same id takes
-its place. The ledger keeps its hash: give the file itself to whoever approves it, and keep it.
+		Use: "publish FILE", Short: "Propose a price book for approval",
+		Long: `Propose a price book. Once a second person approves it, the book applies from its effective time
+until a later book with the same ID replaces it. The ledger stores the book's hash, not its prices:
+keep the file and send it to the approver.
 
-Signed by a human with the role billing, or by the tenant's authority (--as).`,
-		Example: "  creto price publish prices.yaml --as ada.key", Args: cmdenv.ExactArgs("FILE"),
+Signed by a human with the billing role or by the tenant's authority (--as).`,
+		Example: "  creto price publish prices.yaml --as ada", Args: cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			book, err := env.ReadBook(args[0])
 			if err != nil {
@@ -77,7 +78,7 @@ Signed by a human with the role billing, or by the tenant's authority (--as).`,
 				if err != nil {
 					return err
 				}
-				env.Infof("proposed and not in force yet: another human with the role billing checks the file and runs `creto price approve FILE`")
+				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
 				return env.PrintObject(bookRow{
 					ID: book.ID, Currency: book.Currency, Standing: "proposed", Effective: cmdenv.Instant(book.Effective), Proposed: w.Key.ID.String(), Since: cmdenv.Count(r.Index),
 					SHA256: cmdenv.HexOf(body.SHA256[:]),
@@ -89,12 +90,12 @@ Signed by a human with the role billing, or by the tenant's authority (--as).`,
 
 func newPriceApproveCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "approve HASH|FILE", Short: "Put a price book in force that somebody else has proposed",
-		Long: `Put a price book in force that somebody else has proposed. Of a file, the hash is compared with what was proposed, so you approve what you
-have read; a hash alone says nothing about prices.
+		Use: "approve HASH|FILE", Short: "Approve a proposed price book",
+		Long: `Approve a price book that someone else proposed. Prefer the file to the hash: the command then
+checks that the prices you reviewed are the ones that were proposed.
 
-Signed by a human with the role billing who did not propose it (--as).`,
-		Example: "  creto price approve prices.yaml --as ben.key", Args: cmdenv.ExactArgs("HASH|FILE"),
+Signed by a human with the billing role other than the proposer (--as).`,
+		Example: "  creto price approve prices.yaml --as bob", Args: cmdenv.ExactArgs("HASH|FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var hash nhi.Digest
 			var read *kind.BookBody // what the file says
@@ -114,8 +115,8 @@ Signed by a human with the role billing who did not propose it (--as).`,
 				tenant := w.Tenant()
 				r, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash[:]})
 				if status.Code(err) == codes.NotFound {
-					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("nobody has proposed a price book with the hash %x", hash),
-						Hints: []string{"`creto price books` lists what was proposed; a file with another hash says something else"}}
+					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no price book with hash %x has been proposed", hash),
+						Hints: []string{"`creto price books` lists the proposals; a different hash means different content"}}
 				}
 				if err != nil {
 					return err
@@ -140,7 +141,7 @@ Signed by a human with the role billing who did not propose it (--as).`,
 func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "books", Short: "List the price books that were proposed or are in force", Example: "  creto price books\n  creto price books -o json", Args: cmdenv.NoArgs,
+		Use: "books", Short: "List proposed and active price books", Example: "  creto price books\n  creto price books -o json", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewBillingServiceClient(cl)
@@ -154,6 +155,6 @@ func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }

@@ -21,7 +21,7 @@ import (
 
 type customerView struct {
 	ID          string           `json:"id"`
-	Account     string           `json:"account"`
+	Account     string           `json:"account" table:"account"`
 	Currency    string           `json:"currency"`
 	Zone        string           `json:"zone,omitempty"`
 	Name        string           `json:"name,omitempty"`
@@ -43,7 +43,7 @@ func (v *customerView) setPersonal(p cmdenv.Personal) {
 
 // heldRow is an account with what was used before anybody knew whose it was.
 type heldRow struct {
-	Account  string       `json:"account"`
+	Account  string       `json:"account" table:"account"`
 	First    cmdenv.Count `json:"first_index"`
 	Last     cmdenv.Count `json:"last_index"`
 	Events   cmdenv.Count `json:"events"`
@@ -57,37 +57,41 @@ func customerOf(p *cretov1.Customer) customerView {
 	}
 }
 
+// NewCustomerCmd returns the "customer" command group.
 func NewCustomerCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("customer", "Who pays for what is used at an account",
-		`A customer pays for what is used at its account and below. Other systems know customers by ids of their own: usage that names one
-(creto usage add --external-customer) is charged where it belongs; what an unknown id uses is kept until somebody says whose it is.`,
+	return cmdenv.Group("customer", "Manage customers",
+		`A customer pays for the usage of one account and its descendants. Usage can also name a customer by
+an external ID (creto usage add --external-customer). Usage with an unknown external ID is held
+until you assign it.`,
 		newCustomerCreateCmd(env), newCustomerUpdateCmd(env), newCustomerListCmd(env), newCustomerShowCmd(env), newCustomerPayerCmd(env), newCustomerUnassignedCmd(env), newCustomerAssignCmd(env))
 }
 
 // personalFlags are those of what is kept beside the log.
 func personalFlags(c *cobra.Command, p *cmdenv.Personal) {
 	f := c.Flags()
-	f.StringVar(&p.Name, "name", "", "what it is called; kept erasable, beside the log, as the next ones are")
-	f.StringVar(&p.Email, "email", "", "where invoices go")
-	f.StringVar(&p.Address, "address", "", "postal address")
-	f.StringVar(&p.TaxID, "tax-id", "", "VAT or other tax number")
-	f.StringArrayVar(&p.ExternalIDs, "external-id", nil, "id by which another system knows it; repeat it")
+	f.StringVar(&p.Name, "name", "", "customer name (erasable)")
+	f.StringVar(&p.Email, "email", "", "billing email address (erasable)")
+	f.StringVar(&p.Address, "address", "", "postal address (erasable)")
+	f.StringVar(&p.TaxID, "tax-id", "", "VAT or other tax ID (erasable)")
+	f.StringArrayVar(&p.ExternalIDs, "external-id", nil, "the customer's ID in another system (repeatable)")
 }
 
 func newCustomerCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.CustomerBody
 	var p cmdenv.Personal
 	c := &cobra.Command{
-		Use: "create ACCOUNT", Short: "Let a customer pay for an account and all below it",
-		Long: `Let a customer pay for an account and all below it. Its names are kept beside the log, where they can be erased; of ids of other systems
-the log holds a digest. Who can guess such an id can find out that it is there: random ones tell nothing.
+		Use: "create ACCOUNT", Short: "Create a customer for an account",
+		Long: `Create a customer who pays for an account and its descendants. Personal data is stored outside the
+log and can be erased. The log keeps a digest of each external ID, so a reader who guesses an ID can
+confirm it; prefer random IDs.
 
-Signed by the tenant's authority (--as), or under a link that allows customer.set on the tenant's root account.`,
-		Example: "  creto customer create ACCOUNT --currency EUR --name 'Acme GmbH' --external-id cus_81",
+Signed by the tenant's authority (--as), or under a delegation that allows customer.set on the root
+account.`,
+		Example: "  creto customer create acme --currency EUR --name Acme --external-id cus_81",
 		Args:    cmdenv.ExactArgs("ACCOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var err error
-			if b.Account, err = cmdenv.ParseID("account", args[0]); err != nil {
+			if b.Account, err = env.ResolveAccount(c.Context(), args[0]); err != nil {
 				return err
 			}
 			if b.ID, err = cmdenv.NewID(); err != nil {
@@ -99,8 +103,8 @@ Signed by the tenant's authority (--as), or under a link that allows customer.se
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error { return setCustomer(ctx, env, w, &b, &p, nil) })
 		},
 	}
-	c.Flags().StringVar(&b.Currency, "currency", "", "of its invoices: EUR, USD, …")
-	c.Flags().StringVar(&b.Zone, "zone", "", "time zone of its periods (default: the tenant's)")
+	c.Flags().StringVar(&b.Currency, "currency", "", "invoice currency, such as EUR or USD")
+	c.Flags().StringVar(&b.Zone, "zone", "", "time zone of billing periods (default: the tenant's)")
 	personalFlags(c, &p)
 	return c
 }
@@ -127,14 +131,15 @@ func newCustomerUpdateCmd(env *cmdenv.Env) *cobra.Command {
 	var zone string
 	var drop []string
 	c := &cobra.Command{
-		Use: "update CUSTOMER", Short: "Change a customer's names, zone and ids at other systems",
-		Long: `Change a customer. Name, addresses and tax number that are not given anew are copied to the new leaf, so that invoices
-keep them: if you may not read them, the change is refused. "creto erase subject CUSTOMER" erases all copies.
-Ids of other systems go on counting until they are dropped. Account and currency cannot change.`,
-		Example: "  creto customer update CUSTOMER --external-id cus_82 --drop-external-id cus_81",
+		Use: "update CUSTOMER", Short: "Update a customer's details, time zone or external IDs",
+		Long: `Update a customer. A name, address or tax ID that you omit is copied from the previous version, so
+the update is refused if you cannot read them. "creto erase subject CUSTOMER" erases every copy.
+
+External IDs remain until you drop them. The account and currency cannot change.`,
+		Example: "  creto customer update Acme --external-id cus_82 --drop-external-id cus_81",
 		Args:    cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("customer", args[0])
+			id, err := env.ResolveCustomer(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -146,7 +151,7 @@ Ids of other systems go on counting until they are dropped. Account and currency
 				}
 				old := r.GetCustomer()
 				if len(old.GetAccount()) != len(nhi.ID{}) {
-					return errors.New("the server shows a customer without an account")
+					return errors.New("the server returned a customer without an account")
 				}
 				b := kind.CustomerBody{ID: id, Account: nhi.ID(old.GetAccount()), Currency: old.GetCurrency(), Zone: old.GetZone()}
 				if zone != "" {
@@ -182,8 +187,8 @@ Ids of other systems go on counting until they are dropped. Account and currency
 			})
 		},
 	}
-	c.Flags().StringVar(&zone, "zone", "", "time zone of its periods")
-	c.Flags().StringArrayVar(&drop, "drop-external-id", nil, "id of another system that is no longer this customer's; repeat it")
+	c.Flags().StringVar(&zone, "zone", "", "time zone of billing periods")
+	c.Flags().StringArrayVar(&drop, "drop-external-id", nil, "external ID to remove (repeatable)")
 	personalFlags(c, &p)
 	return c
 }
@@ -191,7 +196,7 @@ Ids of other systems go on counting until they are dropped. Account and currency
 func newCustomerListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "list", Short: "List the customers", Args: cmdenv.NoArgs, Example: "  creto customer list\n  creto customer list -o json",
+		Use: "list", Short: "List customers", Args: cmdenv.NoArgs, Example: "  creto customer list\n  creto customer list -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewCustomerServiceClient(cl)
@@ -206,16 +211,16 @@ func newCustomerListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 
 func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show CUSTOMER", Short: "Show a customer, its names if they may be seen, and what it pays for besides its account",
-		Example: "  creto customer show CUSTOMER\n  creto customer show CUSTOMER -o json", Args: cmdenv.ExactArgs("CUSTOMER"),
+		Use: "show CUSTOMER", Short: "Show a customer and its assigned usage",
+		Example: "  creto customer show Acme\n  creto customer show Acme -o json", Args: cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("customer", args[0])
+			id, err := env.ResolveCustomer(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -242,9 +247,9 @@ func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 }
 
 type payerView struct {
-	Customer     string           `json:"customer"`
+	Customer     string           `json:"customer" table:"customer"`
 	Subscription string           `json:"subscription,omitempty"`
-	Account      string           `json:"account"`
+	Account      string           `json:"account" table:"account"`
 	Read         *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 
@@ -253,14 +258,14 @@ func (v payerView) QuietID() string { return v.Customer }
 func newCustomerPayerCmd(env *cmdenv.Env) *cobra.Command {
 	var subscription, customer, at string
 	c := &cobra.Command{
-		Use: "payer [ACCOUNT]", Short: "Show who pays for an account, or for an id of another system",
-		Example: "  creto customer payer ACCOUNT\n  creto customer payer --external-subscription sub_42 --at 1200",
+		Use: "payer [ACCOUNT]", Short: "Show which customer pays for an account or external ID",
+		Example: "  creto customer payer acme\n  creto customer payer --external-subscription sub_42 --at 1200",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.ResolvePayerRequest{}
 			named := 0
 			if len(args) == 1 {
-				id, err := cmdenv.ParseID("account", args[0])
+				id, err := env.ResolveAccount(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -273,7 +278,7 @@ func newCustomerPayerCmd(env *cmdenv.Env) *cobra.Command {
 				req.Of, named = &cretov1.ResolvePayerRequest_ExternalCustomerId{ExternalCustomerId: customer}, named+1
 			}
 			if named != 1 {
-				return cmdenv.UsageError(errors.New("name one thing that somebody pays for"), "an account, --external-subscription or --external-customer")
+				return cmdenv.UsageError(errors.New("exactly one account or external ID is required"), "pass ACCOUNT, --external-subscription or --external-customer")
 			}
 			if at != "" {
 				i, err := cmdenv.ParseIndex("--at", at)
@@ -293,16 +298,16 @@ func newCustomerPayerCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&subscription, "external-subscription", "", "subscription's id at another system")
-	c.Flags().StringVar(&customer, "external-customer", "", "customer's id at another system, or subject of its events")
-	c.Flags().StringVar(&at, "at", "", "as of the leaf of this index (default: now)")
+	c.Flags().StringVar(&subscription, "external-subscription", "", "external subscription ID")
+	c.Flags().StringVar(&customer, "external-customer", "", "external customer ID, or the subject of its events")
+	c.Flags().StringVar(&at, "at", "", "show the state at this leaf index (default: latest)")
 	return c
 }
 
 type unassignedView struct {
 	External string       `json:"external_digest"`
 	Text     []string     `json:"external_ids,omitempty"`
-	Account  string       `json:"account"`
+	Account  string       `json:"account" table:"account"`
 	Events   cmdenv.Count `json:"events"`
 	First    cmdenv.Count `json:"first_index"`
 	Last     cmdenv.Count `json:"last_index"`
@@ -313,9 +318,10 @@ func (v unassignedView) QuietID() string { return v.External }
 func newCustomerUnassignedCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "unassigned", Short: "List the ids of other systems that nobody knows",
-		Long: `List the ids of other systems whose usage nobody is known to pay for, with the text of the id if it may be seen. The account holds what was
-used: creto usage query --account ACCOUNT. A row of zeros is what further ids used together, once there are 10,000.`,
+		Use: "unassigned", Short: "List external IDs that have no customer",
+		Long: `List external IDs that have usage but no customer. An ID's text is shown if you may read it. To see
+its usage, run "creto usage query --account ACCOUNT". After 10,000 unassigned IDs, further IDs share
+one row whose digest is all zeros.`,
 		Example: "  creto customer unassigned\n  creto customer assign \"$(creto customer unassigned -q | head -1)\" SUBSCRIPTION", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -342,13 +348,13 @@ used: creto usage query --account ACCOUNT. A row of zeros is what further ids us
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 
 type assignedView struct {
 	Index   cmdenv.Count `json:"index"`
-	Account string       `json:"account,omitempty"`
+	Account string       `json:"account,omitempty" table:"account"`
 	Events  cmdenv.Count `json:"events"`
 	First   cmdenv.Count `json:"first_index,omitempty"`
 	Last    cmdenv.Count `json:"last_index,omitempty"`
@@ -360,24 +366,24 @@ func (v assignedView) QuietID() string { return v.Index.String() }
 func newCustomerAssignCmd(env *cmdenv.Env) *cobra.Command {
 	var instead string
 	c := &cobra.Command{
-		Use: "assign DIGEST SUBSCRIPTION", Short: "Say whose an unknown id of another system is",
-		Long: `Say whose an id of another system is that nobody knew. What comes next is charged to the subscription's account; what was used under the id
-before stays in the account that is shown, and the subscription's customer pays for it.
+		Use: "assign DIGEST SUBSCRIPTION", Short: "Map an external ID to a customer",
+		Long: `Map an unassigned external ID to a subscription. New usage is charged to the subscription's account.
+Earlier usage stays in the holding account and is billed to the subscription's customer.
 
-With --instead-of it is taken back from a customer that it was wrongly assigned to: all that was used under it is the subscription's then, as if it had never
-been anybody else's. Invoices that were issued before do not change: creto invoice rerate --payers says what they were wrong by.`,
-		Example: "  creto customer assign DIGEST SUBSCRIPTION\n  creto customer assign DIGEST SUBSCRIPTION --instead-of CUSTOMER", Args: cmdenv.ExactArgs("DIGEST", "SUBSCRIPTION"),
+Use --instead-of to correct a wrong assignment: all of the ID's usage moves to the new subscription.
+Issued invoices do not change; "creto invoice rerate --payers" computes the corrections.`,
+		Example: "  creto customer assign DIGEST SUBSCRIPTION\n  creto customer assign DIGEST SUBSCRIPTION --instead-of Acme", Args: cmdenv.ExactArgs("DIGEST", "SUBSCRIPTION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var b kind.AssignBody
 			raw, err := hex.DecodeString(args[0])
 			if err != nil || copy(b.External[:], raw) != len(b.External) || len(raw) != len(b.External) {
-				return cmdenv.UsageError(fmt.Errorf("%q is no digest of an external id", args[0]), "creto customer unassigned lists them")
+				return cmdenv.UsageError(fmt.Errorf("%q is not the digest of an external ID", args[0]), "`creto customer unassigned` lists the digests")
 			}
 			if b.Subscription, err = cmdenv.ParseID("subscription", args[1]); err != nil {
 				return err
 			}
 			if instead != "" {
-				if b.Instead, err = cmdenv.ParseID("--instead-of", instead); err != nil {
+				if b.Instead, err = env.ResolveCustomer(c.Context(), instead); err != nil {
 					return err
 				}
 			}
@@ -392,12 +398,12 @@ been anybody else's. Invoices that were issued before do not change: creto invoi
 				}
 				was, err := kind.DecodeAssigned(r.Detail)
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("decode response: %w", err)
 				}
 				return env.PrintObject(assignedView{cmdenv.Count(r.Index), cmdenv.IDOf(was.Account[:]), cmdenv.Count(was.Events), cmdenv.Count(was.First), cmdenv.Count(was.Last), cmdenv.Count(was.Since)})
 			})
 		},
 	}
-	c.Flags().StringVar(&instead, "instead-of", "", "customer that the id was wrongly assigned to")
+	c.Flags().StringVar(&instead, "instead-of", "", "customer to which the ID was wrongly assigned")
 	return c
 }

@@ -19,7 +19,7 @@ import (
 // fundRow is a wallet or a contract in a list.
 type fundRow struct {
 	ID       string         `json:"id"`
-	Customer string         `json:"customer"`
+	Customer string         `json:"customer" table:"customer"`
 	Name     string         `json:"name"`
 	Type     string         `json:"type"`
 	State    string         `json:"state"`
@@ -92,23 +92,31 @@ func fundOf(p *cretov1.Fund) fundView {
 }
 
 const (
-	fundSigners = "Signed by a human with the role billing, by the tenant's authority (--as), or under a link that allows the kind (fund.*) by name on the root account."
-	fundHelp    = `A balance moves when an invoice is issued, and moves back when that is made void. What will be left after this month so far, a preview says:
-creto invoice make --customer CUSTOMER --book prices.yaml. An empty balance stops nobody: a quota does.`
+	fundSigners = `Signed by a human with the billing role, by the tenant's authority (--as), or under a delegation
+that explicitly allows the fund event's kind on the root account.`
+	fundHelp = `A balance changes when an invoice is issued and is restored when that invoice is voided. To preview
+this month's balance, run "creto invoice make --customer CUSTOMER --book FILE".
+
+An empty balance does not block usage; use a quota for that.`
 )
 
+// exampleFund holds the names used in help examples.
+var exampleFund = map[string]string{"wallet": "welcome", "contract": "commitment"}
+
+// NewWalletCmd returns the "wallet" command group.
 func NewWalletCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("wallet", "Prepaid credit that a customer's invoices draw on", fundHelp,
+	return cmdenv.Group("wallet", "Manage prepaid credit", fundHelp,
 		newWalletCreateCmd(env), newWalletTopUpCmd(env), newFundListCmd(env, "wallet"), newFundShowCmd(env, "wallet"),
-		newFundCloseCmd(env, "wallet", "close", "Let a wallet expire now: it still pays for the usage so far"),
-		newFundCloseCmd(env, "wallet", "cancel", "Drop a wallet: nothing more is drawn from it or billed for it"))
+		newFundCloseCmd(env, "wallet", "close", "Expire a wallet now; it still covers earlier usage"),
+		newFundCloseCmd(env, "wallet", "cancel", "Cancel a wallet; nothing more is drawn or billed"))
 }
 
+// NewContractCmd returns the "contract" command group.
 func NewContractCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("contract", "What a customer has committed to spend", fundHelp,
+	return cmdenv.Group("contract", "Manage spending commitments", fundHelp,
 		newContractCreateCmd(env), newFundListCmd(env, "contract"), newFundShowCmd(env, "contract"),
-		newFundCloseCmd(env, "contract", "close", "End a contract now: the whole commitment of its running term is owed"),
-		newFundCloseCmd(env, "contract", "cancel", "Drop a contract: nothing more is drawn from it or billed for it"))
+		newFundCloseCmd(env, "contract", "close", "End a contract now; the current term's full commitment is due"),
+		newFundCloseCmd(env, "contract", "cancel", "Cancel a contract; nothing more is drawn or billed"))
 }
 
 // changeFund signs an event about a fund, and shows what has become of that.
@@ -124,7 +132,7 @@ func changeFund(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name stri
 	}
 	r, err := cretov1.NewBillingServiceClient(w.Client).GetFund(ctx, &cretov1.GetFundRequest{Tenant: tenant[:], Id: id[:], Index: &done.Index})
 	if err != nil { // to fail now would have somebody grant the credit twice
-		env.Infof("done with leaf %d; the balance cannot be read: %s", done.Index, cmdenv.Explain(err).Text())
+		env.Infof("the change was recorded at leaf %d, but reading the balance failed: %s", done.Index, cmdenv.Explain(err).Text())
 		return env.PrintObject(fundRow{ID: id.String()})
 	}
 	return env.PrintObject(fundOf(r.GetFund()))
@@ -135,9 +143,9 @@ func newWalletTopUpCmd(env *cmdenv.Env) *cobra.Command {
 	var price string
 	c := &cobra.Command{
 		Use: "top-up WALLET AMOUNT", Short: "Add credit to a wallet", Long: "Add credit to a wallet. Without --price nothing is billed for it.\n\n" + fundSigners,
-		Example: "  creto wallet top-up WALLET 200 --price 180 --reason 'order 4711'", Args: cmdenv.ExactArgs("WALLET", "AMOUNT"),
+		Example: "  creto wallet top-up welcome 200 --price 180 --reason 'order 4711'", Args: cmdenv.ExactArgs("WALLET", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			if b.Fund, err = cmdenv.ParseID("wallet", args[0]); err != nil {
+			if b.Fund, err = resolveFund(c.Context(), env, "wallet", args[0]); err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
@@ -154,8 +162,8 @@ func newWalletTopUpCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&price, "price", "", "what the next invoice bills for the credit")
-	c.Flags().StringVar(&b.Reason, "reason", "", "why; stays on the ledger for ever, so name no people")
+	c.Flags().StringVar(&price, "price", "", "amount to bill for the credit on the next invoice")
+	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
 	return c
 }
 
@@ -163,9 +171,9 @@ func newFundCloseCmd(env *cmdenv.Env, what, verb, short string) *cobra.Command {
 	b, arg := kind.FundCloseBody{Cancel: verb == "cancel"}, strings.ToUpper(what)
 	c := &cobra.Command{
 		Use: verb + " " + arg, Short: short, Long: short + ".\n\n" + fundSigners,
-		Example: fmt.Sprintf("  creto %s %s %s --reason 'as agreed on 2 March'", what, verb, arg), Args: cmdenv.ExactArgs(arg),
+		Example: fmt.Sprintf("  creto %s %s %s --reason 'as agreed on 2 March'", what, verb, exampleFund[what]), Args: cmdenv.ExactArgs(arg),
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			if b.Fund, err = cmdenv.ParseID(what, args[0]); err != nil {
+			if b.Fund, err = resolveFund(c.Context(), env, what, args[0]); err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
@@ -173,7 +181,7 @@ func newFundCloseCmd(env *cmdenv.Env, what, verb, short string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&b.Reason, "reason", "", "why; stays on the ledger for ever, so name no people")
+	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
 	return c
 }
 
@@ -181,11 +189,11 @@ func newFundListCmd(env *cmdenv.Env, what string) *cobra.Command {
 	var limit uint32
 	var of string
 	c := &cobra.Command{
-		Use: "list", Short: "List " + what + "s with their balances", Example: "  creto " + what + " list --customer CUSTOMER", Args: cmdenv.NoArgs,
+		Use: "list", Short: "List " + what + "s with their balances", Example: "  creto " + what + " list --customer Acme", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var customer []byte
 			if of != "" {
-				id, err := cmdenv.ParseID("--customer", of)
+				id, err := env.ResolveCustomer(c.Context(), of)
 				if err != nil {
 					return err
 				}
@@ -204,8 +212,8 @@ func newFundListCmd(env *cmdenv.Env, what string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
-	c.Flags().StringVar(&of, "customer", "", "those of one customer")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
+	c.Flags().StringVar(&of, "customer", "", "filter by customer name or ID")
 	return c
 }
 
@@ -213,10 +221,10 @@ func newFundShowCmd(env *cmdenv.Env, what string) *cobra.Command {
 	var at string
 	arg := strings.ToUpper(what)
 	c := &cobra.Command{
-		Use: "show " + arg, Short: "Show a " + what + "'s terms, its balance, and the last 100 leaves that moved it",
-		Example: "  creto " + what + " show " + arg + " -o json", Args: cmdenv.ExactArgs(arg),
+		Use: "show " + arg, Short: "Show a " + what + "'s terms, balance and last 100 changes",
+		Example: "  creto " + what + " show " + exampleFund[what] + " -o json", Args: cmdenv.ExactArgs(arg),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID(what, args[0])
+			id, err := resolveFund(c.Context(), env, what, args[0])
 			if err != nil {
 				return err
 			}
@@ -243,6 +251,6 @@ func newFundShowCmd(env *cmdenv.Env, what string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&at, "at", "", "as of the leaf of this index (default: now)")
+	c.Flags().StringVar(&at, "at", "", "show the state at this leaf index (default: latest)")
 	return c
 }

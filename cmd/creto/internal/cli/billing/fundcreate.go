@@ -28,34 +28,37 @@ type fundOptions struct {
 
 func (o *fundOptions) flags(c *cobra.Command, name string) {
 	f, b := c.Flags(), &o.body
-	f.StringVar(&b.Name, "name", name, "what invoices call it; stays on the ledger for ever, so name no people")
-	f.Uint8Var(&b.Priority, "priority", 50, "lower ones are drawn first")
-	f.StringArrayVar(&b.Meters, "meter", nil, "only charges of this meter draw on it; repeat it (default: all usage)")
-	f.BoolVar(&b.Fees, "fees", false, "fees draw on it, too")
-	f.Uint8Var(&b.Months, "renew", 0, "begin a new term with the same amount and price every so many `months`")
-	f.Uint8Var(&b.Rollover, "rollover", 0, "`percent` of unused credit that the next term keeps")
-	f.StringVar(&o.rolloverMax, "rollover-max", "", "the most that the next term keeps")
-	f.StringVar(&b.Zone, "zone", "", "time zone of its dates and months (default UTC)")
+	f.StringVar(&b.Name, "name", name, "name shown on invoices; stored permanently, so omit personal data")
+	f.Uint8Var(&b.Priority, "priority", 50, "drawdown order, lowest first")
+	f.StringArrayVar(&b.Meters, "meter", nil, "cover only this meter's charges (repeatable; default: all usage)")
+	f.BoolVar(&b.Fees, "fees", false, "also cover plan fees")
+	f.Uint8Var(&b.Months, "renew", 0, "renew with the same amount and price after this many `months`")
+	f.Uint8Var(&b.Rollover, "rollover", 0, "`percent` of unused credit to roll over to the next term")
+	f.StringVar(&o.rolloverMax, "rollover-max", "", "maximum amount to roll over")
+	f.StringVar(&b.Zone, "zone", "", "time zone for dates and renewals (default UTC)")
 }
 
 func newWalletCreateCmd(env *cmdenv.Env) *cobra.Command {
 	o := fundOptions{body: kind.FundBody{Type: kind.Wallet}}
 	c := &cobra.Command{
-		Use: "create CUSTOMER AMOUNT", Short: "Give or sell credit to a customer",
-		Long: "Give or sell credit to a customer, in its currency. Without --price nothing is billed for it: it is a gift, or was paid for elsewhere.\n\n" + fundSigners,
-		Example: "  creto wallet create CUSTOMER 50 --name 'welcome credit' --priority 1 --expires 2027-01-01\n" +
-			"  creto wallet create CUSTOMER 500 --price 450 --top-up-below 100 --top-up-to 500\n" +
-			"  creto wallet create CUSTOMER 100 --price 80 --start 2026-11-01 --renew 1 --rollover 100 --rollover-max 200",
+		Use: "create CUSTOMER AMOUNT", Short: "Create a wallet of prepaid credit",
+		Long: `Create a wallet with credit in the customer's currency. Omit --price if the credit is free or was
+paid for elsewhere.
+
+` + fundSigners,
+		Example: "  creto wallet create Acme 50 --name welcome --priority 1 --expires 2027-01-01\n" +
+			"  creto wallet create Acme 500 --price 450 --top-up-below 100 --top-up-to 500\n" +
+			"  creto wallet create Acme 100 --price 80 --start 2026-11-01 --renew 1 --rollover 100 --rollover-max 200",
 		Args: cmdenv.ExactArgs("CUSTOMER", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) error { return createFund(c.Context(), env, &o, args[0], args[1]) },
 	}
 	o.flags(c, "wallet")
 	f := c.Flags()
-	f.StringVar(&o.price, "price", "", "what the next invoice bills for the credit")
-	f.StringVar(&o.start, "start", "", "it pays for usage from this time on (default: for all that is not billed yet; with --renew, now)")
-	f.StringVar(&o.end, "expires", "", "it pays for usage before this time (default: never expires)")
-	f.StringVar(&o.topUpBelow, "top-up-below", "", "an invoice that leaves less than this sells more credit")
-	f.StringVar(&o.topUpTo, "top-up-to", "", "the balance that such an invoice restores")
+	f.StringVar(&o.price, "price", "", "amount to bill for the credit on the next invoice")
+	f.StringVar(&o.start, "start", "", "cover usage from this time (default: all unbilled usage; with --renew, now)")
+	f.StringVar(&o.end, "expires", "", "expiry time (default: never)")
+	f.StringVar(&o.topUpBelow, "top-up-below", "", "top up automatically when an invoice leaves the balance below this amount")
+	f.StringVar(&o.topUpTo, "top-up-to", "", "balance after an automatic top-up")
 	return c
 }
 
@@ -63,11 +66,14 @@ func newContractCreateCmd(env *cmdenv.Env) *cobra.Command {
 	o := fundOptions{body: kind.FundBody{Type: kind.Postpaid}}
 	var prepaid bool
 	c := &cobra.Command{
-		Use: "create CUSTOMER AMOUNT", Short: "Let a customer commit to spend an amount",
-		Long: "Let a customer commit to spend an amount within a term. Usage is billed as it comes, and what is missing at the end as a true-up. With --prepaid\n" +
-			"the next invoice bills the commitment, usage draws on it, and what is left at the end expires.\n\n" + fundSigners,
-		Example: "  creto contract create CUSTOMER 12000 --start 2027-01-01 --end 2028-01-01 --prepaid --price 10000 --overage 5000=1.2 --overage 1.5\n" +
-			"  creto contract create CUSTOMER 500 --name 'monthly minimum' --start 2027-01-01 --renew 1 --fees",
+		Use: "create CUSTOMER AMOUNT", Short: "Create a spending commitment",
+		Long: `Create a commitment to spend an amount within a term. Usage is billed normally, and any shortfall is
+billed as a true-up when the term ends. With --prepaid, the next invoice bills the commitment, usage
+draws it down, and the remainder expires.
+
+` + fundSigners,
+		Example: "  creto contract create Acme 12000 --start 2027-01-01 --end 2028-01-01 --prepaid --price 10000 --overage 5000=1.2 --overage 1.5\n" +
+			"  creto contract create Acme 500 --name 'monthly minimum' --start 2027-01-01 --renew 1 --fees",
 		Args: cmdenv.ExactArgs("CUSTOMER", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if prepaid {
@@ -79,16 +85,16 @@ func newContractCreateCmd(env *cmdenv.Env) *cobra.Command {
 	o.flags(c, "commitment")
 	f := c.Flags()
 	f.BoolVar(&prepaid, "prepaid", false, "bill the commitment in advance")
-	f.StringVar(&o.price, "price", "", "with --prepaid: what is billed for it (default: its amount)")
-	f.StringVar(&o.start, "start", "", "when it starts (default: now)")
-	f.StringVar(&o.end, "end", "", "when it ends")
-	f.StringArrayVar(&o.overage, "overage", nil, "[UP_TO=]FACTOR on the price of what exceeds the commitment; repeat it for tiers (default 1)")
+	f.StringVar(&o.price, "price", "", "with --prepaid: price of the commitment (default: AMOUNT)")
+	f.StringVar(&o.start, "start", "", "start time (default: now)")
+	f.StringVar(&o.end, "end", "", "end time")
+	f.StringArrayVar(&o.overage, "overage", nil, "price multiplier for usage above the commitment, as [UP_TO=]FACTOR (repeat for tiers; default 1)")
 	return c
 }
 
 func createFund(ctx context.Context, env *cmdenv.Env, o *fundOptions, customer, amount string) (err error) {
 	b := &o.body
-	if b.Customer, err = cmdenv.ParseID("customer", customer); err != nil {
+	if b.Customer, err = env.ResolveCustomer(ctx, customer); err != nil {
 		return err
 	}
 	if b.ID, err = cmdenv.NewID(); err != nil {
@@ -134,7 +140,7 @@ func (o *fundOptions) instant(what, text string) (int64, error) {
 			return t.UnixNano(), nil
 		}
 	}
-	return 0, cmdenv.UsageError(fmt.Errorf("the %s %q is no time between 1970 and 2262", what, text), "2027-01-01, or 2027-01-01T08:00:00Z")
+	return 0, cmdenv.UsageError(fmt.Errorf("%s %q is not a time between 1970 and 2262", what, text), "use a date or an RFC 3339 time: 2027-01-01 or 2027-01-01T08:00:00Z")
 }
 
 // moneyReader reads amounts of a currency, and keeps the first error.

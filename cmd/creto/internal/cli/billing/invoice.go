@@ -31,20 +31,23 @@ func viewInvoice(file string, inv *invoice.Invoice, v evidence.Verdict, book, st
 	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(v), book, state, balancesOf(inv)}
 }
 
+// NewInvoiceCmd returns the "invoice" command group.
 func NewInvoiceCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("invoice", "Invoices that anybody can compute again", invoiceHelp, newInvoiceMakeCmd(env), newInvoiceVerifyCmd(env), newInvoiceShowCmd(env), newInvoiceRerateCmd(env),
+	return cmdenv.Group("invoice", "Create, issue and verify invoices", invoiceHelp, newInvoiceMakeCmd(env), newInvoiceVerifyCmd(env), newInvoiceShowCmd(env), newInvoiceRerateCmd(env),
 		newInvoiceIssueCmd(env), newInvoiceListCmd(env), newInvoiceCreditCmd(env),
-		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Say that an invoice was paid", ""),
-		newInvoiceMoveCmd(env, kind.InvoiceDispute, "dispute", "Say that a customer disputes an invoice, or has called its money back", ""),
-		newInvoiceMoveCmd(env, kind.InvoiceVoid, "void", "Make an invoice void, so that its period can be billed again",
-			"Make an invoice void, so that its period can be billed again. It keeps its number, and gives back what it drew from wallets and contracts.\nOne that was paid or credited stays: give back the rest with a credit note."))
+		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Mark an invoice as paid", ""),
+		newInvoiceMoveCmd(env, kind.InvoiceDispute, "dispute", "Mark an invoice as disputed or charged back", ""),
+		newInvoiceMoveCmd(env, kind.InvoiceVoid, "void", "Void an invoice so that its period can be billed again",
+			`Void an invoice so that its period can be billed again. The invoice keeps its number, and amounts
+drawn from wallets and contracts are restored. A paid or credited invoice cannot be voided; issue a
+credit note instead.`))
 }
 
-const invoiceHelp = `An invoice is made of two files: the log of a period, which proves that no event is missing from it and none was added, and a price book.
-Whoever has the same two computes the same invoice, to the last digit; no server is asked.
+const invoiceHelp = `An invoice is computed from two files: a period's log, with a proof that it is complete, and a
+price book. Anyone who has both can recompute the invoice exactly, without a server.
 
   creto ledger export --from 2026-11-01 --to 2026-12-01 --payloads --out november.creto-complete
-  creto invoice make --log november.creto-complete --book prices.yaml --trust trust.txt --customer CUSTOMER --out november.json
+  creto invoice make --log november.creto-complete --book prices.yaml --trust trust.txt --customer Acme --out november.json
   creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt
   creto invoice issue november.json
   creto invoice show november.json --out november.pdf`

@@ -18,7 +18,7 @@ import (
 type issuedRow struct {
 	Number   string         `json:"number"`
 	State    string         `json:"state"`
-	Customer string         `json:"customer"`
+	Customer string         `json:"customer" table:"customer"`
 	From     cmdenv.Instant `json:"from"`
 	To       cmdenv.Instant `json:"to"`
 	Total    string         `json:"total"`
@@ -62,16 +62,20 @@ func newInvoiceIssueCmd(env *cmdenv.Env) *cobra.Command {
 	var series string
 	var leave bool
 	c := &cobra.Command{
-		Use: "issue FILE", Short: "Give an invoice a number, and put it on the ledger",
-		Long: `Give an invoice the next number of its series, and put its hash on the ledger. Number and date are written into the file. The price book has
-to be in force for the period, and no other invoice may bill the customer for a part of it. Issued twice, a file keeps its number.
-The customer's wallets and contracts are drawn down in the same step; if one has changed since the invoice was made, make it again.
+		Use: "issue FILE", Short: "Number an invoice and record it on the ledger",
+		Long: `Assign the next number in a series and record the invoice's hash on the ledger. The number and date
+are written to the file. Issuing the same file again keeps its number.
 
-An invoice that leaves out usage because its book has no price for it is refused: no later invoice has that usage. With --leave-unpriced it is issued all
-the same, and "creto invoice rerate" says what to add to a later one.
+The price book must be in force for the period, and the period must not overlap another invoice for
+the customer. Wallets and contracts are drawn down in the same step; if one has changed since the
+draft, run "creto invoice make" again.
 
-Signed by a human with the role billing, by the tenant's authority (--as), or under a link that allows invoice.issue on the root account.`,
-		Example: "  creto invoice issue november.json --as ada.key", Args: cmdenv.ExactArgs("FILE"),
+An invoice with unpriced usage is refused, because no later invoice would bill that usage. Pass
+--leave-unpriced to issue it anyway; "creto invoice rerate" computes what to add later.
+
+Signed by a human with the billing role, by the tenant's authority (--as), or under a delegation
+that allows invoice.issue on the root account.`,
+		Example: "  creto invoice issue november.json --as ada", Args: cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			inv, err := readInvoice(args[0])
 			if err != nil {
@@ -95,15 +99,15 @@ Signed by a human with the role billing, by the tenant's authority (--as), or un
 					env.Infof("replacing the file's number %s with %s", previous, row.GetNumber())
 				}
 				if err := replaceInvoice(args[0], inv); err != nil {
-					env.Infof("the invoice is issued as %s; run the same command again to write that into the file", row.GetNumber())
+					env.Infof("the invoice was issued as %s; run the command again to update the file", row.GetNumber())
 					return err
 				}
 				return env.PrintObject(issuedRowOf(row))
 			})
 		},
 	}
-	c.Flags().StringVar(&series, "series", "", "what its number begins with (default "+kind.InvoiceSeries+")")
-	c.Flags().BoolVar(&leave, "leave-unpriced", false, "issue it though the book has no price for some of the usage, which is then not billed")
+	c.Flags().StringVar(&series, "series", "", "number prefix (default "+kind.InvoiceSeries+")")
+	c.Flags().BoolVar(&leave, "leave-unpriced", false, "issue the invoice without billing usage that has no price")
 	return c
 }
 
@@ -111,12 +115,12 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	var of string
 	c := &cobra.Command{
-		Use: "list [NUMBER]", Short: "List the invoices that were issued, or show one with its credit notes",
-		Example: "  creto invoice list --customer CUSTOMER\n  creto invoice list INV-000007 -o json", Args: cmdenv.OptionalArg,
+		Use: "list [NUMBER]", Short: "List issued invoices, or show one with its credit notes",
+		Example: "  creto invoice list --customer Acme\n  creto invoice list INV-000007 -o json", Args: cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			var customer []byte
 			if of != "" {
-				id, err := cmdenv.ParseID("--customer", of)
+				id, err := env.ResolveCustomer(c.Context(), of)
 				if err != nil {
 					return err
 				}
@@ -142,8 +146,8 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
-	c.Flags().StringVar(&of, "customer", "", "those of one customer")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
+	c.Flags().StringVar(&of, "customer", "", "filter by customer name or ID")
 	return c
 }
 
@@ -151,7 +155,7 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.Command {
 	b := kind.MoveBody{}
 	c := &cobra.Command{
-		Use: verb + " NUMBER", Short: short, Long: long, Example: "  creto invoice " + verb + " INV-000007 --reason 'what happened' --as ada.key", Args: cmdenv.ExactArgs("NUMBER"),
+		Use: verb + " NUMBER", Short: short, Long: long, Example: "  creto invoice " + verb + " INV-000007 --reason 'ticket 4711' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Number = args[0]
 			body, err := b.Encode()
@@ -167,20 +171,21 @@ func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.C
 			})
 		},
 	}
-	c.Flags().StringVar(&b.Reason, "reason", "", "why; stays on the ledger for ever, so name no people")
+	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
 	return c
 }
 
 func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 	var b invoicing.CreditRequest
 	c := &cobra.Command{
-		Use: "credit NUMBER", Short: "Give back a part of an invoice, or all of it, by a credit note",
-		Long:    "Give back a part of an invoice, or all of it, by a credit note with a number of its own. All credit notes of an invoice are at most its total.",
-		Example: "  creto invoice credit INV-000007 --amount 4.20 --reason 'a day without service' --as ada.key", Args: cmdenv.ExactArgs("NUMBER"),
+		Use: "credit NUMBER", Short: "Issue a credit note",
+		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
+its total.`,
+		Example: "  creto invoice credit INV-000007 --amount 4.20 --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]
 			if b.Amount == "" || b.Reason == "" || strings.HasPrefix(b.Amount, "-") {
-				return cmdenv.UsageError(errors.New("say how much is given back, and why"), "--amount 4.20 --reason TEXT")
+				return cmdenv.UsageError(errors.New("a positive --amount and a --reason are required"), "for example: --amount 4.20 --reason 'service outage'")
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
 				note, err := invoicing.Credit(ctx, w.Client, w, b)
@@ -191,8 +196,8 @@ func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&b.Amount, "amount", "", "how much, in the invoice's currency")
-	c.Flags().StringVar(&b.Reason, "reason", "", "why; stays on the ledger for ever, so name no people")
-	c.Flags().StringVar(&b.Series, "series", "", "what its number begins with (default "+kind.CreditSeries+")")
+	c.Flags().StringVar(&b.Amount, "amount", "", "amount in the invoice's currency")
+	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
+	c.Flags().StringVar(&b.Series, "series", "", "number prefix (default "+kind.CreditSeries+")")
 	return c
 }

@@ -36,46 +36,47 @@ type makeOptions struct {
 func newInvoiceMakeCmd(env *cmdenv.Env) *cobra.Command {
 	var o makeOptions
 	c := &cobra.Command{
-		Use: "make", Short: "Make the invoice of a period",
-		Long: "Make the invoice of a period, and write it to --out. Without --log the period from --from until --to is fetched from the cluster\n" +
-			"(default: this month so far, by the ledger's time). Without --to that is a preview, which cannot be issued: the period goes on.",
+		Use: "make", Short: "Draft an invoice for a period",
+		Long: `Draft the invoice for a period and write it to --out. Without --log, the command fetches the period
+between --from and --to from the cluster (default: the current month by ledger time). Without --log
+or --to, the result is a preview and cannot be issued.`,
 		Example: "  creto invoice make --book prices.yaml\n" +
 			"  creto invoice make --log november.creto-complete --book prices.yaml --tax VAT=19 --number 2026-0117 --buyer 'Example Ltd' --out november.json",
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.book == "" {
-				return cmdenv.UsageError(errors.New("no price book"), "name it with --book; `creto price import` makes one")
+				return cmdenv.UsageError(errors.New("--book is required"), "pass a price book file; `creto price import` creates one")
 			}
 			if o.log == "" {
 				return previewInvoice(c.Context(), env, o)
 			}
 			if o.from != "" || o.to != "" {
-				return cmdenv.UsageError(errors.New("--from and --to do not go with --log: an invoice is of all of its log"),
-					"leave out --log, or fetch that of the period: creto ledger export --from FROM --to TO --payloads --out FILE")
+				return cmdenv.UsageError(errors.New("--from and --to cannot be used with --log: an invoice covers its whole log"),
+					"omit --log, or export the period: creto ledger export --from FROM --to TO --payloads --out FILE")
 			}
 			return makeInvoice(c.Context(), env, o)
 		},
 	}
 	o.register(c)
 	f := c.Flags()
-	f.StringVar(&o.from, "from", "", "without --log: from this commit time on")
-	f.StringVar(&o.to, "to", "", "without --log: before this commit time")
-	f.StringVar(&o.customer, "customer", "", "bill this customer alone: what was used where it pays, and its plans' fees")
-	f.StringVar(&o.out, "out", "", "file to write the invoice to, JSON; must not exist")
-	f.StringArrayVar(&o.taxes, "tax", nil, "NAME=PERCENT to add, such as VAT=19; repeat it")
+	f.StringVar(&o.from, "from", "", "without --log: start of the period, by commit time")
+	f.StringVar(&o.to, "to", "", "without --log: end of the period (exclusive)")
+	f.StringVar(&o.customer, "customer", "", "name or ID of the customer to bill (default: price all of the tenant's usage)")
+	f.StringVar(&o.out, "out", "", "JSON file to create")
+	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19 (repeatable)")
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
-	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: NAME=PERCENT% or NAME=AMOUNT off fees and usage; repeat it")
-	f.BoolVar(&o.interim, "interim", false, "with --customer: the billing period goes on, and what is due at its end waits for its last invoice")
-	f.BoolVar(&o.onePeriod, "one-period", false, "the log is one billing period, with one set of tiers, though it reaches into another month")
-	f.StringArrayVar(&o.add, "add", nil, "with --customer: another line, NAME=AMOUNT before taxes; repeat it")
+	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: discount on fees and usage, as NAME=PERCENT% or NAME=AMOUNT (repeatable)")
+	f.BoolVar(&o.interim, "interim", false, "with --customer: bill part of a period and defer end-of-period charges to its last invoice")
+	f.BoolVar(&o.onePeriod, "one-period", false, "treat the log as one billing period with one set of tiers, even if it spans months")
+	f.StringArrayVar(&o.add, "add", nil, "with --customer: extra line as NAME=AMOUNT, before tax (repeatable)")
 	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
-	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "make it though an adjustment for reversed usage of an earlier period is missing")
-	f.StringVar(&o.details.Number, "number", "", "number of the invoice")
-	f.StringVar(&o.details.Seller, "seller", "", "who bills")
-	f.StringVar(&o.details.Buyer, "buyer", "", "who is billed (default: the customer's name, address and tax number)")
-	f.StringVar(&o.details.Issued, "issued", "", "date of the invoice")
-	f.StringVar(&o.details.Due, "due", "", "date by which it is to be paid")
-	f.StringVar(&o.details.Note, "note", "", "anything else")
+	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "continue without an adjustment for reversed usage from an earlier period")
+	f.StringVar(&o.details.Number, "number", "", "invoice number")
+	f.StringVar(&o.details.Seller, "seller", "", "seller's name and address")
+	f.StringVar(&o.details.Buyer, "buyer", "", "buyer (default: the customer's name, address and tax ID)")
+	f.StringVar(&o.details.Issued, "issued", "", "invoice date")
+	f.StringVar(&o.details.Due, "due", "", "due date")
+	f.StringVar(&o.details.Note, "note", "", "note to print on the invoice")
 	return c
 }
 
@@ -195,7 +196,7 @@ func parseDiscounts(list []string) (out []invoice.Discount, err error) {
 		d, err := price.Parse(number)
 		switch {
 		case i <= 0 || err != nil || d.Sign() <= 0 || percent && price.Int(100).Less(d):
-			return nil, cmdenv.UsageError(fmt.Errorf("--discount %q is not NAME=PERCENT%% or NAME=AMOUNT, above zero", text))
+			return nil, cmdenv.UsageError(fmt.Errorf("--discount %q must be NAME=PERCENT%% (at most 100) or NAME=AMOUNT, with a positive value", text))
 		case percent:
 			out = append(out, invoice.Discount{Name: text[:i], Percent: d})
 		default:
@@ -211,7 +212,7 @@ func parseExtraFees(lines []string) (fees []invoice.Fee, err error) {
 		i := strings.LastIndexByte(l, '=')
 		d, err := price.Parse(l[i+1:])
 		if i <= 0 || err != nil || d.Sign() <= 0 {
-			return nil, cmdenv.UsageError(fmt.Errorf("--add %q is not NAME=AMOUNT, above zero", l), "`creto invoice credit` gives money back")
+			return nil, cmdenv.UsageError(fmt.Errorf("--add %q must be NAME=AMOUNT with a positive amount", l), "use `creto invoice credit` for refunds")
 		}
 		fees = append(fees, invoice.Fee{Name: l[:i], Price: d.String(), Days: 1, Of: 1})
 	}

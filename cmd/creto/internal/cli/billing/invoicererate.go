@@ -27,12 +27,13 @@ func newInvoiceRerateCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
 	var payers bool
 	c := &cobra.Command{
-		Use: "rerate INVOICE", Short: "Say what an invoice would come to by another price book or for other usage, and how to correct it",
-		Long: `Price an invoice's usage by another book. The invoice does not change: if it was too high, the difference is a credit note, and if it was too
-low, a line of the customer's next invoice. The command that makes either is printed, and nothing is sent.
+		Use: "rerate INVOICE", Short: "Reprice an invoice and compute the correction",
+		Long: `Price an invoice's usage with another book. Nothing is changed. The command prints how to settle the
+difference: a credit note if the invoice was too high, or a line on the next invoice if it was too
+low.
 
-With --payers the ledger is asked anew whose usage it is: after an id was taken from a customer that it was wrongly assigned to (creto customer assign
---instead-of), this says what each of the two customers' invoices was wrong by. What was credited already is taken off.`,
+With --payers, usage is attributed by the ledger's current assignments and existing credit notes are
+deducted. Run it for both customers after "creto customer assign --instead-of".`,
 		Example: "  creto invoice rerate november.json --log november.creto-complete --book corrected.yaml --trust trust.txt\n" +
 			"  creto invoice rerate november.json --log november.creto-complete --book prices.yaml --payers", Args: cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -52,7 +53,7 @@ With --payers the ledger is asked anew whose usage it is: after an id was taken 
 		},
 	}
 	files.register(c)
-	c.Flags().BoolVar(&payers, "payers", false, "ask the ledger anew whose usage it is")
+	c.Flags().BoolVar(&payers, "payers", false, "use the current assignment of usage to customers")
 	return c
 }
 

@@ -3,6 +3,7 @@ package billing
 import (
 	"bytes"
 	"cmp"
+	"context"
 	_ "embed"
 	"encoding/csv"
 	"errors"
@@ -19,6 +20,8 @@ import (
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/invoice/pdf"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 //go:embed invoice.html
@@ -41,18 +44,33 @@ var invoiceForms = map[string]func(w io.Writer, inv *invoice.Invoice) error{
 func newInvoiceShowCmd(env *cmdenv.Env) *cobra.Command {
 	var as, out string
 	c := &cobra.Command{
-		Use: "show INVOICE", Short: "Show an invoice, or write it as a page for people or a table for programs",
-		Long: "Show what an invoice says, or write it as pdf (to be sent and filed), html (one page, which also says who used what), csv (a line for\n" +
-			"each fee, and for each agent and chain of each item) or focus (the same and the taxes, in columns of the FinOps Open Cost and Usage Specification, 1.2).",
-		Example: "  creto invoice show november.json\n  creto invoice show november.json --out november.pdf\n  creto invoice show november.json --as focus > november.csv",
-		Args:    cmdenv.ExactArgs("INVOICE"),
-		RunE: func(_ *cobra.Command, args []string) error {
+		Use: "show INVOICE", Short: "Show an invoice, or render it as PDF, HTML or CSV",
+		Long: `Show an invoice. INVOICE is a file, or the number of an invoice or credit note. A number shows the
+ledger's record: state, total and credit notes. The lines are only in the file, which can also be
+rendered in these formats:
+
+  pdf    a printable invoice
+  html   one page, with usage by account and agent
+  csv    one row per fee, and per agent and delegation chain of each item
+  focus  the same rows and taxes, in FinOps Open Cost and Usage Specification 1.2 columns`,
+		Example: "  creto invoice show INV-000001\n  creto invoice show november.json\n  creto invoice show november.json --out november.pdf\n  creto invoice show november.json --as focus > november.csv",
+		Args: func(c *cobra.Command, args []string) error {
+			// This runs before the settings are read, so a file can be shown without a cluster.
+			if len(args) == 1 && !isInvoiceNumber(args[0]) {
+				c.Annotations = map[string]string{cmdenv.LocalOnly: "1"}
+			}
+			return cmdenv.ExactArgs("INVOICE")(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
 			if as == "" && out != "" {
 				as = strings.TrimPrefix(filepath.Ext(out), ".")
 			}
 			write := invoiceForms[as]
 			if write == nil && (as != "" || out != "") {
-				return cmdenv.UsageError(fmt.Errorf("an invoice cannot be written as %q", as), "--as pdf, html, csv or focus")
+				return cmdenv.UsageError(fmt.Errorf("unsupported invoice format %q", as), "use --as pdf, html, csv or focus")
+			}
+			if write == nil && isInvoiceNumber(args[0]) {
+				return showIssued(c.Context(), env, args[0])
 			}
 			inv, err := readInvoice(args[0])
 			if err != nil {
@@ -64,18 +82,28 @@ func newInvoiceShowCmd(env *cmdenv.Env) *cobra.Command {
 			var b bytes.Buffer
 			if err := write(&b, inv); err != nil {
 				if _, ok := errors.AsType[*pdf.GlyphError](err); ok {
-					return cmdenv.LocalError(err, "--as html shows all letters, and a browser prints it")
+					return cmdenv.LocalError(err, "use --as html, which supports all characters, and print it from a browser")
 				}
 				return cmdenv.LocalError(fmt.Errorf("write invoice: %w", err))
 			}
 			return env.Output(out, b.Bytes(), as != "pdf")
 		},
-		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
-	c.Flags().StringVar(&as, "as", "", "pdf, html, csv or focus (default: as the name of --out ends)")
-	c.Flags().StringVar(&out, "out", "", "file to write to; must not exist")
+	c.Flags().StringVar(&as, "as", "", "format: pdf, html, csv or focus (default: the extension of --out)")
+	c.Flags().StringVar(&out, "out", "", "file to create")
 	cmdenv.OneOf(c, "as", "pdf", "html", "csv", "focus")
 	return c
+}
+
+// showIssued prints the ledger's record of an invoice.
+func showIssued(ctx context.Context, env *cmdenv.Env, number string) error {
+	return env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+		record, err := invoicing.FindInvoice(ctx, cl, nhi.ID(tenant), number)
+		if err != nil {
+			return err
+		}
+		return env.PrintObject(issuedRowOf(record))
+	})
 }
 
 // paperView is what people read of an invoice. JSON names are a contract.

@@ -61,7 +61,7 @@ type taxAnswer []byte
 // Write refuses more than a list of taxes needs.
 func (t *taxAnswer) Write(b []byte) (int, error) {
 	if len(*t)+len(b) > maxTaxAnswer {
-		return 0, errors.New("it prints more than 64 KiB")
+		return 0, errors.New("output exceeds 64 KiB")
 	}
 	*t = append(*t, b...)
 	return len(b), nil
@@ -75,11 +75,11 @@ func (t taxAnswer) taxes() (taxes []price.Tax, err error) {
 	d := json.NewDecoder(bytes.NewReader(t))
 	d.DisallowUnknownFields()
 	if d.Decode(&list) != nil || list == nil || !json.Valid(t) {
-		return nil, errors.New("what it prints is no list of taxes")
+		return nil, errors.New("output is not a JSON list of taxes")
 	}
 	for _, x := range list {
 		if x.Name == "" || x.Percent == nil || x.Percent.Sign() < 0 {
-			return nil, errors.New("a tax has no name, or no percentage from 0 on")
+			return nil, errors.New("each tax needs a name and a non-negative percent")
 		}
 		taxes = append(taxes, price.Tax{Name: x.Name, Percent: *x.Percent})
 	}

@@ -12,11 +12,13 @@ func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
 	var adjust []string
 	c := &cobra.Command{
-		Use: "verify INVOICE", Short: "Compute an invoice again, and say where it differs",
-		Long: "Compute an invoice again from the log and the price book, offline. It passes if every figure is the same. If not, the first that differs\n" +
-			"is named: another book, another period, or another amount; if the log's own proof does not hold, that step is.\n" +
-			"With a connection, what the ledger knows under its number has to be exactly this invoice, with its dates, seller, buyer and note.\n" +
-			"Without one, and if its state is \"not issued\", these are taken on trust; the command lists all that is.",
+		Use: "verify INVOICE", Short: "Recompute an invoice and report any difference",
+		Long: `Verify the log's proof, then recompute the invoice from the log and price book. The command reports
+the first step or figure that does not match. This works offline.
+
+With a connection, it also checks the invoice against the ledger's record, including the dates,
+seller, buyer and note. Offline, or if the state is "not issued", those fields are not verified. The
+command lists everything it could not verify.`,
 		Example: "  creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt",
 		Args:    cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -69,9 +69,10 @@ type unpricedUsage struct {
 	Of    map[string]string `json:"of,omitempty"`
 }
 
+// NewPriceCmd returns the "price" command group.
 func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
 	check := &cobra.Command{
-		Use: "check FILE", Short: "Check a price book, and print the hash that names it",
+		Use: "check FILE", Short: "Validate a price book and print its hash",
 		Example: "  creto price check prices.yaml\n  creto price check prices.yaml -q",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -83,10 +84,11 @@ func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
 			return env.PrintObject(bookView{b.ID, b.Currency, cmdenv.Instant(b.Effective), len(b.Charges), cmdenv.HexOf(sum[:])})
 		},
 	}
-	return cmdenv.Group("price", "Price books: what usage costs", priceHelp, check, newPriceSimulateCmd(env), newPriceImportCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env))
+	return cmdenv.Group("price", "Manage price books", priceHelp, check, newPriceSimulateCmd(env), newPriceImportCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env))
 }
 
-const priceHelp = `Two people put a price book in force, with publish and approve; the other commands work on files alone. A price book is YAML or JSON:
+const priceHelp = `A price book takes effect after one person publishes it and another approves it. The check, import
+and simulate commands work offline. A price book is a YAML or JSON file:
 
   id: models-2026
   currency: USD
@@ -101,22 +103,25 @@ const priceHelp = `Two people put a price book in force, with publish and approv
       ceiling: true                  # prices what no other charge covers
       tiers: [{price: 20, per: 1000000}]
 
-Besides price, a tier has up_to, flat, percent and packages; a charge has unit, mode (graduated or volume), free, convert, event, discount,
-commitment, minimum and maximum. Usage that nothing covers is listed, never free.`
+A tier also accepts up_to, flat, percent and packages. A charge also accepts unit, mode (graduated
+or volume), free, convert, event, discount, commitment, minimum and maximum. Usage that matches no
+charge is reported as unpriced, never priced at zero.`
 
 func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 	var book, usage, trace, log string
 	var dims []string
 	c := &cobra.Command{
-		Use: "simulate", Short: "Say what usage would cost by a price book",
-		Long: "Say what usage would cost by a price book, charge by charge. --usage is a list of {meter: NAME, of: {NAME: VALUE}, units: N}, YAML or JSON.\n" +
-			"--log is what was really used, from creto ledger export --payloads; its meters count by their definitions.\n" +
-			"--trace is recorded LLM traffic, TIMESTAMP,ContextTokens,GeneratedTokens: usage of " + kind.TokensInput + " and " + kind.TokensOutput + ".",
+		Use: "simulate", Short: "Compute the cost of usage under a price book",
+		Long: "Compute the cost of usage under a price book, per charge. Pass one source:\n\n" +
+			"  --usage  a YAML or JSON list of {meter: NAME, of: {NAME: VALUE}, units: N}\n" +
+			"  --log    a file from creto ledger export --payloads, aggregated by the meter definitions\n" +
+			"  --trace  LLM traffic as CSV (TIMESTAMP,ContextTokens,GeneratedTokens), counted as\n" +
+			"           " + kind.TokensInput + " and " + kind.TokensOutput + ".",
 		Example: "  creto price simulate --book prices.yaml --usage june.yaml\n  creto price simulate --book next-year.yaml --log june.creto-complete\n  creto price simulate --book prices.yaml --trace trace.csv --dim model=small -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if given := slices.DeleteFunc([]string{usage, trace, log}, func(s string) bool { return s == "" }); book == "" || len(given) != 1 {
-				return cmdenv.UsageError(errors.New("give --book, and one of --usage, --trace and --log"))
+				return cmdenv.UsageError(errors.New("pass --book and exactly one of --usage, --trace and --log"))
 			}
 			of, err := parseOf(dims)
 			if err != nil {
@@ -147,10 +152,10 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&book, "book", "", "price book, YAML or JSON")
-	f.StringVar(&usage, "usage", "", "what was used, YAML or JSON")
-	f.StringVar(&log, "log", "", "completeness `file` of past usage instead, with payloads")
-	f.StringVar(&trace, "trace", "", "recorded traffic instead: TIMESTAMP,ContextTokens,GeneratedTokens")
-	f.StringArrayVar(&dims, "dim", nil, "NAME=VALUE of all traffic of --trace, such as model=small; repeat it")
+	f.StringVar(&usage, "usage", "", "usage file, YAML or JSON")
+	f.StringVar(&log, "log", "", "log `file` from creto ledger export --payloads")
+	f.StringVar(&trace, "trace", "", "CSV file of LLM traffic: TIMESTAMP,ContextTokens,GeneratedTokens")
+	f.StringArrayVar(&dims, "dim", nil, "dimension of all --trace traffic as NAME=VALUE, such as model=small (repeatable)")
 	return c
 }
 
@@ -231,11 +236,14 @@ func bar(part, whole price.Decimal) string {
 func newPriceImportCmd(env *cmdenv.Env) *cobra.Command {
 	var from, id, currency, effective string
 	c := &cobra.Command{
-		Use: "import FILE", Short: "Make a price book of somebody else's list",
-		Long: "Make a price book of somebody else's list and print it, as YAML unless -o json. What is not taken over is said.\n\n" +
-			"litellm is LiteLLM's map of models, JSON; its prices are for the standard meters (creto meter list).\n" +
-			"csv has a header with meter and price, perhaps per, and dimensions such as model.\n" +
-			"For each meter the dearest price becomes its ceiling, for what the list does not know.",
+		Use: "import FILE", Short: "Convert a LiteLLM or CSV price list to a price book",
+		Long: `Convert a price list to a price book and print it as YAML, or as JSON with -o json. Skipped prices
+are reported. --from selects the format:
+
+  litellm  LiteLLM's JSON model map; prices apply to the standard meters (creto meter list)
+  csv      columns meter and price, and optionally per and dimensions such as model
+
+Each meter's highest price becomes its ceiling, which applies to usage that the list omits.`,
 		Example: "  creto price import model_prices.json --from litellm > prices.yaml\n  creto price import list.csv --from csv --currency EUR --effective 2026-07-01",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -263,7 +271,7 @@ func newPriceImportCmd(env *cmdenv.Env) *cobra.Command {
 				return cmdenv.LocalError(err)
 			}
 			for _, l := range left {
-				env.Infof("not taken over: %s", l)
+				env.Infof("not imported: %s", l)
 			}
 			if env.Settings.Output == "json" || env.Settings.Output == "jsonl" {
 				return cmdenv.WriteJSON(env.Stdout(), book, "  ")
@@ -272,10 +280,10 @@ func newPriceImportCmd(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&from, "from", "litellm", "what the list is: litellm or csv")
-	f.StringVar(&id, "id", "imported", "id of the book")
-	f.StringVar(&currency, "currency", "USD", "currency of its prices")
-	f.StringVar(&effective, "effective", "", "from when the book holds (default: today)")
+	f.StringVar(&from, "from", "litellm", "input format: litellm or csv")
+	f.StringVar(&id, "id", "imported", "ID of the new book")
+	f.StringVar(&currency, "currency", "USD", "currency of the prices")
+	f.StringVar(&effective, "effective", "", "time at which the book takes effect (default: today)")
 	cmdenv.OneOf(c, "from", "litellm", "csv")
 	return c
 }

@@ -28,14 +28,14 @@ func readPriceCSV(b []byte) (list []price.Charge, _ []string, err error) {
 	for i := range header {
 		header[i] = strings.ToLower(header[i])
 		if header[i] != "" && slices.Contains(header[:i], header[i]) {
-			return nil, nil, fmt.Errorf("line %d: two columns are called %q", lines[0], header[i])
+			return nil, nil, fmt.Errorf("line %d: duplicate column %q", lines[0], header[i])
 		}
 	}
 	if !slices.Contains(header, "meter") || !slices.Contains(header, "price") {
-		return nil, nil, fmt.Errorf("line %d: the first row names the columns, and none is called meter, or none price: it is %q", lines[0], strings.Join(header, ", "))
+		return nil, nil, fmt.Errorf("line %d: the header needs the columns meter and price, but is %q", lines[0], strings.Join(header, ", "))
 	}
 	if len(rows) == 1 {
-		return nil, nil, errors.New("there is no row below the names of the columns")
+		return nil, nil, errors.New("the file has a header but no rows")
 	}
 	for i, row := range rows[1:] {
 		c, err := chargeOf(header, row)
@@ -65,7 +65,7 @@ func chargeOf(header, row []string) (*price.Charge, error) {
 			}
 			d, err := price.Parse(text)
 			if err != nil {
-				return nil, fmt.Errorf("column %s: %w (write it like 0.25, without a currency or separators of thousands)", column, err)
+				return nil, fmt.Errorf("column %s: %w (write it like 0.25, without a currency or thousands separators)", column, err)
 			}
 			if column == "price" {
 				c.Tiers[0].Price = &d
@@ -77,7 +77,7 @@ func chargeOf(header, row []string) (*price.Charge, error) {
 				continue // any value
 			}
 			if column == "" {
-				return nil, fmt.Errorf("%q stands in a column without a name", text)
+				return nil, fmt.Errorf("value %q is in a column that has no header", text)
 			}
 			c.Where[column] = []string{text}
 			name = append(name, text)
@@ -122,7 +122,7 @@ func readSheet(b []byte) (rows [][]string, lines []int, err error) {
 			continue
 		}
 		if len(rows) > 0 && len(row) != len(rows[0]) {
-			return nil, nil, fmt.Errorf("line %d: it has %d columns, and the first row %d", line, len(row), len(rows[0]))
+			return nil, nil, fmt.Errorf("line %d: found %d columns, but the header has %d", line, len(row), len(rows[0]))
 		}
 		rows, lines = append(rows, row), append(lines, line)
 	}

@@ -35,12 +35,12 @@ func readUsage(env *cmdenv.Env, path string) ([]price.Usage, error) {
 		err = d.Decode(&lines)
 	}
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read usage: %w", err), "it is a list of {meter: NAME, units: N}, with of: {NAME: VALUE} for what chooses a price")
+		return nil, cmdenv.LocalError(fmt.Errorf("read usage: %w", err), "expected a list of {meter: NAME, units: N}, with optional dimensions in of: {NAME: VALUE}")
 	}
 	out := make([]price.Usage, len(lines))
 	for i, l := range lines {
 		if l.Meter == "" || l.Count < 0 {
-			return nil, cmdenv.LocalError(fmt.Errorf("read usage: entry %d has no meter, or a count below zero", i+1))
+			return nil, cmdenv.LocalError(fmt.Errorf("read usage: entry %d has no meter or a negative count", i+1))
 		}
 		out[i] = price.Usage{Meter: l.Meter, Of: l.Of, Events: []price.Event{{Units: l.Units, Count: l.Count}}}
 	}
@@ -72,7 +72,7 @@ func parseOf(list []string) (map[string]string, error) {
 	for _, s := range list {
 		name, value, ok := strings.Cut(s, "=")
 		if _, twice := of[name]; !ok || name == "" || twice {
-			return nil, cmdenv.UsageError(fmt.Errorf("--dim: %q is not NAME=VALUE, or the name comes twice", s))
+			return nil, cmdenv.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE, or repeats a name", s))
 		}
 		of[name] = value
 	}

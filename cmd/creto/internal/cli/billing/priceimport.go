@@ -70,7 +70,7 @@ func readModelMap(b []byte) (list []price.Charge, left []string, err error) {
 			}
 			var p price.Decimal
 			if err := json.Unmarshal(models[model][key], &p); err != nil || p.Sign() <= 0 {
-				unknown[key+" of nothing"]++
+				unknown[key+" without a positive price"]++
 				continue
 			}
 			add(meter, p)

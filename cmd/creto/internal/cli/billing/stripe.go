@@ -17,10 +17,12 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
+// NewStripeCmd returns the "stripe" command group.
 func NewStripeCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("stripe", "Bill usage through Stripe",
-		`Usage of customers that are linked goes to Billing Meters at Stripe, each event once, and their entitlements there are limits here. Keys are in the
-configuration of the nodes, never in the log: docs/stripe.md begins at the beginning.`,
+		`Creto sends each linked customer's usage to Stripe Billing Meters once, and turns Stripe
+entitlements into quotas. API keys are stored in the node configuration, never in the log. See
+docs/guides/stripe.md for setup.`,
 		newStripeSetCmd(env), newStripeShowCmd(env), newStripeLinkCmd(env), newStripeUnlinkCmd(env), newStripeCustomersCmd(env), newStripeSentCmd(env), newStripeCancelCmd(env),
 		newStripeProblemsCmd(env), newStripeResolveCmd(env))
 }
@@ -43,13 +45,18 @@ func stripeDo(ctx context.Context, env *cmdenv.Env, name string, b interface{ En
 func newStripeSetCmd(env *cmdenv.Env) *cobra.Command {
 	var meters, features []string
 	c := &cobra.Command{
-		Use: "set", Short: "Say which usage goes to Stripe, and what its entitlements are worth",
-		Long: `Say which usage goes to Stripe: --meter METER=EVENT names the event of a Billing Meter there that sums up. --feature KEY=METER/PERIOD/LIMIT says what
-customers may use who are entitled to the feature with that lookup key; of several for one meter and period the highest counts, and who has none
-may use nothing. A limit is a number, or unlimited.
+		Use: "set", Short: "Map meters and entitlements to Stripe",
+		Long: `Configure the Stripe integration. --meter METER=EVENT sends a meter's usage to the Stripe Billing
+Meter with that event name, which must aggregate by sum.
 
-What is not named any more is not sent any more; limits that were set stay. Signed by the tenant's authority (--as), or under a link that allows
-stripe.set on the tenant's root account.`,
+--feature KEY=METER/PERIOD/LIMIT sets a quota for customers entitled to the feature with that lookup
+key. LIMIT is a number or "unlimited". If several features cover one meter and period, the highest
+limit applies. A customer with none of them gets a limit of zero.
+
+Each run replaces the configuration: omitted meters are no longer sent, but existing quotas remain.
+
+Signed by the tenant's authority (--as), or under a delegation that allows stripe.set on the root
+account.`,
 		Example: "  creto stripe set --meter llm.input_tokens=input_tokens --feature pro=llm.input_tokens/month/5000000",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -72,8 +79,8 @@ stripe.set on the tenant's root account.`,
 			return stripeDo(c.Context(), env, kind.StripeSet, b)
 		},
 	}
-	c.Flags().StringArrayVar(&meters, "meter", nil, "METER=EVENT; repeat it")
-	c.Flags().StringArrayVar(&features, "feature", nil, "KEY=METER/PERIOD/LIMIT; repeat it")
+	c.Flags().StringArrayVar(&meters, "meter", nil, "meter to send, as METER=EVENT (repeatable)")
+	c.Flags().StringArrayVar(&features, "feature", nil, "quota for a Stripe feature, as KEY=METER/PERIOD/LIMIT (repeatable)")
 	return c
 }
 
@@ -116,9 +123,10 @@ type featureView struct {
 
 func newStripeShowCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show", Short: "Show what goes to Stripe, and how far it has come",
-		Long: `Show what goes to Stripe. Usage below next_index was sent, or is in the batch that is being sent; a batch that is older than some minutes means that
-Stripe does not answer, or refuses the key: the log of the leader says which.`,
+		Use: "show", Short: "Show the Stripe configuration and delivery progress",
+		Long: `Show the Stripe configuration and delivery progress. Usage before next_index has been sent or is in
+the current batch. A batch older than a few minutes means that Stripe is unreachable or rejects the
+API key; check the leader's log.`,
 		Example: "  creto stripe show\n  creto stripe show -o json", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -140,7 +148,7 @@ Stripe does not answer, or refuses the key: the log of the leader says which.`,
 					v.Meters[m.GetMeter()] = m.GetEventName()
 				}
 				if v.Since == 0 {
-					env.Infof("the tenant is not connected to Stripe: begin with creto stripe set")
+					env.Infof("the tenant is not connected to Stripe; run `creto stripe set`")
 				}
 				env.SayRead(r.GetRead())
 				return env.PrintObject(v)
@@ -151,11 +159,12 @@ Stripe does not answer, or refuses the key: the log of the leader says which.`,
 
 func newStripeLinkCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "link CUSTOMER STRIPE-ID", Short: "Say who a customer is at Stripe",
-		Long: `Say who a customer is at Stripe. What it uses from now on is billed there, and its entitlements count as soon as Stripe has said which there are.`,
-		Args: cmdenv.ExactArgs("CUSTOMER", "STRIPE-ID"), Example: "  creto stripe link CUSTOMER cus_NffrFeUfNV2Hib",
+		Use: "link CUSTOMER STRIPE-ID", Short: "Link a customer to a Stripe customer",
+		Long: `Link a customer to a Stripe customer. Usage from now on is billed through Stripe. Entitlements apply
+once they have been fetched.`,
+		Args: cmdenv.ExactArgs("CUSTOMER", "STRIPE-ID"), Example: "  creto stripe link Acme cus_NffrFeUfNV2Hib",
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("customer", args[0])
+			id, err := env.ResolveCustomer(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -166,11 +175,11 @@ func newStripeLinkCmd(env *cmdenv.Env) *cobra.Command {
 
 func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "unlink CUSTOMER", Short: "Bill a customer at Stripe no more",
-		Long: "Bill a customer at Stripe no more. What it has used before is still sent, and its limits stay as they are.",
-		Args: cmdenv.ExactArgs("CUSTOMER"), Example: "  creto stripe unlink CUSTOMER",
+		Use: "unlink CUSTOMER", Short: "Stop billing a customer through Stripe",
+		Long: `Stop billing a customer through Stripe. Earlier usage is still sent, and quotas are unchanged.`,
+		Args: cmdenv.ExactArgs("CUSTOMER"), Example: "  creto stripe unlink Acme",
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("customer", args[0])
+			id, err := env.ResolveCustomer(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -180,7 +189,7 @@ func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
 }
 
 type stripeCustomerView struct {
-	Customer string   `json:"customer"`
+	Customer string   `json:"customer" table:"customer"`
 	Stripe   string   `json:"stripe_id"`
 	Features []string `json:"features,omitempty"`
 	Waiting  bool     `json:"waiting,omitempty"`
@@ -192,8 +201,9 @@ func (v stripeCustomerView) QuietID() string { return v.Customer }
 func newStripeCustomersCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "customers", Short: "List the customers that are billed at Stripe, and what they are entitled to", Args: cmdenv.NoArgs,
-		Long:    "List the customers that are billed at Stripe. Of their features those are shown that a limit here depends on; waiting means that Stripe is yet to be asked.",
+		Use: "customers", Short: "List linked customers and their entitlements", Args: cmdenv.NoArgs,
+		Long: `List the customers linked to Stripe. Only features that are mapped to a quota are shown. "waiting"
+means that the entitlements have not been fetched yet.`,
 		Example: "  creto stripe customers",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -207,14 +217,14 @@ func newStripeCustomersCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 
 // lineView is a meter event for Stripe. What is taken back is below zero.
 type lineView struct {
 	Line     string         `json:"line,omitempty"` // INDEX.PLACE
-	Customer string         `json:"customer,omitempty"`
+	Customer string         `json:"customer,omitempty" table:"customer"`
 	Stripe   string         `json:"stripe_id,omitempty"`
 	Event    string         `json:"event_name,omitempty"`
 	Value    int64          `json:"value"`
@@ -241,7 +251,7 @@ func parsePlace(what, s string) (index, place uint64, err error) {
 func newStripeSentCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "sent", Short: "List the meter events for Stripe, the newest batch first", Args: cmdenv.NoArgs, Example: "  creto stripe sent --limit 20\n  creto stripe sent -o jsonl",
+		Use: "sent", Short: "List meter events for Stripe, newest batch first", Args: cmdenv.NoArgs, Example: "  creto stripe sent --limit 20\n  creto stripe sent -o jsonl",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewEventServiceClient(cl)
@@ -269,20 +279,21 @@ func newStripeSentCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 
 func newStripeCancelCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.StripeCancelBody
 	c := &cobra.Command{
-		Use: "cancel LINE", Short: "Take back a meter event that should not have been sent so",
-		Long: `Have Stripe cancel a meter event, by its line in creto stripe sent. Stripe does so within a day; later, give the customer a credit note there.
-With --again the usage goes to whoever the customer is linked to now.`,
-		Args: cmdenv.ExactArgs("LINE"), Example: "  creto stripe link CUSTOMER cus_right\n  creto stripe cancel 1204.0 --again --reason 'wrong customer'",
+		Use: "cancel LINE", Short: "Cancel a meter event that was sent to Stripe",
+		Long: `Cancel a meter event, identified by its line in "creto stripe sent". Stripe accepts cancellations
+for one day; after that, issue a credit note in Stripe. With --again, the usage is resent to the
+currently linked Stripe customer.`,
+		Args: cmdenv.ExactArgs("LINE"), Example: "  creto stripe link Acme cus_right\n  creto stripe cancel 1204.0 --again --reason 'wrong customer'",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if b.Reason == "" {
-				return cmdenv.UsageError(errors.New("give a --reason: it stands in the log"))
+				return cmdenv.UsageError(errors.New("--reason is required"))
 			}
 			if b.Batch, b.Line, err = parsePlace("line", args[0]); err != nil {
 				return err
@@ -290,8 +301,8 @@ With --again the usage goes to whoever the customer is linked to now.`,
 			return stripeDo(c.Context(), env, kind.StripeCancel, b)
 		},
 	}
-	c.Flags().BoolVar(&b.Again, "again", false, "send the usage anew")
-	c.Flags().StringVar(&b.Reason, "reason", "", "why; it stands in the log")
+	c.Flags().BoolVar(&b.Again, "again", false, "resend the usage")
+	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
 	return c
 }
 
@@ -308,8 +319,8 @@ func (v problemView) QuietID() string { return v.Problem }
 func newStripeProblemsCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "problems", Short: "List usage that Stripe has not counted, or may not have",
-		Long:    "List usage that Stripe has not counted, or of which nobody knows whether it has. It stays in the list until somebody resolves it.",
+		Use: "problems", Short: "List usage that Stripe rejected or did not confirm",
+		Long:    `List usage that Stripe rejected or did not confirm. Each problem is listed until you resolve it.`,
 		Example: "  creto stripe problems\n  creto stripe resolve 1204.0 --again", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -321,7 +332,7 @@ func newStripeProblemsCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 
@@ -335,9 +346,10 @@ func problemOf(p *cretov1.StripeProblem) problemView {
 func newStripeResolveCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.StripeResolveBody
 	c := &cobra.Command{
-		Use: "resolve PROBLEM", Short: "Take a problem off the list, and send its usage once more if it has to be",
-		Long: `Take a problem off the list. With --again its usage is sent once more, as a new event of now, to whoever the customer is linked to: do so after the reason
-is gone, and only if Stripe has not counted it.`,
+		Use: "resolve PROBLEM", Short: "Resolve a delivery problem and optionally resend its usage",
+		Long: `Mark a delivery problem as resolved. With --again, the usage is resent with the current time to the
+currently linked Stripe customer. Resend only after fixing the cause, and only if Stripe has not
+counted the usage.`,
 		Args: cmdenv.ExactArgs("PROBLEM"), Example: "  creto stripe resolve 1204.0 --again\n  creto stripe resolve 1204.1 --reason 'it was counted'",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if b.Leaf, b.Place, err = parsePlace("problem", args[0]); err != nil {
@@ -346,7 +358,7 @@ is gone, and only if Stripe has not counted it.`,
 			return stripeDo(c.Context(), env, kind.StripeResolve, b)
 		},
 	}
-	c.Flags().BoolVar(&b.Again, "again", false, "send its usage once more")
-	c.Flags().StringVar(&b.Reason, "reason", "", "what was done about it; it stands in the log")
+	c.Flags().BoolVar(&b.Again, "again", false, "resend the usage")
+	c.Flags().StringVar(&b.Reason, "reason", "", "how the problem was resolved; stored permanently")
 	return c
 }

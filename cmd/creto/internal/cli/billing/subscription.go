@@ -3,7 +3,6 @@ package billing
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -60,10 +59,11 @@ func planOf(p *cretov1.Plan) planRow {
 	return v
 }
 
+// NewPlanCmd returns the "plan" command group.
 func NewPlanCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	lst := &cobra.Command{
-		Use: "list", Short: "List the plans", Args: cmdenv.NoArgs, Example: "  creto plan list",
+		Use: "list", Short: "List plans", Args: cmdenv.NoArgs, Example: "  creto plan list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewCustomerServiceClient(cl)
@@ -77,10 +77,10 @@ func NewPlanCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	lst.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	lst.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	var at string
 	show := &cobra.Command{
-		Use: "show NAME", Short: "Show a plan, now or as of a leaf", Args: cmdenv.ExactArgs("NAME"), Example: "  creto plan show pro\n  creto plan show pro --at 1200",
+		Use: "show NAME", Short: "Show a plan's current or earlier version", Args: cmdenv.ExactArgs("NAME"), Example: "  creto plan show pro\n  creto plan show pro --at 1200",
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.GetPlanRequest{Name: args[0]}
 			if at != "" {
@@ -103,8 +103,8 @@ func NewPlanCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	show.Flags().StringVar(&at, "at", "", "as of the leaf of this index (default: now)")
-	return cmdenv.Group("plan", "What subscriptions cost", "", newPlanSetCmd(env), lst, show)
+	show.Flags().StringVar(&at, "at", "", "show the state at this leaf index (default: latest)")
+	return cmdenv.Group("plan", "Manage subscription plans", "", newPlanSetCmd(env), lst, show)
 }
 
 func newPlanSetCmd(env *cmdenv.Env) *cobra.Command {
@@ -112,15 +112,19 @@ func newPlanSetCmd(env *cmdenv.Env) *cobra.Command {
 	var fees, included []string
 	var book string
 	c := &cobra.Command{
-		Use: "set NAME", Short: "Say what a plan costs from now on",
-		Long: `Say what a plan costs. Subscriptions keep the version that they were set with, until they are changed.
+		Use: "set NAME", Short: "Create or update a plan",
+		Long: `Create a plan or a new version of one. Subscriptions keep their version until you change them.
 
-A fee is NAME=AMOUNT, in the currency (49.00 or 49), with :once if it is charged once and :arrears if at the end of a period.
-What is included is in its meter's unit, so define the meter first; a part of a period includes its part. The ledger keeps, and creto plan show
-prints, whole numbers: cents, and quantities at the meter's scale.
+A fee is NAME=AMOUNT in the plan's currency (49.00 or 49). Add :once for a one-time fee, or :arrears
+to bill it at the end of the period.
 
-Signed by the tenant's authority (--as), or under a link that allows plan.set on the tenant's root account.`,
-		Example: "  creto plan set pro --currency EUR --fee base=49.00 --fee setup=100:once --included tool_calls=1000",
+Included usage is in the meter's unit, so define the meter first. It is prorated for partial
+periods. "creto plan show" prints the stored integers: minor units such as cents, and quantities at
+the meter's scale.
+
+Signed by the tenant's authority (--as), or under a delegation that allows plan.set on the root
+account.`,
+		Example: "  creto plan set pro --currency EUR --fee base=49.00 --fee setup=100:once --included tool_calls=1000 --book prices.yaml",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Name, b.Version = args[0], 1
@@ -130,13 +134,6 @@ Signed by the tenant's authority (--as), or under a link that allows plan.set on
 					return err
 				}
 				b.Fees = append(b.Fees, fee)
-			}
-			if book != "" {
-				raw, err := hex.DecodeString(book)
-				if err != nil || len(raw) != len(b.Book) {
-					return cmdenv.UsageError(fmt.Errorf("--book %q is no SHA-256 in hexadecimal digits", book))
-				}
-				copy(b.Book[:], raw)
 			}
 			if err := b.Check(); err != nil {
 				return cmdenv.UsageError(err)
@@ -149,6 +146,11 @@ Signed by the tenant's authority (--as), or under a link that allows plan.set on
 				}
 				if b.Included, err = parseIncluded(ctx, env, w, included); err != nil {
 					return err
+				}
+				if book != "" {
+					if b.Book, err = resolveBook(ctx, env, w, book); err != nil {
+						return err
+					}
 				}
 				b.Version = r.GetPlan().GetVersion() + 1
 				body, err := b.Encode()
@@ -164,11 +166,11 @@ Signed by the tenant's authority (--as), or under a link that allows plan.set on
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&b.Currency, "currency", "", "of the fees: EUR, USD, …")
-	f.Uint8Var(&b.Months, "months", 1, "length of a billing period")
-	f.StringArrayVar(&fees, "fee", nil, "NAME=AMOUNT[:once][:arrears], such as base=49.00; repeat it")
-	f.StringArrayVar(&included, "included", nil, "METER=N that a period's price includes, in the meter's unit; repeat it")
-	f.StringVar(&book, "book", "", "SHA-256 of its price book")
+	f.StringVar(&b.Currency, "currency", "", "currency of the fees, such as EUR or USD")
+	f.Uint8Var(&b.Months, "months", 1, "length of a billing period in months")
+	f.StringArrayVar(&fees, "fee", nil, "fee as NAME=AMOUNT[:once][:arrears], such as base=49.00 (repeatable)")
+	f.StringArrayVar(&included, "included", nil, "usage included per period as METER=N, in the meter's unit (repeatable)")
+	f.StringVar(&book, "book", "", "price book: a file, a SHA-256, or a book ID, which selects the version now in force")
 	return c
 }
 
@@ -192,9 +194,9 @@ func parseIncluded(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, list [
 		}
 		n, err := strconv.ParseUint(units.Mul(one).String(), 10, 63)
 		if err != nil {
-			return nil, cmdenv.UsageError(fmt.Errorf("--included %q is no quantity of this meter, which has %d decimal places", text, m.GetScale()), "see: creto meter list")
+			return nil, cmdenv.UsageError(fmt.Errorf("--included %q is not a valid quantity: the meter has %d decimal places", text, m.GetScale()), "`creto meter list` shows each meter's scale")
 		}
-		env.Infof("included of %s: %s %s, kept as %d at scale %d; if that scale changes, set the plan again", name, units, cmp.Or(m.GetUnit(), "units"), n, m.GetScale())
+		env.Infof("included %s: %s %s, stored as %d at scale %d; set the plan again if the scale changes", name, units, cmp.Or(m.GetUnit(), "units"), n, m.GetScale())
 		out = append(out, kind.Included{Meter: name, Amount: n})
 	}
 	slices.SortFunc(out, func(x, y kind.Included) int { return cmp.Compare(x.Meter, y.Meter) })
@@ -220,15 +222,15 @@ func parseFee(s, currency string) (kind.Fee, error) {
 		return fee, cmdenv.UsageError(fmt.Errorf("--fee %q is not NAME=AMOUNT[:once][:arrears]", s))
 	}
 	if err != nil {
-		return fee, cmdenv.UsageError(fmt.Errorf("--fee %q: %w", s, err), "an amount is in the plan's currency: base=49.00")
+		return fee, cmdenv.UsageError(fmt.Errorf("--fee %q: %w", s, err), "write the amount in the plan's currency, such as base=49.00")
 	}
 	return fee, nil
 }
 
 type subscriptionView struct {
 	ID          string         `json:"id"`
-	Customer    string         `json:"customer"`
-	Account     string         `json:"account"`
+	Customer    string         `json:"customer" table:"customer"`
+	Account     string         `json:"account" table:"account"`
 	Plan        string         `json:"plan"`
 	PlanIndex   cmdenv.Count   `json:"plan_index" table:"-"`
 	External    string         `json:"external_digest,omitempty" table:"-"`
@@ -261,18 +263,20 @@ type subscribed struct {
 
 func (v subscribed) QuietID() string { return v.ID }
 
+// NewSubscriptionCmd returns the "subscription" command group.
 func NewSubscriptionCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("subscription", "Which customer has which plan",
-		"A subscription is charged at one account. Its usage is recorded whether it is active, paused or canceled.",
+	return cmdenv.Group("subscription", "Manage subscriptions",
+		`A subscription puts a customer on a plan and is tied to one account. Usage is recorded whether the
+subscription is active, paused or canceled.`,
 		newSubscriptionCreateCmd(env), newSubscriptionChangeCmd(env), newSubscriptionListCmd(env),
-		newStandingCmd(env, "pause", "Charge no fees until it is resumed", kind.SubscriptionPause),
-		newStandingCmd(env, "resume", "Charge fees again, and drop a change that is to come", kind.SubscriptionResume),
-		newStandingCmd(env, "cancel", "End a subscription", kind.SubscriptionCancel))
+		newStandingCmd(env, "pause", "Pause a subscription's fees", kind.SubscriptionPause),
+		newStandingCmd(env, "resume", "Resume fees and discard any scheduled change", kind.SubscriptionResume),
+		newStandingCmd(env, "cancel", "Cancel a subscription", kind.SubscriptionCancel))
 }
 
 // changeFlag is --when.
 func changeFlag(c *cobra.Command, to *string, preset kind.Change) {
-	c.Flags().StringVar(to, "when", preset.String(), "now, prorated (now, by the day), or next (when the period ends)")
+	c.Flags().StringVar(to, "when", preset.String(), "when to apply the change: now, prorated (now, with daily proration) or next (at the end of the period)")
 	cmdenv.OneOf(c, "when", "now", "prorated", "next")
 }
 
@@ -288,19 +292,21 @@ func newSubscriptionCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.SubscriptionBody
 	var at, start, trial, external string
 	c := &cobra.Command{
-		Use: "create CUSTOMER PLAN", Short: "Let a customer have a plan",
-		Long: `Let a customer have a plan. Its usage is charged at the customer's account, or with --at at one below it; two subscriptions need two accounts.
+		Use: "create CUSTOMER PLAN", Short: "Subscribe a customer to a plan",
+		Long: `Subscribe a customer to a plan. Usage is charged to the customer's account, or to the descendant
+named by --at. Each subscription needs its own account.
 
-Signed by the tenant's authority (--as), or under a link that allows subscription.set on the tenant's root account.`,
-		Example: "  creto subscription create CUSTOMER pro --external-id sub_42 --anchor 1",
+Signed by the tenant's authority (--as), or under a delegation that allows subscription.set on the
+root account.`,
+		Example: "  creto subscription create Acme pro --external-id sub_42 --anchor 1",
 		Args:    cmdenv.ExactArgs("CUSTOMER", "PLAN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var err error
-			if b.Customer, err = cmdenv.ParseID("customer", args[0]); err != nil {
+			if b.Customer, err = env.ResolveCustomer(c.Context(), args[0]); err != nil {
 				return err
 			}
 			if at != "" {
-				if b.Account, err = cmdenv.ParseID("--at", at); err != nil {
+				if b.Account, err = env.ResolveAccount(c.Context(), at); err != nil {
 					return err
 				}
 			}
@@ -333,11 +339,11 @@ Signed by the tenant's authority (--as), or under a link that allows subscriptio
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&at, "at", "", "account below the customer's where its usage is charged")
-	f.StringVar(&external, "external-id", "", "id by which another system knows it")
-	f.Uint8Var(&b.Anchor, "anchor", 0, "day of the month on which periods begin (default: the start's)")
-	f.StringVar(&start, "start", "", "when it begins (default: now)")
-	f.StringVar(&trial, "trial-end", "", "when the trial ends, before which nothing is charged")
+	f.StringVar(&at, "at", "", "account to charge; must be under the customer's account")
+	f.StringVar(&external, "external-id", "", "the subscription's ID in another system")
+	f.Uint8Var(&b.Anchor, "anchor", 0, "day of the month on which periods begin (default: the start day)")
+	f.StringVar(&start, "start", "", "start time (default: now)")
+	f.StringVar(&trial, "trial-end", "", "end of the free trial")
 	return c
 }
 
@@ -356,7 +362,7 @@ func subscribe(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.Su
 func newSubscriptionChangeCmd(env *cmdenv.Env) *cobra.Command {
 	var when string
 	c := &cobra.Command{
-		Use: "change SUBSCRIPTION PLAN", Short: "Change a subscription's plan, or take the plan's newest version",
+		Use: "change SUBSCRIPTION PLAN", Short: "Move a subscription to another plan or to the latest version",
 		Example: "  creto subscription change SUBSCRIPTION max --when next", Args: cmdenv.ExactArgs("SUBSCRIPTION", "PLAN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := kind.SubscriptionBody{Plan: args[1]}
@@ -412,11 +418,11 @@ func newSubscriptionListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	var customer string
 	c := &cobra.Command{
-		Use: "list", Short: "List subscriptions, and what is to change", Args: cmdenv.NoArgs, Example: "  creto subscription list --customer CUSTOMER",
+		Use: "list", Short: "List subscriptions and scheduled changes", Args: cmdenv.NoArgs, Example: "  creto subscription list --customer Acme",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var of []byte
 			if customer != "" {
-				id, err := cmdenv.ParseID("--customer", customer)
+				id, err := env.ResolveCustomer(c.Context(), customer)
 				if err != nil {
 					return err
 				}
@@ -434,7 +440,7 @@ func newSubscriptionListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&customer, "customer", "", "only this customer's")
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().StringVar(&customer, "customer", "", "filter by customer name or ID")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }

@@ -3,6 +3,7 @@ package cmdenv
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/internal/yamlfile"
@@ -12,6 +13,9 @@ import (
 // ReadBook reads a YAML or JSON price book from a file, or from stdin for "-".
 func (env *Env) ReadBook(path string) (*price.Book, error) {
 	text, err := env.ReadText(path, yamlfile.MaxSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, LocalError(fmt.Errorf("read price book: %w", err), "check the path; a book ID is not enough here, because the ledger does not store prices")
+	}
 	if err != nil {
 		return nil, LocalError(fmt.Errorf("read price book: %w", err))
 	}
