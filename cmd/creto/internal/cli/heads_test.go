@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -56,7 +57,8 @@ func (r *rolledCluster) grow(size uint64) {
 	for n := 0; r.published() < size; n++ {
 		args := []string{"identity", "create", "--type", "human", "--out", filepath.Join(r.t.TempDir(), fmt.Sprint(n)), "--plain"}
 		env := r.env
-		r.env = map[string]string{"CRETO_READY": env["CRETO_READY"], "CRETO_HEADS": "off"}
+		r.env = maps.Clone(env)
+		r.env["CRETO_HEADS"] = "off"
 		code, out := r.run(args...)
 		r.env = env
 		if code != cmdenv.ExitOK {
@@ -250,6 +252,6 @@ func TestCommandsNoticeADamagedHead(t *testing.T) {
 		if err := os.WriteFile(pins[0], key.ReplaceAllLiteral(pin, []byte(other.String())), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		says(cmdenv.ExitUntrusted, "another log key")
+		says(cmdenv.ExitUntrusted, "changed since this client last saw it")
 	})
 }

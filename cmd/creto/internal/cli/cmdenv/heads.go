@@ -62,26 +62,29 @@ func (env *Env) checkHead(ctx context.Context, c *creto.Client) error {
 	_, err = c.CheckHead(ctx, store, pin.trust)
 	if e, ok := errors.AsType[*creto.HeadError](err); ok {
 		return &Failure{Code: ExitConsistency, Err: e, Hints: []string{
-			"anybody can check the evidence: creto verify " + e.File + " --trust " + pin.path, e.Hint(),
-			"to look at the cluster all the same: creto cluster status, or CRETO_HEADS=off",
+			"verify the evidence: creto verify " + ShellQuote(e.File) + " --trust " + ShellQuote(pin.path), e.Hint(),
+			"to inspect the cluster anyway, run `creto cluster status` or set CRETO_HEADS=off",
+			pin.resetHint(),
 		}}
 	}
 	switch {
 	case err == nil, errors.Is(err, creto.ErrHeadNotCompared), errors.Is(err, creto.ErrHeadBusy):
 		return nil
 	case errors.Is(err, creto.ErrHeadDamaged):
-		return LocalError(err, "what this cluster has shown before cannot be held against it any more: ask others for the head they remember, then remove the file")
-	case errors.Is(err, creto.ErrHeadUnsigned), errors.Is(err, verify.ErrUnknownLog), errors.Is(err, verify.ErrSignature):
-		return &Failure{Code: ExitUntrusted, Err: fmt.Errorf("the ledger is signed with another log key than when it was first seen: %w", err), Hints: []string{
-			"a ledger that was restored has a new log key: compare the twelve words of `creto ledger trust` with the operator's, then remove " + pin.path}}
+		return LocalError(err, "rollbacks cannot be detected with this file; compare `creto ledger checkpoint` with another client's saved checkpoint, then run: rm -f "+ShellQuote(pin.headPath()))
+	case errors.Is(err, creto.ErrHeadUnsigned):
+		err = errors.New("the ledger's history and log key have changed since this client last saw it")
+		return &Failure{Code: ExitUntrusted, Err: err, Hints: []string{pin.resetHint()}}
+	case errors.Is(err, verify.ErrUnknownLog), errors.Is(err, verify.ErrSignature):
+		return &Failure{Code: ExitUntrusted, Err: fmt.Errorf("the ledger's log key has changed since this client last saw it: %w", err), Hints: []string{pin.resetHint()}}
 	case errors.Is(err, creto.ErrHeadsFull):
-		env.Infof("the cluster's head is not remembered: %v", err)
+		env.Infof("cannot save the cluster's checkpoint: %v", err)
 		return nil
 	}
 	if _, ok := errors.AsType[*fs.PathError](err); ok {
-		return LocalError(fmt.Errorf("remember head: %w", err), "make "+store.Dir()+" a folder that can be read and written, or name another one with CRETO_HEADS")
+		return LocalError(fmt.Errorf("save checkpoint: %w", err), "make "+store.Dir()+" a readable and writable directory, or set CRETO_HEADS to another one")
 	}
-	return fmt.Errorf("compare the cluster's head with the remembered one: %w", err)
+	return fmt.Errorf("compare the cluster's checkpoint with the saved one: %w", err)
 }
 
 // pinned is a trust file of nothing but the ledger's id and its log key, as they were when the cluster was first seen. It asks for no
@@ -89,6 +92,18 @@ func (env *Env) checkHead(ctx context.Context, c *creto.Client) error {
 type pinned struct {
 	path  string
 	trust *verify.Trust
+}
+
+// headPath returns the file in which the head store keeps this ledger's checkpoint.
+func (p *pinned) headPath() string {
+	return filepath.Join(filepath.Dir(p.path), hex.EncodeToString(p.trust.LedgerID[:])+".checkpoint")
+}
+
+// resetHint says how to accept a restored ledger. The log key is saved per CA bundle and the
+// checkpoint per ledger. Either one can reject the new history, so both must be removed.
+func (p *pinned) resetHint() string {
+	return "only if the operator confirms a restore or recovery and the fingerprint of `creto ledger trust`, " +
+		"keep a copy of these files and run: rm -f " + ShellQuote(p.headPath()) + " " + ShellQuote(p.path)
 }
 
 // pinLog reads the pin of the cluster that the trust bundle stands for, or makes it. nil: there is none, and none can be made now.
@@ -105,16 +120,17 @@ func (env *Env) pinLog(ctx context.Context, c *creto.Client, dir string) (*pinne
 			return nil, nil //nolint:nilerr // the command itself meets what is wrong
 		}
 		if err := CreateFile(path, text); err != nil && !errors.Is(err, os.ErrExist) {
-			return nil, LocalError(fmt.Errorf("remember log key: %w", err))
+			return nil, LocalError(fmt.Errorf("save log key: %w", err))
 		}
 		text, err = ReadBounded(path, verify.MaxTrustSize)
 	}
 	if err != nil {
-		return nil, LocalError(fmt.Errorf("read remembered log key: %w", err))
+		return nil, LocalError(fmt.Errorf("read saved log key: %w", err))
 	}
 	t, err := verify.ParseTrust(text)
 	if err != nil {
-		return nil, LocalError(fmt.Errorf("read remembered log key: %s: %w", path, err), "remove the file if it is damaged; what was remembered of the cluster is then held against nothing")
+		return nil, LocalError(fmt.Errorf("read saved log key: %s: %w", path, err),
+			"confirm the fingerprint from `creto ledger trust` with the operator, then run: rm -f "+ShellQuote(path))
 	}
 	return &pinned{path, t}, nil
 }
