@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -34,9 +35,10 @@ type Options struct {
 
 // Result is the outcome of verifying one input.
 type Result struct {
-	Report *verify.Report
-	Bytes  int64  // number of bytes read
-	SHA256 string // empty unless the whole input was read
+	Report   *verify.Report
+	Bytes    int64    // number of bytes read
+	SHA256   string   // empty unless the whole input was read
+	Document Document // what the input appears to be, if it is not a proof
 }
 
 // VerifyFile verifies a proof, export or backup. If the file is invalid, the error is a
@@ -81,11 +83,13 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	o.Content = func(e *nhi.Event, key *nhi.PublicKey) (string, error) { return checkStatement(ctx, e, key) }
 	in := &input{ctx: ctx, r: r, hash: sha256.New(), progress: o.Progress, size: size}
 	b := bufio.NewReaderSize(in, 1<<16)
+	first, _ := b.Peek(identifySize) // the verifier reports short or unreadable input
+	document := identify(first)
 	check := verify.VerifyAny
 	switch {
-	case hasMagic(b, backup.Magic):
+	case bytes.HasPrefix(first, []byte(backup.Magic)):
 		check = verifyBackup
-	case hasMagic(b, invoice.ProofMagic):
+	case bytes.HasPrefix(first, []byte(invoice.ProofMagic)):
 		check = cost.Verify
 	}
 	report, err := check(b, t, o.Options)
@@ -96,10 +100,9 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	if ctx.Err() != nil { // an interrupted read says nothing about the file
 		return Result{}, ctx.Err()
 	}
-	return Result{Report: report, Bytes: in.read, SHA256: in.sum()}, err
-}
-
-func hasMagic(b *bufio.Reader, magic string) bool {
-	first, err := b.Peek(len(magic))
-	return err == nil && string(first) == magic
+	res := Result{Report: report, Bytes: in.read, SHA256: in.sum()}
+	if report.Kind == verify.KindUnknown {
+		res.Document = document
+	}
+	return res, err
 }

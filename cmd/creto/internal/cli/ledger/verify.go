@@ -32,6 +32,7 @@ func (v verified) QuietID() string {
 	return v.Failure.Step + " " + v.File
 }
 
+// NewVerifyCmd returns the `creto verify` command.
 func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
 		report   string
@@ -44,22 +45,24 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c := &cobra.Command{
 		Use:   "verify FILE…",
-		Short: "Check proofs offline, against a trust file",
-		Long: `Check proof, receipt, checkpoint, tlog-proof, consistency, completeness, cost, fork-evidence and audit files, and backups, offline, against a trust
-file. The completeness file of a whole system log (creto ledger export --system --payloads) is what the trust file itself is checked against.
+		Short: "Verify proofs offline against a trust file",
+		Long: `Verify event proofs, receipts, checkpoints, tlog-proofs, consistency proofs, completeness files,
+cost proofs, fork evidence, audit statements and backups. The file type is detected automatically,
+and no network is used. For invoices, use creto invoice verify.
 
-It asks no server and no network. What kind a file is, it tells by its first bytes. For each file it says what was proved, as
-of when, under whose keys, and what that does not prove. A failure names the step that did not hold, and whether the file is
-damaged, the trust file out of date, or it is evidence of tampering, and what to do next.
+The report states what was and was not proved, as of when, and with which keys. A failure names
+the step, the likely cause and what to do next.
 
-A completeness file holds no signatures. Where the trust file demands that nodes have audited them (its line "audited"), name their
-statements with --audit; creto ledger audit --for FILE fetches them.
+Confirm the trust file's fingerprint (creto ledger trust) over a separate channel first. Without
+--trust or CRETO_TRUST, the command uses trust.txt next to the first file and reports OWN KEYS
+instead of PASS, because a forger could have supplied both. To check the trust file against the
+log, verify the output of creto ledger export --system --payloads.
 
-Compare the trust file's twelve words (creto ledger trust) over another channel once; everything rests on it. Without --trust (or CRETO_TRUST) trust.txt beside
-the first file is taken. Then the verdict is OWN KEYS and not PASS: whoever has made up a log can put the keys for it there.
+Completeness files contain no event signatures. If the trust file has an "audited" line, download
+the nodes' statements with creto ledger audit --for FILE and pass them with --audit.
 
-Exit codes: 10 signature, 11 inclusion, 12 consistency, 13 untrusted, 14 malformed. With several files it is that of the
-first failure.`,
+Exit codes: 10 signature, 11 inclusion, 12 consistency, 13 untrusted, 14 malformed. With several
+files, the first failure sets the code.`,
 		Example: `  creto verify leaf-42.creto-proof --trust trust.txt
   creto verify november.creto-complete --trust trust.txt --report november.html
   creto verify november.creto-complete --audit node1.creto-proof --trust trust.txt
@@ -68,13 +71,13 @@ first failure.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	f := c.Flags()
-	f.StringVar(&o.report, "report", "", "write a report to this file as well: .html (one page, to be filed) or .json")
-	f.Uint64Var(&o.index, "index", 0, "refuse a proof of another leaf")
-	f.StringVar(&o.from, "from", "", "refuse a completeness file that does not begin at this time (RFC 3339)")
-	f.StringVar(&o.to, "to", "", "refuse a completeness file that does not end at this time (RFC 3339)")
-	f.DurationVar(&o.maxAge, "max-age", 0, "refuse a proof whose head is older")
-	f.StringVar(&o.leaf, "leaf", "", "file with the entry that a bare tlog-proof is about")
-	f.StringArrayVar(&o.audits, "audit", nil, "audit file that completeness files are held against; may be repeated")
+	f.StringVar(&o.report, "report", "", "also write a report to this .html or .json file")
+	f.Uint64Var(&o.index, "index", 0, "require a proof for this leaf index")
+	f.StringVar(&o.from, "from", "", "require a completeness file that starts at this time (RFC 3339)")
+	f.StringVar(&o.to, "to", "", "require a completeness file that ends at this time (RFC 3339)")
+	f.DurationVar(&o.maxAge, "max-age", 0, "maximum age of the proof's checkpoint")
+	f.StringVar(&o.leaf, "leaf", "", "file containing the entry for a bare tlog-proof")
+	f.StringArrayVar(&o.audits, "audit", nil, "audit statement to check completeness files against (repeatable)")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		opts := verify.Options{Now: time.Now(), MaxAge: o.maxAge}
 		if o.maxAge < 0 {
@@ -132,6 +135,11 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report st
 		return cmdenv.UsageError(fmt.Errorf("--report %q is neither .html nor .json", report))
 	}
 	trust, err := env.ReadTrustFile(files)
+	if errors.Is(err, evidence.ErrNoTrust) {
+		if d := evidence.Identify(files[0]); d != "" {
+			return cmdenv.UsageError(err, notProofHint(files[0], d))
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -144,6 +152,9 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report st
 			failure, ok := errors.AsType[*verify.Failure](err)
 			if !ok {
 				return cmdenv.LocalError(err)
+			}
+			if res.Report.Kind == verify.KindUnknown {
+				failure.Advice = notProofHint(name, res.Document)
 			}
 			if first == nil {
 				first = failure
@@ -164,6 +175,22 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report st
 		return &cmdenv.Failure{Code: first.ExitCode, Err: first, Silent: true}
 	}
 	return nil
+}
+
+// notProofHint says what to do with a file that has none of the proof formats.
+func notProofHint(name string, d evidence.Document) string {
+	is, arg := "this looks like "+string(d)+", not a proof; ", cmdenv.ShellQuote(name)
+	switch d {
+	case evidence.Invoice:
+		return is + "use `creto invoice verify " + arg + "`"
+	case evidence.Rendered:
+		return is + "to check an invoice, pass its JSON file to `creto invoice verify`"
+	case evidence.TrustFile:
+		return is + "use `creto verify PROOF --trust " + arg + "`"
+	case evidence.Archive:
+		return is + "extract it and verify the files inside"
+	}
+	return "see `creto verify --help` for the supported files; to check an invoice, pass its JSON file to `creto invoice verify`"
 }
 
 func printVerified(env *cmdenv.Env, files []evidence.Entry) error {

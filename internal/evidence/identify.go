@@ -1,0 +1,47 @@
+package evidence
+
+import (
+	"bytes"
+	"os"
+)
+
+// Document is a type of file that users mistake for a proof. Its value is an English noun phrase.
+type Document string
+
+// The documents that Identify recognizes.
+const (
+	Invoice   Document = "an invoice"
+	Rendered  Document = "a PDF, HTML or XML document"
+	TrustFile Document = "a trust file"
+	Archive   Document = "a compressed archive"
+)
+
+// identifySize is the number of leading bytes that identify needs.
+const identifySize = 4096
+
+// Identify guesses from its first bytes whether a regular file is one of the known documents, and
+// returns "" otherwise. The guess is only for error messages.
+func Identify(path string) Document {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	b, _ := readPrefix(path, identifySize) // an unreadable file stays unidentified
+	return identify(b)
+}
+
+func identify(b []byte) Document {
+	b = bytes.TrimSpace(b)
+	starts := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
+	has := func(s string) bool { return bytes.Contains(b, []byte(s)) }
+	switch {
+	case starts("{") && has(`"book"`) && has(`"currency"`):
+		return Invoice
+	case starts("%PDF-"), starts("<"):
+		return Rendered
+	case starts("ledger_id "), has("\nledger_id "):
+		return TrustFile
+	case starts("\x1f\x8b"), starts("PK\x03\x04"):
+		return Archive
+	}
+	return ""
+}

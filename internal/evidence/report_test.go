@@ -1,0 +1,38 @@
+package evidence
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/ledger/verify"
+)
+
+func TestReportVerdict(t *testing.T) {
+	chosen := useVectors(t)
+	bundled, err := ReadBundledTrust("receipt")
+	check(t, err)
+	for _, c := range []struct {
+		trust *Trust
+		files []string
+		want  Verdict
+	}{
+		{chosen, []string{"receipt", "event signed alone"}, Pass},
+		{chosen, []string{"path too short", "receipt"}, Fail},
+		{bundled, []string{"receipt"}, OwnKeys},
+		{bundled, []string{"receipt", "path too short"}, Fail},
+	} {
+		r := NewReport("test", c.trust, "", verify.Options{})
+		for _, name := range c.files {
+			res, err := VerifyFile(t.Context(), name, c.trust.Trust, Options{})
+			if res.Report == nil {
+				t.Fatal(err)
+			}
+			r.Add(name, res)
+		}
+		page, err := r.HTML()
+		check(t, err)
+		if r.Verdict != c.want || r.OK != (c.want != Fail) || !strings.Contains(page, "<title>"+c.want.Label()) {
+			t.Errorf("%q: got verdict %q, ok %t; want %q in the report and its title", c.files, r.Verdict, r.OK, c.want)
+		}
+	}
+}
