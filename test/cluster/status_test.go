@@ -96,7 +96,7 @@ func TestStatusOfADegradedCluster(t *testing.T) {
 					return fmt.Errorf("clock %+v, gone: %v", k, gone)
 				}
 			}
-			return has(text, "does not answer or is far behind", "entries behind", "failure tolerance    0", "certificate expires", "disk free bytes", "time quality", "2 of 3 clocks agree")
+			return has(text, "is unreachable or lagging", "entries behind", "failure tolerance    0", "certificate expires", "disk free bytes", "time quality", "2 of 3 clocks agree")
 		}))
 	}
 

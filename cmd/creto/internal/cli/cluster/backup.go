@@ -37,19 +37,20 @@ func (b backupView) QuietID() string { return b.File }
 func newClusterBackupCmd(env *cmdenv.Env) *cobra.Command {
 	var out, keyring string
 	c := &cobra.Command{
-		Use: "backup", Short: "Write the state of a node to a signed file, while it runs", Args: cmdenv.NoArgs,
-		Long: `Write the state of the node that answers (--addr; any node will do) to one file: every leaf, event and row, as of one command, signed
-by the node. Writes go on meanwhile. What was fetched is checked before the command ends, and later by creto verify, offline.
+		Use: "backup", Short: "Back up a running node", Args: cmdenv.NoArgs,
+		Long: `Write a consistent, signed snapshot of any node (--addr) to a file without pausing writes. The
+download is checked before the command ends; creto verify can check it again offline.
 
-Addenda are in it as ciphertext. The keyring, without which the key-encryption key opens none of them, goes to a file of its own
-(--keyring): keep the two apart, and delete keyrings on the day by which an erasure must be complete. The node's keys, the log key
-and the key-encryption key are in neither: they are files of the node's directory, and yours to keep.`,
+Addenda are encrypted in the backup. Decrypting them requires the keyring (--keyring) and the
+key-encryption key. Store keyrings separately from backups, and delete them by the due date of any
+erasure. Neither file contains the node keys, log key or key-encryption key; back those up from
+the node's directory.`,
 		Example: `  creto cluster backup --out monday.creto-backup
   creto cluster backup --out monday.creto-backup --keyring monday.creto-keyring
   creto verify monday.creto-backup --trust trust.txt`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				// The keyring last: an addendum of the state whose key is missing would not be opened, a key too many does no harm.
@@ -60,8 +61,8 @@ and the key-encryption key are in neither: they are files of the node's director
 			})
 		},
 	}
-	c.Flags().StringVarP(&out, "out", "f", "", "file to write the state to; must not exist")
-	c.Flags().StringVar(&keyring, "keyring", "", "file to write the keyring to; must not exist")
+	c.Flags().StringVarP(&out, "out", "f", "", "output file for the state (must not exist)")
+	c.Flags().StringVar(&keyring, "keyring", "", "output file for the keyring (must not exist)")
 	return c
 }
 

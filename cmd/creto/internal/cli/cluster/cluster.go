@@ -43,17 +43,17 @@ func (m memberView) String() string {
 	case m.Leader:
 		role = "voter, leads"
 	case !m.Voter:
-		role = "no vote yet"
+		role = "non-voting"
 	}
 	s := fmt.Sprintf("%s  %s  %s", m.Node, m.Addr, role)
 	if m.Known && !m.Leader {
 		switch {
 		case m.NeedsState:
-			s += ", too far behind for the Raft log: takes over state"
+			s += ", too far behind for the Raft log: receiving a snapshot"
 		case m.Healthy:
 			s += ", healthy"
 		default:
-			s += ", does not answer or is far behind"
+			s += ", unreachable or lagging"
 		}
 		s += fmt.Sprintf(", %d entries behind", m.Lag)
 	}
@@ -151,17 +151,19 @@ type statusView struct {
 
 func (s statusView) QuietID() string { return s.Leader }
 
+// NewClusterCmd returns the `creto cluster` command.
 func NewClusterCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("cluster", "Nodes, membership and leadership",
-		`For operators: an admin's SVID (--cert, --key) opens these calls, and changes of membership are also signed with the admin's
-key (--as, CRETO_ADMIN). Every change is in the system log before it takes effect.
+	return cmdenv.Group("cluster", "Manage nodes, membership and leadership",
+		`These commands require an admin certificate (--cert and --key). Membership changes also require an
+admin key (--as or CRETO_ADMIN) and are recorded in the system log before they take effect.
 
-A new node: creto cluster token, creto cluster join on its machine, creto cluster add, creto server there, creto cluster promote.`,
+To add a node, run creto cluster token, creto cluster join (on the new machine), creto cluster
+add, creto server (on the new machine) and creto cluster promote.`,
 		newClusterStatusCmd(env), newClusterTokenCmd(env), newClusterJoinCmd(env),
-		newClusterMemberCmd(env, "add NODE ADDR", ledger.MemberAdd, "Take a registered node in, without a vote",
+		newClusterMemberCmd(env, "add NODE ADDR", ledger.MemberAdd, "Add a non-voting member",
 			"  creto cluster add NODE 10.0.0.4:7400"),
-		newClusterMemberCmd(env, "promote NODE", ledger.MemberPromote, "Give a node a vote", "  creto cluster promote NODE"),
-		newClusterMemberCmd(env, "remove NODE", ledger.MemberRemove, "Take a node out, and revoke its identity", "  creto cluster remove NODE"),
+		newClusterMemberCmd(env, "promote NODE", ledger.MemberPromote, "Promote a member to a voter", "  creto cluster promote NODE"),
+		newClusterMemberCmd(env, "remove NODE", ledger.MemberRemove, "Remove a member and revoke its identity", "  creto cluster remove NODE"),
 		newClusterTransferCmd(env), newClusterDrainCmd(env), newClusterRenewCmd(env), newClusterFinalizeCmd(env), newClusterBackupCmd(env), newClusterUntaintCmd(env))
 }
 
@@ -192,13 +194,19 @@ func leaderCall(ctx context.Context, env *cmdenv.Env, fn func(ctx context.Contex
 
 func newClusterStatusCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the cluster as one node sees it", Args: cmdenv.NoArgs,
-		Long: `Show the cluster as one node sees it. problems are what to look into, each with a page of docs/runbooks.
+		Use: "status", Short: "Show cluster status", Args: cmdenv.NoArgs,
+		Long: `Show the cluster's status as one node sees it. Each problem names a runbook in docs/runbooks.
 
-time_quality is that of the last stamp: GOOD = a majority of the voters' clocks certifies it; CARRIED = this leader has no
-certificate yet; SINGLE = fewer than three voters; STALE = later than what the last certificate supports: votes and claims are
-refused until time is certified again; TAINTED = an outside authority contradicts (creto cluster untaint). time_status says which clocks agree, are outvoted, unsure (they may be off by more than
-125 ms; see time.max_error in node.yaml), stepped (moved by hand within the last minute), silent or refused.`,
+time_quality describes the latest timestamp:
+
+  GOOD     certified by a majority of the voters' clocks
+  CARRIED  the current leader has no time certificate yet
+  SINGLE   the cluster has fewer than three voters
+  STALE    the last certificate is too old; votes and claims are refused until it is renewed
+  TAINTED  an external time authority disagrees (see creto cluster untaint)
+
+time_status shows whether each clock agrees or is outvoted, unsure (possibly off by more than 125
+ms; see time.max_error in node.yaml), stepped (adjusted in the last minute), silent or refused.`,
 		Example: "  creto cluster status\n  creto cluster status --addr 10.0.0.2:7401 -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
@@ -260,10 +268,11 @@ func newClusterTokenCmd(env *cmdenv.Env) *cobra.Command {
 	var name string
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "token", Short: "Make a join token for one node",
-		Long: `Make a token that admits one node, once. It is printed here and kept nowhere: the system log has its SHA-256.
+		Use: "token", Short: "Create a join token",
+		Long: `Create a single-use token that lets one node join. It is shown only once; the system log stores
+its SHA-256 hash.
 
-Signed by an admin (--as, CRETO_ADMIN).`,
+Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto cluster token --role voter --ttl 1h -q > token\n  creto cluster token --role sandbox",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -296,8 +305,8 @@ Signed by an admin (--as, CRETO_ADMIN).`,
 			})
 		},
 	}
-	c.Flags().StringVar(&name, "role", "voter", "voter or sandbox")
-	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it is valid")
+	c.Flags().StringVar(&name, "role", "voter", "node role: voter or sandbox")
+	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "token lifetime")
 	return c
 }
 
@@ -316,13 +325,15 @@ func newClusterJoinCmd(env *cmdenv.Env) *cobra.Command {
 		cfg                  datadir.Config
 	}
 	c := &cobra.Command{
-		Use: "join", Short: "Make this machine a node, with a join token",
-		Long: `Redeem a join token at the node that has the cluster's certificate authority (--addr), and write the directory of a new node.
+		Use: "join", Short: "Set up a new node with a join token",
+		Long: `Redeem a join token at the node that has the cluster's certificate authority (--addr), and create
+the new node's directory. Copy the cluster's CA bundle to this machine first and pass it with
+--ca.
 
-The token is read from --join-token-file ("-" is stdin). --ca says whom to believe: take the trust bundle there yourself.
-With --spiffe-endpoint the node has its certificate from that Workload API, which must give it the SPIFFE ID
-spiffe://TRUST-DOMAIN/system/node/ID, once the ID that this command prints is registered there.
-If the answer is lost, run the same command again: it asks with the same keys, which --dir keeps until the node is complete.`,
+With --spiffe-endpoint, the node gets its certificate from that Workload API. Register
+spiffe://TRUST-DOMAIN/system/node/ID there, using the ID that this command prints.
+
+If the command is interrupted, run it again. It reuses the keys saved in --dir.`,
 		Example: `  creto cluster join --addr 10.0.0.1:7401 --ca ca.pem --join-token-file token --dir /var/lib/creto \
       --listen-peer 10.0.0.4:7400 --listen-grpc 10.0.0.4:7401
   creto cluster join --role sandbox --addr 10.0.0.1:7401 --ca ca.pem --join-token-file token --dir /var/lib/creto-sandbox`,
@@ -331,13 +342,13 @@ If the answer is lost, run the same command again: it asks with the same keys, w
 			s := &env.Settings
 			switch {
 			case o.dir == "":
-				return cmdenv.UsageError(errors.New("no directory"), "name it with --dir; it must be empty")
+				return cmdenv.UsageError(errors.New("no directory"), "pass --dir with an empty directory")
 			case o.joinToken == "":
-				return cmdenv.UsageError(errors.New("no join token"), "name its file with --join-token-file; `creto cluster token` makes one")
+				return cmdenv.UsageError(errors.New("no join token"), "pass --join-token-file; create a token with `creto cluster token`")
 			case len(s.Addrs) == 0:
-				return cmdenv.UsageError(errors.New("no address"), "name the node that has the CA with --addr HOST:PORT")
+				return cmdenv.UsageError(errors.New("no address"), "pass --addr HOST:PORT of the node that has the CA")
 			case s.CA == "":
-				return cmdenv.UsageError(errors.New("no trust bundle"), "name the file with --ca")
+				return cmdenv.UsageError(errors.New("no trust bundle"), "pass --ca FILE")
 			}
 			token, err := env.ReadText(o.joinToken, 4096)
 			if err != nil {
@@ -354,7 +365,7 @@ If the answer is lost, run the same command again: it asks with the same keys, w
 			})
 			if _, ok := errors.AsType[*node.PendingJoinError](err); ok {
 				f := cmdenv.Explain(err)
-				f.Hints = append(f.Hints, "run the same command again while the token lives: the node's keys are kept in "+o.dir)
+				f.Hints = append(f.Hints, "run the same command again before the token expires; the node's keys are kept in "+o.dir)
 				return f
 			}
 			if err != nil {
@@ -373,7 +384,7 @@ If the answer is lost, run the same command again: it asks with the same keys, w
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.role, "role", "voter", "voter or sandbox")
+	f.StringVar(&o.role, "role", "voter", "node role: voter or sandbox")
 	f.StringVar(&o.dir, "dir", "", "the new node's directory; must be empty")
 	f.StringVar(&o.joinToken, "join-token-file", "", `file with the join token; "-" is stdin`)
 	f.StringVar(&o.cfg.Listen.Peer, "listen-peer", "", "address for Raft between nodes (voters)")
@@ -381,8 +392,8 @@ If the answer is lost, run the same command again: it asks with the same keys, w
 	f.StringVar(&o.cfg.SPIFFE.EndpointSocket, "spiffe-endpoint", "", "SPIFFE Workload API that gives the node its certificate, unix:///PATH (voters)")
 	f.StringVar(&o.cfg.Listen.Read, "listen-read", "", "address for tiles and checkpoints")
 	f.StringVar(&o.cfg.Listen.Metrics, "listen-metrics", "", "address for metrics")
-	f.StringVar(&o.cfg.Advertise.Peer, "advertise-peer", "", "Raft address that the others dial")
-	f.StringVar(&o.cfg.Advertise.GRPC, "advertise-grpc", "", "API address that clients dial")
+	f.StringVar(&o.cfg.Advertise.Peer, "advertise-peer", "", "Raft address advertised to other nodes")
+	f.StringVar(&o.cfg.Advertise.GRPC, "advertise-grpc", "", "API address advertised to clients")
 	f.BoolVar(&o.cfg.PlainRead, "plain-read", false, "plain HTTP for tiles, on loopback only")
 	f.BoolVar(&o.cfg.PlainMetrics, "plain-metrics", false, "plain HTTP for metrics, on loopback only")
 	return c
@@ -401,7 +412,7 @@ func newClusterMemberCmd(env *cmdenv.Env, use string, op ledger.MemberOp, short,
 	names := strings.Fields(use)[1:]
 	c := &cobra.Command{
 		Use: use, Short: short, Example: example, Args: cmdenv.ExactArgs(names...),
-		Long: short + ".\n\nThe change is committed to the system log, signed by an admin (--as, CRETO_ADMIN), before Raft makes it.",
+		Long: short + ".\n\nRequires an admin key (--as or CRETO_ADMIN). The change is recorded in the system log before\nit takes effect.",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := cmdenv.ParseID("node", args[0])
 			if err != nil {
@@ -434,14 +445,14 @@ func newClusterMemberCmd(env *cmdenv.Env, use string, op ledger.MemberOp, short,
 				}
 				res, err := creto.ResultOf(r.GetResult(), "")
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("invalid response: %w", err)
 				}
 				if err := res.Err(); err != nil {
 					return err
 				}
 				if op == ledger.MemberRemove && !keep {
 					if err := revokeNode(ctx, w, id); err != nil {
-						return fmt.Errorf("node %s is out, but its identity stands: %w", id, err)
+						return fmt.Errorf("node %s was removed, but its identity was not revoked: %w", id, err)
 					}
 				}
 				return env.PrintObject(memberChange{id.String(), cmdenv.Count(res.Index), cmdenv.Count(r.GetRaftIndex())})
@@ -449,8 +460,8 @@ func newClusterMemberCmd(env *cmdenv.Env, use string, op ledger.MemberOp, short,
 		},
 	}
 	if op == ledger.MemberRemove {
-		c.Flags().BoolVar(&keep, "keep-identity", false, "let the node come back later")
-		c.Flags().BoolVar(&force, "force", false, "even though too few voters would remain, or answer")
+		c.Flags().BoolVar(&keep, "keep-identity", false, "keep the node's identity so that it can rejoin")
+		c.Flags().BoolVar(&force, "force", false, "proceed even if too few voters would remain or respond")
 	}
 	return c
 }
@@ -472,8 +483,8 @@ func (l leaderView) QuietID() string { return l.Leader }
 
 func newClusterTransferCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "transfer", Short: "Ask the leader to hand over", Args: cmdenv.NoArgs,
-		Long:    "Ask the leader to hand over to the voter that is furthest ahead: before its machine is stopped, for example.",
+		Use: "transfer", Short: "Transfer leadership to another voter", Args: cmdenv.NoArgs,
+		Long:    "Transfer leadership to the most up-to-date voter, for example before stopping the leader.",
 		Example: "  creto cluster transfer",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return leaderCall(c.Context(), env, func(ctx context.Context, cl *creto.Client) error {
@@ -496,15 +507,16 @@ func (d drainView) QuietID() string { return d.Node }
 
 func newClusterDrainCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "drain", Short: "Make one node ready to be stopped", Args: cmdenv.NoArgs,
-		Long: `Make the node at --addr ready to be stopped, without a failed call: it hands the leadership over, admits no further calls, whose
-clients go on at another node, and the command returns when those under way are done. A restart of the node ends it.
+		Use: "drain", Short: "Drain a node before stopping it", Args: cmdenv.NoArgs,
+		Long: `Drain the node at --addr. It transfers leadership and stops accepting calls, so clients move to
+other nodes. The command returns when calls in progress have finished. A restart ends the drain.
 
-A rolling restart is this, a restart, and a look at creto cluster status until the node is healthy, for one node after the other.`,
+For a rolling restart, drain and restart one node at a time, and wait until creto cluster status
+shows it as healthy.`,
 		Example: "  creto cluster drain --addr 10.0.0.2:7401\n  creto cluster drain --addr 10.0.0.2:7401 -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if len(env.Settings.Addrs) != 1 {
-				return cmdenv.UsageError(fmt.Errorf("%d addresses", len(env.Settings.Addrs)), "name the one node to drain with --addr HOST:PORT")
+				return cmdenv.UsageError(fmt.Errorf("%d addresses", len(env.Settings.Addrs)), "pass exactly one node with --addr HOST:PORT")
 			}
 			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				cc := cretov1.NewClusterServiceClient(cl)
@@ -533,17 +545,16 @@ func newClusterRenewCmd(env *cmdenv.Env) *cobra.Command {
 	var ca string
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "renew DIR", Short: "Issue a new certificate for the SVID in a directory",
-		Long: `Issue a new certificate, with a new key, for the SVID in a directory: a node's (its svid folder is found), or an admin's.
-
-It talks to nobody: it needs the directory of the certificate authority (--ca-dir). A running node takes the new certificate up
-within a minute.`,
+		Use: "renew DIR", Short: "Renew a node or admin certificate",
+		Long: `Issue a new certificate and key for the SVID in a node's or admin's directory. Runs offline and
+requires the certificate authority's directory (--ca-dir). A running node loads the new
+certificate within a minute.`,
 		Example:     "  creto cluster renew cluster/node1 --ca-dir cluster/ca\n  creto cluster renew cluster/admin --ca-dir cluster/ca --ttl 168h",
 		Args:        cmdenv.ExactArgs("DIR"),
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(_ *cobra.Command, args []string) error {
 			if ca == "" {
-				return cmdenv.UsageError(errors.New("no certificate authority"), "name its directory with --ca-dir")
+				return cmdenv.UsageError(errors.New("no certificate authority"), "pass its directory with --ca-dir")
 			}
 			dir := args[0]
 			if svid := filepath.Join(dir, "svid"); isDir(svid) {
@@ -557,7 +568,7 @@ within a minute.`,
 		},
 	}
 	c.Flags().StringVar(&ca, "ca-dir", "", "directory of the certificate authority")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "life of the certificate (default 30 days)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "certificate lifetime (default 30 days)")
 	return c
 }
 

@@ -30,22 +30,25 @@ type bundleView struct {
 
 func (b bundleView) QuietID() string { return b.File }
 
+// NewDebugCmd returns the `creto debug` command.
 func NewDebugCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("debug", "Look into a node", "For whoever operates a node, on its machine.", newDebugBundleCmd(env))
+	return cmdenv.Group("debug", "Troubleshoot a node", "Run these commands on the node's machine.", newDebugBundleCmd(env))
 }
 
 func newDebugBundleCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct{ dir, out, log string }
 	c := &cobra.Command{
-		Use: "bundle", Short: "Collect what helps to understand a node, without its secrets",
-		Long: `Collect what helps to understand a node into one .tar.gz: its configuration, status, metrics, goroutines, the end of its log, its certificate's dates,
-a list of its files, and the evidence if its log is quarantined. MANIFEST.json says what is there and what could not be had.
+		Use: "bundle", Short: "Collect a support bundle with secrets redacted",
+		Long: `Collect a node's configuration, status, metrics, goroutines, recent logs, certificate dates, file
+list and any quarantine evidence into a .tar.gz file. MANIFEST.json lists the contents and
+anything that could not be collected. Run it on the node's machine as the node's user; the node
+may be stopped.
 
-It runs on the node's machine, as its user, whether the node runs or not. Keys, tokens, events and addenda are not collected. From everything
-else, this node's secrets in every usual spelling, what looks like a token, key or password, and mail addresses are taken out. Read it before you
-send it all the same: host names and addresses stay.
+Keys, tokens, events and addenda are not collected. The node's secrets, email addresses and
+anything that looks like a credential are redacted. Host names and addresses remain, so review the
+bundle before sharing it.
 
-The node keeps its newest records for this, up to 1 MiB; --log adds the end of a file, or of stdin ("-").`,
+The node keeps up to 1 MiB of recent logs. --log adds the end of a file or of stdin ("-").`,
 		Example: `  creto debug bundle --dir /var/lib/creto
   journalctl -u creto -n 5000 | creto debug bundle --dir /var/lib/creto --log - --out bundle.tar.gz`,
 		Args:        cmdenv.NoArgs,
@@ -54,7 +57,7 @@ The node keeps its newest records for this, up to 1 MiB; --log adds the end of a
 			path := env.Settings.ConfigFile
 			if path == "" {
 				if o.dir == "" {
-					return cmdenv.UsageError(errors.New("no directory"), "name the node's directory with --dir, or its configuration with --config")
+					return cmdenv.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration with --config")
 				}
 				path = filepath.Join(o.dir, datadir.ConfigFile)
 			}
@@ -63,7 +66,7 @@ The node keeps its newest records for this, up to 1 MiB; --log adds the end of a
 				return err
 			}
 			if err != nil {
-				env.Infof("the configuration is not in order: %v", err) // that may be why somebody wants a bundle
+				env.Infof("invalid configuration: %v", err) // that may be why somebody wants a bundle
 			}
 			now := time.Now()
 			if o.out == "" {
@@ -77,7 +80,7 @@ The node keeps its newest records for this, up to 1 MiB; --log adds the end of a
 			}
 			f, err := os.OpenFile(o.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("create bundle: %w", err), "name another file with --out: none is overwritten")
+				return cmdenv.LocalError(fmt.Errorf("create bundle: %w", err), "choose another path with --out; existing files are not overwritten")
 			}
 			m, err := bundle.Write(c.Context(), bundle.Config{Config: *cfg, Version: cmdenv.BuildVersion().Version, Log: log, Now: now}, f)
 			info, serr := f.Stat()
@@ -92,7 +95,7 @@ The node keeps its newest records for this, up to 1 MiB; --log adds the end of a
 	}
 	c.Flags().StringVar(&o.dir, "dir", "", "the node's directory")
 	c.Flags().StringVar(&o.out, "out", "", "file to write (default creto-bundle-TIME.tar.gz)")
-	c.Flags().StringVar(&o.log, "log", "", `file with the node's log, of which the end is taken; "-" is stdin`)
+	c.Flags().StringVar(&o.log, "log", "", `log file whose end is included; "-" is stdin`)
 	return c
 }
 

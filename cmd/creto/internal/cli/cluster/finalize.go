@@ -47,12 +47,14 @@ func viewFinalize(r *cretov1.FinalizeResponse) finalizeView {
 func newClusterFinalizeCmd(env *cmdenv.Env) *cobra.Command {
 	var check bool
 	c := &cobra.Command{
-		Use: "finalize", Short: "Raise the active feature level, once every voter runs the new version", Args: cmdenv.NoArgs,
-		Long: `Raise the active feature level by one. Until then a new version behaves as the one before it, and any node can go back to that.
-After it no binary that does not know the level runs a node of this cluster again.
+		Use: "finalize", Short: "Finalize an upgrade by raising the feature level", Args: cmdenv.NoArgs,
+		Long: `Raise the active feature level by one. Until then, upgraded nodes behave like the previous version
+and can be rolled back. Afterward, binaries that do not support the level cannot run in this
+cluster.
 
-The leader asks every voter for the highest level that its binary knows, and refuses as long as one does not know the next, or
-does not answer. --check only asks. The act is in the system log, signed by an admin (--as, CRETO_ADMIN), before it takes effect.`,
+The command fails if any voter is unreachable or does not support the next level. Use --check for
+a dry run. Requires an admin key (--as or CRETO_ADMIN). The change is recorded in the system log
+before it takes effect.`,
 		Example: "  creto cluster finalize --check\n  creto cluster finalize --as admin.key",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if check {
@@ -91,7 +93,7 @@ does not answer. --check only asks. The act is in the system log, signed by an a
 				}
 				res, err := creto.ResultOf(r.GetResult(), "")
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("invalid response: %w", err)
 				}
 				if err := res.Err(); err != nil {
 					return err
@@ -100,6 +102,6 @@ does not answer. --check only asks. The act is in the system log, signed by an a
 			})
 		},
 	}
-	c.Flags().BoolVar(&check, "check", false, "only ask which level each voter knows")
+	c.Flags().BoolVar(&check, "check", false, "show each voter's supported level without changing anything")
 	return c
 }

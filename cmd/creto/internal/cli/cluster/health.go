@@ -14,7 +14,7 @@ type problems []string
 // String is how it is, in a table.
 func (p problems) String() string {
 	if len(p) == 0 {
-		return "none that this node sees"
+		return "none detected by this node"
 	}
 	return strings.Join(p, "\n")
 }
@@ -58,11 +58,11 @@ func findProblems(v *statusView, now time.Time) problems {
 	}
 	switch {
 	case v.Leader == "":
-		say("no-leader", "no leader is known here: nothing is recorded through this node")
+		say("no-leader", "no leader: this node cannot accept writes")
 	case v.Tolerates == 0 && voters > 2:
-		say("no-node-to-spare", "no node to spare: if one more fails, nothing is recorded")
+		say("no-node-to-spare", "no node to spare: one more failure stops writes")
 	case v.Tolerates == 0 && !v.Test:
-		say("no-node-to-spare", "%d voters tolerate no failure; three tolerate one", voters)
+		say("no-node-to-spare", "no fault tolerance with %d voters; use at least three", voters)
 	}
 	for _, m := range v.Members {
 		switch {
@@ -70,7 +70,7 @@ func findProblems(v *statusView, now time.Time) problems {
 		case m.NeedsState:
 			say("node-behind", "%s is too far behind for the Raft log", m.Node)
 		default:
-			say("node-down", "%s does not answer or is far behind", m.Node)
+			say("node-down", "%s is unreachable or lagging", m.Node)
 		}
 	}
 	switch code, _, _ := strings.Cut(v.TimeQuality, " "); code {
@@ -87,24 +87,24 @@ func findProblems(v *statusView, now time.Time) problems {
 		}
 	}
 	if v.Epoch > v.PublishedEpoch+lateEpochs {
-		say("publishing-stalled", "%d epochs are sealed and not published", v.Epoch-v.PublishedEpoch)
+		say("publishing-stalled", "%d epochs are sealed but not published", v.Epoch-v.PublishedEpoch)
 	}
 	if v.Audit.Bad > 0 {
-		say("bad-signature", "%s leaves have signatures that do not hold", v.Audit.Bad)
+		say("bad-signature", "%s leaves have invalid signatures", v.Audit.Bad)
 	}
 	for _, w := range v.Witnesses {
 		switch {
 		case w.Failures >= witnessFailing:
 			say("witness-fails", "witness %s has failed %d times in a row", w.Name, w.Failures)
 		case w.Failures == 0 && w.Problem != "": // it has answered, and knows more than the ledger
-			say("publishing-held", "nothing is published: %s", w.Problem)
+			say("publishing-held", "publishing is blocked: %s", w.Problem)
 		}
 	}
 	if at := time.Time(v.CertExpires); !at.IsZero() && at.Sub(now) < certificateSoon {
-		say("certificate-expires", "this node's certificate ends in %v", at.Sub(now).Round(time.Hour))
+		say("certificate-expires", "this node's certificate expires in %v", at.Sub(now).Round(time.Hour))
 	}
 	if v.Unproven {
-		say("state-unproven", "this node has taken over state that no quorum has confirmed yet")
+		say("state-unproven", "this node received a snapshot that the quorum has not confirmed yet")
 	}
 	return out
 }

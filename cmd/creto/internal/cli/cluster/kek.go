@@ -28,12 +28,20 @@ type kekView struct {
 
 func (k kekView) QuietID() string { return k.Current }
 
+// NewKekCmd returns the `creto kek` command.
 func NewKekCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("kek", "The key-encryption key of what stands beside the log",
-		`Every record beside the log has a key of its own, which the key-encryption key wraps: a file, a key of a Vault transit engine, or of a PKCS#11 token
-(keks in node.yaml). To rotate it: give the new key to every voter, beside the old one, and restart them one at a time; see that all
-hold it (creto kek status, each node); creto kek rotate; wait until status says that every record key is under it; then take the old
-one away. If it says that some could not be opened, keep the old key: they are not under the new one.`,
+	return cmdenv.Group("kek", "Manage key-encryption keys",
+		`Each addendum is encrypted with its own record key, which is wrapped by a key-encryption key
+(KEK). The KEK is in a file, a Vault transit engine or a PKCS#11 token (keks in node.yaml).
+
+To rotate it:
+
+  1. Add the new key to every voter, keeping the old one, and restart them one at a time.
+  2. Check each node with creto kek status.
+  3. Run creto kek rotate.
+  4. Remove the old key once creto kek status shows that all record keys use the new one.
+
+If some record keys could not be decrypted, keep the old key.`,
 		newKekCreateCmd(env), newKekStatusCmd(env), newKekRotateCmd(env))
 }
 
@@ -47,8 +55,9 @@ func (k kekCreated) QuietID() string { return k.ID }
 func newKekCreateCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
-		Use:         "create FILE", Short: "Make a key-encryption key in a file",
-		Long:    "Make a key-encryption key in a new file, which only its owner can read. Copy it to every voter over a channel you trust.",
+		Use:         "create FILE", Short: "Create a key-encryption key file",
+		Long: `Create a key-encryption key in a new file that only its owner can read. Copy it to every voter
+over a secure channel.`,
 		Example: "  creto kek create keys/kek-2027",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -66,8 +75,9 @@ func newKekCreateCmd(env *cmdenv.Env) *cobra.Command {
 
 func newKekStatusCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show which keys a node holds, and how far a rotation is",
-		Long:    "Show which key-encryption keys the node that answers holds, and how far the last rotation is. Open to operators; --addr asks another node.",
+		Use: "status", Short: "Show a node's keys and rotation progress",
+		Long: `Show a node's key-encryption keys and the progress of the last rotation. Requires operator access.
+Select the node with --addr.`,
 		Example: "  creto kek status --addr 10.0.0.2:7401\n  creto kek status -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -106,9 +116,10 @@ func kekState(r *cretov1.GetKeyEncryptionResponse) string {
 
 func newKekRotateCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rotate KEK", Short: "Make another key-encryption key the current one",
-		Long: `Make another key-encryption key the current one, by its id: new records are wrapped under it at once, old ones step by step. Every voter must hold
-it before: one that does not can neither write nor read what stands beside the log. Signed by an admin (--as, CRETO_ADMIN).`,
+		Use: "rotate KEK", Short: "Rotate to another key-encryption key",
+		Long: `Make the key with this ID current. New records use it immediately, and existing record keys are
+rewrapped in the background. Install the key on every voter first: a voter without it cannot read
+or write addenda. Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto kek rotate 5d41402abc4b2a76 --as admin/admin.key",
 		Args:    cmdenv.ExactArgs("KEK"),
 		RunE: func(c *cobra.Command, args []string) error {

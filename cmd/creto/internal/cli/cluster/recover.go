@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -62,15 +63,18 @@ func viewStatement(file string, raw []byte, c *ledger.Continuation) statementVie
 	return v
 }
 
+// NewRecoverCmd returns the `creto recover` command.
 func NewRecoverCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("recover", "Go on after the quorum is lost for good",
-		`For the day on which so many voters are lost, disks and all, that no majority will ever be back. What they had acknowledged and no
-survivor has is gone; everything that the survivor has goes on.
+	return cmdenv.Group("recover", "Recover from permanent quorum loss or a damaged node",
+		`Recover a cluster that has permanently lost a majority of its voters. Acknowledged writes that no
+survivor has are lost.
 
-On each survivor, stopped: creto recover prepare, to see how far its log reaches; take the longest. As many admins as the genesis
-demands sign its statement (creto recover sign), each after comparing its digest. creto recover finish makes the log go on, and
-creto server starts. The first thing in the system log is then a leaf "system.recovered", with all of it. Nodes that come back later
-have seen another history: remove them and let new ones join.`,
+  1. Stop the survivors, run creto recover prepare on each, and choose the longest log.
+  2. The admins required by the genesis compare the statement's digest and run creto recover sign.
+  3. Run creto recover finish, then creto server.
+
+The system log records the recovery as "system.recovered". Lost nodes that return have a different
+history: remove them and join new ones.`,
 		newRecoverPrepareCmd(env), newRecoverSignCmd(env), newRecoverFinishCmd(env), newSkipCmd(env), newRetakeCmd(env))
 }
 
@@ -78,16 +82,17 @@ func newRecoverPrepareCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, out string
 	var keep []string
 	c := &cobra.Command{
-		Use: "prepare", Short: "Write the statement that the admins must sign", Args: cmdenv.NoArgs,
-		Long: `Look at a stopped node's directory (--dir) and write the statement for the admins to --out. What the node knows to
-be committed is applied to its state, as its next start would; nothing else is changed.
+		Use: "prepare", Short: "Prepare a recovery statement for admins to sign", Args: cmdenv.NoArgs,
+		Long: `Read a stopped node's directory (--dir) and write a recovery statement to --out. Committed entries
+are applied to the node's state, as on a normal start; nothing else changes.
 
-Without --voter, the node goes on alone, and new ones join it. With --voter, once for each, those that are left do, this one among them.`,
+By default this node becomes the only voter. To keep several, pass --voter for each survivor,
+including this one.`,
 		Example:     "  creto recover prepare --dir /var/lib/creto --out statement.cbor",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || out == "" {
-				return cmdenv.UsageError(errors.New("no directory, or no file to write"), "name the node's directory with --dir, and the statement with --out")
+				return cmdenv.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
 			}
 			var voters []nhi.ID
 			for _, text := range keep {
@@ -117,8 +122,8 @@ Without --voter, the node goes on alone, and new ones join it. With --voter, onc
 	}
 	f := c.Flags()
 	f.StringVar(&dir, "dir", "", "the stopped node's directory")
-	f.StringVar(&out, "out", "", "file to write the statement to; must not exist")
-	f.StringArrayVar(&keep, "voter", nil, "node that is left; once for each (default: this one)")
+	f.StringVar(&out, "out", "", "output file for the statement (must not exist)")
+	f.StringArrayVar(&keep, "voter", nil, "ID of a surviving voter (repeatable; default: this node)")
 	return c
 }
 
@@ -133,14 +138,15 @@ func (s signedView) QuietID() string { return s.File }
 func newRecoverSignCmd(env *cmdenv.Env) *cobra.Command {
 	var out string
 	c := &cobra.Command{
-		Use: "sign STATEMENT", Short: "Agree to a statement, as an admin", Args: cmdenv.ExactArgs("STATEMENT"),
-		Long: `Sign the statement of a recovery or of a restore with an admin's key (--as, CRETO_ADMIN), and write the signature to --out. It talks to
-nobody. Look at what it says first (it is printed), and compare its sha256 with the other admins over another channel.`,
+		Use: "sign STATEMENT", Short: "Sign a recovery or restore statement", Args: cmdenv.ExactArgs("STATEMENT"),
+		Long: `Print a recovery or restore statement, sign it offline with an admin key (--as or CRETO_ADMIN),
+and write the signature to --out. Review the statement and compare its SHA-256 hash with the other
+admins over a separate channel.`,
 		Example:     "  creto recover sign statement.cbor --as admin.key --out first.sig",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			raw, err := cmdenv.ReadBounded(args[0], maxStatement)
 			if err != nil {
@@ -155,7 +161,7 @@ nobody. Look at what it says first (it is printed), and compare its sha256 with 
 			return signStatement(c.Context(), env, out, v.Digest, raw, ledger.SignContinuation)
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "file to write the signature to; must not exist")
+	c.Flags().StringVar(&out, "out", "", "output file for the signature (must not exist)")
 	return c
 }
 
@@ -168,7 +174,7 @@ func signStatement(ctx context.Context, env *cmdenv.Env, out, digest string, sta
 		return err
 	}
 	if k.Role != "admin" {
-		return cmdenv.UsageError(fmt.Errorf("key of role %q", k.Role), "an admin signs, with --as")
+		return cmdenv.UsageError(fmt.Errorf("expected an admin key, got a key with role %q", k.Role), "pass an admin key with --as")
 	}
 	sig, err := sign(key, k.ID, statement)
 	if err != nil {
@@ -188,14 +194,14 @@ func newRecoverFinishCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, statement string
 	var sigs []string
 	c := &cobra.Command{
-		Use: "finish", Short: "Let the node go on, by the admins' word", Args: cmdenv.NoArgs,
-		Long: `Append what the admins have signed to the log of the stopped node: from its next start on the voters that it names are all that are
-asked. Refused if the log has changed since, or too few admins have signed.`,
+		Use: "finish", Short: "Apply a signed recovery statement", Args: cmdenv.NoArgs,
+		Long: `Append the signed statement to the stopped node's log. From the next start, the cluster consists
+of the voters in the statement. Fails if the log has changed or too few admins have signed.`,
 		Example:     "  creto recover finish --dir /var/lib/creto --statement statement.cbor --signature first.sig --signature second.sig",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || statement == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("no directory, statement or signature"), "name them with --dir, --statement and --signature")
+				return cmdenv.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
 			}
 			return finish(env, statement, sigs, func(s *ledger.SignedContinuation) error {
 				return cmdenv.AsOwner(dir, func() error { return offline.FinishRecovery(dir, s) })
@@ -204,8 +210,8 @@ asked. Refused if the log has changed since, or too few admins have signed.`,
 	}
 	f := c.Flags()
 	f.StringVar(&dir, "dir", "", "the stopped node's directory")
-	f.StringVar(&statement, "statement", "", "the statement's file")
-	f.StringArrayVar(&sigs, "signature", nil, "file with an admin's signature; once for each")
+	f.StringVar(&statement, "statement", "", "statement file")
+	f.StringArrayVar(&sigs, "signature", nil, "admin signature file (repeatable)")
 	return c
 }
 
@@ -232,8 +238,8 @@ func finish(env *cmdenv.Env, statement string, sigs []string, do func(*ledger.Si
 	return nil
 }
 
-// believes verifies files that are to be restored, if a trust file was named.
-func believes(env *cmdenv.Env, files ...string) error {
+// verifyRestoreFiles verifies files that are to be restored, if a trust file was named.
+func verifyRestoreFiles(ctx context.Context, env *cmdenv.Env, files ...string) error {
 	if env.Settings.Trust == "" {
 		return nil
 	}
@@ -245,7 +251,7 @@ func believes(env *cmdenv.Env, files ...string) error {
 		if name == "" {
 			continue
 		}
-		if _, err := env.VerifyFile(name, trust.Trust, verify.Options{Now: time.Now()}); err != nil {
+		if _, err := env.Verify(ctx, name, trust.Trust, evidence.Options{Options: verify.Options{Now: time.Now()}}); err != nil {
 			return fmt.Errorf("verify %s: %w", name, err)
 		}
 	}
@@ -259,14 +265,14 @@ func offlineError(err error) error {
 		hint string
 	}{
 		{backup.ErrContradicts, "keep the file as evidence; restore a backup of another node"},
-		{backup.ErrOtherLedger, "a keyring belongs to the backup that was written with it: creto verify says of which ledger and Raft index a file is"},
-		{backup.ErrDamaged, "the file was changed after it was written, or is not whole: use another copy, and creto verify it"},
-		{ledger.ErrSameEpoch, "creto restore finish begins the new epoch; a restored state is not for the nodes of the old cluster"},
-		{ledger.ErrContinuation, "prepare again if the state has changed since; each admin of the genesis signs with their own key"},
+		{backup.ErrOtherLedger, "use the keyring written with this backup; creto verify shows each file's ledger and Raft index"},
+		{backup.ErrDamaged, "the file is damaged or truncated: use another copy and check it with creto verify"},
+		{ledger.ErrSameEpoch, "run creto restore finish; nodes of the old cluster cannot use restored state"},
+		{ledger.ErrContinuation, "prepare again if the state has changed; each genesis admin must sign with their own key"},
 		{consensus.ErrInUse, "stop the node first"},
-		{consensus.ErrNoState, "a node that creto restore prepare has made begins with creto restore finish"},
-		{consensus.ErrHasState, "its log has begun already: start it"},
-		{offline.ErrLogShort, "this log must not go on: take the survivor with the longest log, or restore a backup into a new epoch"},
+		{consensus.ErrNoState, "this node was created by creto restore prepare; run creto restore finish"},
+		{consensus.ErrHasState, "the node's log is already initialized; start the node"},
+		{offline.ErrLogShort, "this log cannot be recovered; use the survivor with the longest log, or restore a backup"},
 	} {
 		if errors.Is(err, e.is) {
 			return cmdenv.LocalError(err, e.hint)
@@ -300,14 +306,18 @@ type restoreView struct {
 	Rotate  string       `json:"rotate,omitempty"` // to rotate to after the start: the current one is not among those that were given
 }
 
+// NewRestoreCmd returns the `creto restore` command.
 func NewRestoreCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("restore", "Make a new cluster out of a backup",
-		`A backup becomes a cluster again in a new epoch of its ledger only: with new nodes, a new certificate authority and a new log key, by the
-word of as many admins as the genesis demands. The first leaf of the new epoch names the head that it goes on from. Nodes of the old
-epoch can sign nothing in it: old and new can never pass for one log. What was committed after the backup is not in it.
+	return cmdenv.Group("restore", "Restore a backup into a new cluster",
+		`Restore a backup into a new epoch of the same ledger, with new nodes, a new certificate authority
+and a new log key. The epoch's first leaf records the restored head, and old nodes cannot sign for
+it. Writes committed after the backup are lost.
 
-creto verify the backup; creto restore prepare; each admin: creto recover sign; creto restore finish; start the nodes; give out the
-new trust file (creto ledger trust), which still takes what was proved before.`,
+  1. Check the backup with creto verify.
+  2. Run creto restore prepare.
+  3. The admins required by the genesis run creto recover sign.
+  4. Run creto restore finish and start the nodes.
+  5. Distribute the new trust file (creto ledger trust). It accepts proofs from before the backup.`,
 		newRestorePrepareCmd(env), newRestoreFinishCmd(env))
 }
 
@@ -315,22 +325,23 @@ func newRestorePrepareCmd(env *cmdenv.Env) *cobra.Command {
 	var cfg offline.RestoreConfig
 	var nodes []string
 	c := &cobra.Command{
-		Use: "prepare BACKUP", Short: "Make the directories of the new cluster, and the statement for the admins", Args: cmdenv.ExactArgs("BACKUP"),
-		Long: `Make the directories of a new cluster in --dir, each node's with the backup's state, and the statement that the admins sign. Every event is
-held against its leaf. None of the nodes starts before creto restore finish.
+		Use: "prepare BACKUP", Short: "Create node directories and a restore statement from a backup", Args: cmdenv.ExactArgs("BACKUP"),
+		Long: `Create the new cluster's node directories in --dir, and a statement for the admins to sign. Every
+event is checked against its leaf. The nodes cannot start until you run creto restore finish.
 
-With --keyring (of the same backup) addenda can be opened again, by who has the key-encryption keys: --kek is keys/kek of an old node; --keks a
-file with a list keks as in node.yaml, such as an old node's, for keys in files, a Vault or a token. Files that it names by a relative path
-(keys, tokens, PINs) lie beside it, and are copied to the new nodes, which get the list. The keys are tried before anything is written.
+To restore addenda, pass the backup's --keyring and the key-encryption keys. --kek takes an old
+node's keys/kek file. --keks takes a file with a keks list, such as an old node.yaml, and also
+supports Vault and PKCS#11. The new nodes inherit the list, and files that it names by relative
+path are copied to them. The keys are tested before anything is written.
 
-With --trust, the files are verified first, as creto verify does.`,
+With --trust, the files are first verified as by creto verify.`,
 		Example: `  creto restore prepare monday.creto-backup --keyring monday.creto-keyring --kek kek --trust trust.txt --dir cluster \
       --node 10.0.1.1:7400,10.0.1.1:7401 --node 10.0.1.2:7400,10.0.1.2:7401 --node 10.0.1.3:7400,10.0.1.3:7401
   creto restore prepare monday.creto-backup --keyring monday.creto-keyring --keks old/node.yaml --dir cluster --node 10.0.1.1:7400,10.0.1.1:7401`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) error {
 			if cfg.Dir == "" || len(nodes) == 0 {
-				return cmdenv.UsageError(errors.New("no directory, or no nodes"), "name the directory with --dir, and give --node PEER,GRPC once for each node")
+				return cmdenv.UsageError(errors.New("--dir and --node are required"), "pass --dir, and --node PEER,GRPC for each node")
 			}
 			for _, text := range nodes {
 				p := strings.Split(text, ",")
@@ -341,10 +352,10 @@ With --trust, the files are verified first, as creto verify does.`,
 				cfg.Nodes = append(cfg.Nodes, datadir.InitNode{Peer: p[0], GRPC: p[1], Read: p[2], Metrics: p[3]})
 			}
 			if cfg.KEK != "" && cfg.KEKs != "" {
-				return cmdenv.UsageError(errors.New("--kek and --keks"), "the list of --keks may name the file")
+				return cmdenv.UsageError(errors.New("--kek and --keks cannot be used together"), "add the key file to the list in --keks")
 			}
 			cfg.Backup = args[0]
-			if err := believes(env, cfg.Backup, cfg.Keyring); err != nil {
+			if err := verifyRestoreFiles(c.Context(), env, cfg.Backup, cfg.Keyring); err != nil {
 				return err
 			}
 			bar := env.Progress("restoring", "MB")
@@ -376,21 +387,21 @@ With --trust, the files are verified first, as creto verify does.`,
 			}
 			env.Infof("next: each admin runs `creto recover sign %s`, then `creto restore finish --dir %s --signature …`", r.File, cfg.Dir)
 			if v.Rotate != "" {
-				env.Infof("and after the start: `creto kek rotate %s`, since the nodes do not hold the key that was the current one", v.Rotate)
+				env.Infof("after starting the nodes, run `creto kek rotate %s`, because they do not have the previously current key", v.Rotate)
 			}
 			return nil
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&cfg.Dir, "dir", "", "directory to make; must be empty")
-	f.StringVar(&cfg.Keyring, "keyring", "", "file of the keyring")
-	f.StringVar(&cfg.KEK, "kek", "", "file of the key-encryption key (keys/kek of an old node)")
+	f.StringVar(&cfg.Dir, "dir", "", "output directory (must be empty)")
+	f.StringVar(&cfg.Keyring, "keyring", "", "keyring file written with the backup")
+	f.StringVar(&cfg.KEK, "kek", "", "key-encryption key file (keys/kek of an old node)")
 	f.StringVar(&cfg.KEKs, "keks", "", "file with a list of key-encryption keys (node.yaml of an old node)")
-	f.BoolVar(&cfg.PartialKeys, "partial-keys", false, "go on although some addenda cannot be opened with these keys")
-	f.StringArrayVar(&nodes, "node", nil, "PEER,GRPC[,READ[,METRICS]] addresses of a node, host:port each; once for each node")
+	f.BoolVar(&cfg.PartialKeys, "partial-keys", false, "continue even if these keys cannot decrypt some addenda")
+	f.StringArrayVar(&nodes, "node", nil, "a node's PEER,GRPC[,READ[,METRICS]] addresses, each host:port (repeatable)")
 	f.BoolVar(&cfg.Plain, "plain-http", false, "plain HTTP for tiles and metrics (loopback only)")
 	f.BoolVar(&cfg.CAOnNodes, "ca-on-nodes", false, "let nodes use the CA in --dir: for clusters on one machine")
-	f.DurationVar(&cfg.TTL, "ttl", 30*24*time.Hour, "life of the first certificates")
+	f.DurationVar(&cfg.TTL, "ttl", 30*24*time.Hour, "lifetime of the initial certificates")
 	return c
 }
 
@@ -398,17 +409,17 @@ func newRestoreFinishCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	var sigs []string
 	c := &cobra.Command{
-		Use: "finish", Short: "Let the restored nodes begin, by the admins' word", Args: cmdenv.NoArgs,
+		Use: "finish", Short: "Complete a restore with the admins' signatures", Args: cmdenv.NoArgs,
 		Example:     "  creto restore finish --dir cluster --signature first.sig --signature second.sig",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("no directory, or no signature"), "name them with --dir and --signature")
+				return cmdenv.UsageError(errors.New("missing directory or signature"), "pass --dir and --signature")
 			}
 			return finish(env, dir+"/"+offline.StatementFile, sigs, func(s *ledger.SignedContinuation) error { return offline.FinishRestore(dir, s) })
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "directory that creto restore prepare has made")
-	c.Flags().StringArrayVar(&sigs, "signature", nil, "file with an admin's signature; once for each")
+	c.Flags().StringVar(&dir, "dir", "", "directory created by creto restore prepare")
+	c.Flags().StringArrayVar(&sigs, "signature", nil, "admin signature file (repeatable)")
 	return c
 }

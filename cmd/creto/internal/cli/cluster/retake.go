@@ -26,19 +26,20 @@ func newRetakeCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	var limit time.Duration
 	c := &cobra.Command{
-		Use: "retake", Short: "Give a node whose log or state was found damaged those of another, in place", Args: cmdenv.NoArgs,
-		Long: `For a stopped node that does not start because its Raft log (raft/QUARANTINE.json) or its state was found damaged, on a disk that is sound
-again. Log and state are taken from another node and replaced; the node keeps its id, its keys, its vote and its signing mark, and no change of membership is
-needed. What was wrong is kept in local/retaken. If it is interrupted, run it again: what has arrived is not sent twice.
+		Use: "retake", Short: "Repair a damaged node from a healthy peer", Args: cmdenv.NoArgs,
+		Long: `Replace a stopped node's damaged Raft log (see raft/QUARANTINE.json) and state with a copy from
+another node. Fix the disk first. The node keeps its ID, keys, vote and record of signed heads, so
+membership does not change. The damaged files are kept in local/retaken. If interrupted, run the
+command again to resume.
 
-Refused, and then the node must be replaced: if the log does not say where it ends, so that nobody knows what the node has acknowledged; if the node has
-signed a later head than the state has that it would get, or another one. Refused, too, to a node that runs, and to one that nothing
-is wrong with.`,
+The command refuses a running or undamaged node. It also fails if the end of the log is unknown,
+or if the node has signed a head that is newer than the copy or conflicts with it. Replace the
+node in those two cases.`,
 		Example:     "  creto recover retake --dir /var/lib/creto",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" {
-				return cmdenv.UsageError(errors.New("no directory"), "name the stopped node's directory with --dir")
+				return cmdenv.UsageError(errors.New("no directory"), "pass the stopped node's directory with --dir")
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
@@ -53,11 +54,11 @@ is wrong with.`,
 			if err := env.PrintObject(retakeView{dir, r.From, cmdenv.Count(r.Index), cmdenv.Count(r.Epoch), cmdenv.Count(r.Mark.Epoch), r.Evidence}); err != nil {
 				return err
 			}
-			env.Infof("next: start creto server; it signs no heads before one of the quorum agrees with the state that it has taken")
+			env.Infof("next: start creto server; the node resumes signing once the quorum confirms its new state")
 			return nil
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "", "the stopped node's directory")
-	c.Flags().DurationVar(&limit, "within", time.Hour, "give up after this long")
+	c.Flags().DurationVar(&limit, "within", time.Hour, "time limit for the repair")
 	return c
 }

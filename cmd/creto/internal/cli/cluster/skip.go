@@ -38,31 +38,35 @@ func viewSkip(file string, raw []byte, s *ledger.Skip) skipView {
 }
 
 func newSkipCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("skip", "Step over one command that stops every node",
-		`For the day on which a command is in the log that no node can apply, because of a bug: each node that leads stops at it (exit code 71),
-and again after every start. A binary that can apply it is the better remedy. This is the other: the command has no effect, on any node.
+	return cmdenv.Group("skip", "Skip a log entry that crashes every node",
+		`Skip a command that no node can apply because of a bug (exit code 71 after every start). The
+command then has no effect on any node. Prefer a fixed binary if one is available.
 
-Stop all nodes. On one: creto recover skip prepare. As many admins as the genesis demands sign (creto recover skip sign), each after comparing the
-digest. On every node, before any of them starts: creto recover skip finish. In the command's place the system log then has a leaf
-"system.skipped" with the statement, and soon "system.skipped.signed" with the signatures. A node without the file stops at the command as
-before: give it to nodes that join, too, until the Raft log begins behind the command (first_index of creto cluster status).
+  1. Stop all nodes and run creto recover skip prepare on one.
+  2. The admins required by the genesis compare the digest and run creto recover skip sign.
+  3. Run creto recover skip finish on every node before starting any.
 
-Whoever sent the events of that command has no answer and sends them again: stop them, or repair the bug, first.`,
+The system log records "system.skipped" and then "system.skipped.signed". Nodes that join later
+also need step 3, until first_index in creto cluster status has passed the entry.
+
+Clients will retry the skipped events. Stop them or fix the bug first.`,
 		newSkipPrepareCmd(env), newSkipSignCmd(env), newSkipFinishCmd(env))
 }
 
 func newSkipPrepareCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, out string
 	c := &cobra.Command{
-		Use: "prepare", Short: "Find the command, and write the statement that the admins must sign", Args: cmdenv.NoArgs,
-		Long: `Apply a stopped node's log (--dir) to a copy of its state until it stops, and write the statement about that command to --out. It is the same
-on every node. The node is not changed. The reason is printed: if it says that the command is of a version or type this binary
-does not know, the right binary is missing, and nothing must be skipped.`,
+		Use: "prepare", Short: "Find the failing entry and prepare a statement for admins to sign", Args: cmdenv.NoArgs,
+		Long: `Replay a stopped node's log (--dir) on a copy of its state, and write a statement about the
+failing command to --out. The node is not changed, and every node produces the same statement.
+
+If the printed reason is an unknown command version or type, do not skip the command. Install the
+correct binary instead.`,
 		Example:     "  creto recover skip prepare --dir /var/lib/creto --out skip.cbor",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || out == "" {
-				return cmdenv.UsageError(errors.New("no directory, or no file to write"), "name the node's directory with --dir, and the statement with --out")
+				return cmdenv.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
 			}
 			var p *offline.Poison
 			err := cmdenv.AsOwner(dir, func() (err error) {
@@ -85,7 +89,7 @@ does not know, the right binary is missing, and nothing must be skipped.`,
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "", "the stopped node's directory")
-	c.Flags().StringVar(&out, "out", "", "file to write the statement to; must not exist")
+	c.Flags().StringVar(&out, "out", "", "output file for the statement (must not exist)")
 	return c
 }
 
@@ -103,25 +107,25 @@ func readSkip(file string) ([]byte, *ledger.Skip, error) {
 func newSkipSignCmd(env *cmdenv.Env) *cobra.Command {
 	var out string
 	c := &cobra.Command{
-		Use: "sign STATEMENT", Short: "Agree that a command is stepped over, as an admin", Args: cmdenv.ExactArgs("STATEMENT"),
-		Long: `Sign the statement with an admin's key (--as, CRETO_ADMIN), and write the signature to --out. It talks to nobody. What it says is printed
-first; compare its sha256 with the other admins over another channel.`,
+		Use: "sign STATEMENT", Short: "Sign a skip statement", Args: cmdenv.ExactArgs("STATEMENT"),
+		Long: `Print the statement, sign it offline with an admin key (--as or CRETO_ADMIN), and write the
+signature to --out. Compare its SHA-256 hash with the other admins over a separate channel.`,
 		Example:     "  creto recover skip sign skip.cbor --as admin.key --out first.sig",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			raw, s, err := readSkip(args[0])
 			if err != nil {
 				return err
 			}
 			v := viewSkip(args[0], raw, s)
-			env.Infof("the command at entry %d of term %d of ledger %s, with SHA-256 %s, is to have no effect; sha256 %s", s.Index, s.Term, v.LedgerID[:16], v.SHA256, v.Digest)
+			env.Infof("the command at entry %d of term %d of ledger %s, with SHA-256 %s, will be skipped; sha256 %s", s.Index, s.Term, v.LedgerID[:16], v.SHA256, v.Digest)
 			return signStatement(c.Context(), env, out, v.Digest, raw, ledger.SignSkip)
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "file to write the signature to; must not exist")
+	c.Flags().StringVar(&out, "out", "", "output file for the signature (must not exist)")
 	return c
 }
 
@@ -129,14 +133,15 @@ func newSkipFinishCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, statement string
 	var sigs []string
 	c := &cobra.Command{
-		Use: "finish", Short: "Give a stopped node the admins' order", Args: cmdenv.NoArgs,
-		Long: `Write what the admins have signed into the directory of a stopped node: from its next start on it steps over the command. Refused if too
-few admins have signed, or if another command stops this node. Every node needs it.`,
+		Use: "finish", Short: "Install a signed skip statement on a stopped node", Args: cmdenv.NoArgs,
+		Long: `Save the signed statement in a stopped node's directory, so that it skips the command on its next
+start. Run this on every node. Fails if too few admins have signed or a different command stops
+this node.`,
 		Example:     "  creto recover skip finish --dir /var/lib/creto --statement skip.cbor --signature first.sig --signature second.sig",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || statement == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("no directory, statement or signature"), "name them with --dir, --statement and --signature")
+				return cmdenv.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
 			}
 			raw, s, err := readSkip(statement)
 			if err != nil {
@@ -157,13 +162,13 @@ few admins have signed, or if another command stops this node. Every node needs 
 			if err := env.PrintObject(viewSkip(file, raw, s)); err != nil {
 				return err
 			}
-			env.Infof("next: the same on every other node, then start them")
+			env.Infof("next: repeat this on every other node, then start the nodes")
 			return nil
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&dir, "dir", "", "the stopped node's directory")
-	f.StringVar(&statement, "statement", "", "the statement's file")
-	f.StringArrayVar(&sigs, "signature", nil, "file with an admin's signature; once for each")
+	f.StringVar(&statement, "statement", "", "statement file")
+	f.StringArrayVar(&sigs, "signature", nil, "admin signature file (repeatable)")
 	return c
 }

@@ -57,7 +57,7 @@ func (t *taintView) String() string {
 	}
 	s := fmt.Sprintf("TAINTED: %s is %v too %s by authority %s", t.Stamp, time.Time(t.Says).Sub(time.Time(t.Stamp)).Abs().Round(time.Millisecond), how, t.Authority)
 	if t.ClearedBy != "" {
-		s += fmt.Sprintf("; cleared by %s, one more admin must", t.ClearedBy)
+		s += fmt.Sprintf("; cleared by %s, one more admin required", t.ClearedBy)
 	}
 	return s + fmt.Sprintf(" (creto cluster untaint %d)", t.Index)
 }
@@ -120,7 +120,7 @@ func (v *timeStatusView) String() string {
 	}
 	fmt.Fprintf(&b, "\nown clock: off by at most %v", time.Duration(v.OwnMaxError*float64(time.Second)).Round(time.Microsecond))
 	if !v.Synchronised {
-		b.WriteString(", not synchronised as far as the kernel knows")
+		b.WriteString(", not synchronized according to the kernel")
 	}
 	if v.Stepped {
 		b.WriteString(", moved within the last minute")
@@ -138,18 +138,19 @@ func (u untaintedView) QuietID() string { return u.Missing.String() }
 
 func newClusterUntaintCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "untaint INDEX", Short: "Clear a contradiction between the ledger's time and an outside authority",
-		Long: `Say that the contradiction in leaf INDEX of the system log (creto cluster status shows it) has been looked into, and what caused it is
-repaired. While it stands every time is TAINTED: votes and claims are refused, and whatever else strict tenants ask for. It takes two admins, each with
-this command. The contradiction and both acts stay in the log.
+		Use: "untaint INDEX", Short: "Clear a conflict with an external time authority",
+		Long: `Confirm that the time conflict at INDEX in the system log (see creto cluster status) has been
+investigated and fixed. Two admins must each run this command. Until then, time is TAINTED: votes,
+claims and other events that require certified time are refused. The conflict and both
+confirmations remain in the log.
 
-Signed by an admin (--as, CRETO_ADMIN).`,
+Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto cluster untaint 4711 --as admin.key",
 		Args:    cmdenv.ExactArgs("INDEX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			index, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("INDEX %q is no number", args[0]))
+				return cmdenv.UsageError(fmt.Errorf("INDEX %q is not a number", args[0]))
 			}
 			body, err := (&ledger.TimeClearBody{Index: index}).Encode()
 			if err != nil {
@@ -162,7 +163,7 @@ Signed by an admin (--as, CRETO_ADMIN).`,
 				}
 				var d ledger.TimeCleared
 				if err := canon.Unmarshal(r.Detail, &d); err != nil {
-					return errors.Join(errors.New("answer cannot be read"), err)
+					return errors.Join(errors.New("invalid response from the server"), err)
 				}
 				return env.PrintObject(untaintedView{cmdenv.Count(r.Index), cmdenv.Count(d.Missing)})
 			})

@@ -113,9 +113,3 @@ func (env *Env) Verify(ctx context.Context, name string, t *verify.Trust, o evid
 	}
 	return res, EvidenceError(err)
 }
-
-// VerifyFile is like Verify for callers that need only the report.
-func (env *Env) VerifyFile(name string, t *verify.Trust, o verify.Options) (*verify.Report, error) {
-	res, err := env.Verify(context.Background(), name, t, evidence.Options{Options: o})
-	return res.Report, err
-}

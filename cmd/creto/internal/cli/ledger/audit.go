@@ -19,12 +19,13 @@ import (
 func newLedgerAuditCmd(env *cmdenv.Env) *cobra.Command {
 	var out, export string
 	c := &cobra.Command{
-		Use: "audit", Short: "Fetch what a node says about the signatures in the log",
-		Long: `Fetch the audit statement of the node that answers: that it has verified again, itself, every signature that some epochs have sealed.
-Each node has its own; name one with --addr. creto verify checks who signed it; creto cluster status says how far a node has come.
+		Use: "audit", Short: "Download a node's signature audit statement",
+		Long: `Download a node's signed statement that it re-verified every signature in a range of epochs. Each
+node audits independently; select one with --addr. creto cluster status shows its progress, and
+creto verify checks the statement.
 
-With --for EXPORT, the statement is tied to the checkpoint of that completeness file, so that creto verify EXPORT --audit FILE can
-hold them against one another; a node that has not come as far as the export is refused.`,
+With --for EXPORT, the statement is bound to that file's checkpoint, for use with creto verify
+EXPORT --audit FILE. The command fails if the node has not yet audited the whole export.`,
 		Example: "  creto ledger audit --out node1.creto-proof && creto verify node1.creto-proof\n  creto ledger audit --for november.creto-complete --out node1.creto-proof && creto verify november.creto-complete --audit node1.creto-proof",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -35,7 +36,7 @@ hold them against one another; a node that has not come as far as the export is 
 				}
 				if len(r.GetAudit()) == 0 {
 					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("the node has audited nothing yet"),
-						Hints: []string{"a node that leads leaves it to the others: ask another one with --addr"}}
+						Hints: []string{"the leader leaves auditing to followers; select another node with --addr"}}
 				}
 				file := r.GetAudit()
 				if export != "" {
@@ -47,8 +48,8 @@ hold them against one another; a node that has not come as far as the export is 
 			})
 		},
 	}
-	c.Flags().StringVar(&export, "for", "", "completeness file whose checkpoint the statement is tied to")
-	c.Flags().StringVar(&out, "out", "", "file to write to (default: stdout)")
+	c.Flags().StringVar(&export, "for", "", "completeness file to bind the statement to")
+	c.Flags().StringVar(&out, "out", "", "output file (default: stdout)")
 	return c
 }
 
@@ -69,11 +70,11 @@ func tieAudit(ctx context.Context, cl *creto.Client, file []byte, export string)
 	}
 	p, s, err := verify.DecodeAuditFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("invalid response: %w", err)
 	}
 	if s.To < epoch {
 		return nil, &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("node %s has audited up to epoch %d, and the export ends with epoch %d", s.Node, s.To, epoch),
-			Hints: []string{"try again when it has come that far, or ask another node with --addr"}}
+			Hints: []string{"retry when the audit has caught up, or select another node with --addr"}}
 	}
 	if s.To == size {
 		return file, nil
@@ -84,7 +85,7 @@ func tieAudit(ctx context.Context, cl *creto.Client, file []byte, export string)
 	}
 	for _, b := range r.GetHashes() {
 		if len(b) != len(nhi.Digest{}) {
-			return nil, errors.New("read answer: a hash of the wrong length")
+			return nil, errors.New("invalid response: hash has the wrong length")
 		}
 		p.Path = append(p.Path, nhi.Digest(b))
 	}

@@ -24,7 +24,7 @@ type eventView struct {
 	Kind       string                  `json:"kind"`
 	Outcome    string                  `json:"outcome"`
 	Suspect    bool                    `json:"suspect,omitempty" table:"-"` // signed within a known window of compromise
-	Agent      string                  `json:"agent,omitempty"`
+	Agent      string                  `json:"agent,omitempty" table:"identity"`
 	Link       string                  `json:"link_id,omitempty" table:"-"`
 	Account    string                  `json:"account,omitempty" table:"-"`
 	Quantities map[string]cmdenv.Count `json:"quantities,omitempty"`
@@ -52,7 +52,7 @@ type eventDetail struct {
 	eventView
 	Suspect  bool             `json:"suspect,omitempty"`
 	Link     string           `json:"link_id,omitempty"`
-	Account  string           `json:"account,omitempty"`
+	Account  string           `json:"account,omitempty" table:"account"`
 	LeafHash string           `json:"leaf_hash"`
 	KeyID    string           `json:"key_id,omitempty"`
 	Body     any              `json:"body,omitempty"`
@@ -71,7 +71,7 @@ func eventOf(p *cretov1.EventView) (eventView, error) {
 		return eventView{}, fmt.Errorf("read leaf %d: %w", p.GetIndex(), err)
 	}
 	if l.Index != p.GetIndex() || cmdenv.HexOf(p.GetLeafHash()) != cmdenv.HexHash(verify.LeafHash(p.GetLeaf())) {
-		return eventView{}, fmt.Errorf("read leaf %d: index or hash is not the leaf's", p.GetIndex())
+		return eventView{}, fmt.Errorf("read leaf %d: the index or hash in the response does not match the leaf", p.GetIndex())
 	}
 	v := eventView{
 		Index: cmdenv.Count(l.Index), Time: cmdenv.InstantNs(l.Time), Quality: cmdenv.QualityText(l.Quality), Kind: l.Kind, Outcome: l.Outcome.Code.String(),
@@ -130,9 +130,10 @@ func detailOf(p *cretov1.EventView) (*eventDetail, error) {
 	return d, nil
 }
 
+// NewEventCmd returns the `creto event` command.
 func NewEventCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("event", "Submit, find and follow signed events",
-		"Every write is a signed event, and every event that was decided is a leaf of its tenant's log.",
+		"Every write is a signed event. The ledger records each decided event as a leaf in the tenant's log.",
 		newEventSubmitCmd(env), newEventGetCmd(env), newEventListCmd(env), newEventTailCmd(env), newEventForwardCmd(env))
 }
 
@@ -144,37 +145,38 @@ type filterFlags struct {
 
 func (o *filterFlags) add(c *cobra.Command, ranges bool) {
 	f := c.Flags()
-	f.StringVar(&o.kind, "kind", "", "only this kind")
-	f.StringVar(&o.agent, "agent", "", "only what this identity signed")
-	f.StringVar(&o.human, "human", "", "only what was done for this human")
-	f.StringVar(&o.link, "under", "", "only what was done under this link itself")
-	f.StringVar(&o.root, "root", "", "only what was done under chains with this root link")
-	f.StringVar(&o.account, "of-account", "", "only what was charged to this account")
-	f.StringVar(&o.outcome, "outcome", "", "only this outcome: accepted, denied, quota_exhausted, …")
+	f.StringVar(&o.kind, "kind", "", "filter by event kind")
+	f.StringVar(&o.agent, "agent", "", "filter by signing identity (name or ID)")
+	f.StringVar(&o.human, "human", "", "filter by the human on whose behalf the event was signed (name or ID)")
+	f.StringVar(&o.link, "under", "", "filter by delegation link, excluding its descendants")
+	f.StringVar(&o.root, "root", "", "filter by the root link of the delegation chain")
+	f.StringVar(&o.account, "of-account", "", "filter by charged account (name, path or ID)")
+	f.StringVar(&o.outcome, "outcome", "", "filter by outcome: accepted, denied, quota_exhausted, …")
 	var outcomes []string
 	for code := verify.OutcomeCode(0); !strings.HasPrefix(code.String(), "outcome-"); code++ {
 		outcomes = append(outcomes, code.String())
 	}
 	cmdenv.OneOf(c, "outcome", outcomes...)
-	f.StringVar(&o.key, "key-id", "", "only what was signed with this key")
-	f.Uint64Var(&o.fromIndex, "from-index", 0, "from this leaf on")
+	f.StringVar(&o.key, "key-id", "", "filter by signing key ID")
+	f.Uint64Var(&o.fromIndex, "from-index", 0, "first leaf index")
 	if ranges {
-		f.Uint64Var(&o.toIndex, "to-index", 0, "before this leaf (default: open)")
-		f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago (90m)")
-		f.StringVar(&o.to, "to", "", "before this commit time")
+		f.Uint64Var(&o.toIndex, "to-index", 0, "end leaf index, exclusive (default: no limit)")
+		f.StringVar(&o.from, "from", "", "start commit time: RFC 3339, a date, or a duration ago (90m)")
+		f.StringVar(&o.to, "to", "", "end commit time, exclusive")
 	}
 }
 
-func (o *filterFlags) filter() (*cretov1.EventFilter, error) {
+func (o *filterFlags) filter(ctx context.Context, env *cmdenv.Env) (*cretov1.EventFilter, error) {
 	f := &cretov1.EventFilter{Kind: o.kind, Outcome: o.outcome, FromIndex: o.fromIndex, ToIndex: o.toIndex}
 	for _, e := range []struct {
-		name, text string
-		to         *[]byte
-	}{{"--agent", o.agent, &f.Agent}, {"--human", o.human, &f.Human}, {"--of-account", o.account, &f.Account}} {
+		resolve func(context.Context, string) (nhi.ID, error)
+		text    string
+		to      *[]byte
+	}{{env.ResolveIdentity, o.agent, &f.Agent}, {env.ResolveIdentity, o.human, &f.Human}, {env.ResolveAccount, o.account, &f.Account}} {
 		if e.text == "" {
 			continue
 		}
-		id, err := cmdenv.ParseID(e.name, e.text)
+		id, err := e.resolve(ctx, e.text)
 		if err != nil {
 			return nil, err
 		}
@@ -195,7 +197,7 @@ func (o *filterFlags) filter() (*cretov1.EventFilter, error) {
 	}
 	if o.outcome != "" {
 		if _, ok := verify.ParseOutcomeCode(o.outcome); !ok {
-			return nil, cmdenv.UsageError(fmt.Errorf("--outcome %q is unknown", o.outcome), "docs/exit-codes.md lists them")
+			return nil, cmdenv.UsageError(fmt.Errorf("--outcome %q is unknown", o.outcome), "see docs/reference/exit-codes.md for the list of outcomes")
 		}
 	}
 	var err error
@@ -208,13 +210,13 @@ func newEventListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	var oldest, stale bool
 	c := &cobra.Command{
-		Use: "list", Short: "Find events by their fields, newest first",
+		Use: "list", Short: "List events, newest first",
 		Example: `  creto event list --limit 20
-  creto event list --kind usage --human HUMAN --from 24h -o jsonl
+  creto event list --kind usage --human ada --from 24h -o jsonl
   creto event list --outcome quota_exhausted -q`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			f, err := o.filter()
+			f, err := o.filter(c.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -226,7 +228,7 @@ func newEventListCmd(env *cmdenv.Env) *cobra.Command {
 				suspect := 0
 				defer func() {
 					if suspect > 0 && env.Settings.Output == "table" {
-						env.Infof("%d of these were signed within a known window of compromise: -o json says which", suspect)
+						env.Infof("%d of these events were signed while their key was compromised; see the suspect field in -o json", suspect)
 					}
 				}()
 				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]eventView, string, error) {
@@ -253,7 +255,7 @@ func newEventListCmd(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	o.add(c, true)
-	c.Flags().Uint32Var(&limit, "limit", 100, "at most this many; 0 = all")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of events (0 for all)")
 	c.Flags().BoolVar(&oldest, "oldest-first", false, "oldest first")
 	cmdenv.StaleFlag(c, &stale)
 	return c
@@ -262,7 +264,7 @@ func newEventListCmd(env *cmdenv.Env) *cobra.Command {
 func newEventGetCmd(env *cmdenv.Env) *cobra.Command {
 	var addenda, stale bool
 	c := &cobra.Command{
-		Use: "get INDEX", Short: "Show one leaf, with its event",
+		Use: "get INDEX", Short: "Show an event and its leaf",
 		Example: "  creto event get 42\n  creto event get 42 --addenda -o json",
 		Args:    cmdenv.ExactArgs("INDEX"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -284,7 +286,7 @@ func newEventGetCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&addenda, "addenda", false, "also show the personal or bulky data beside it")
+	c.Flags().BoolVar(&addenda, "addenda", false, "include addenda (erasable personal or large data)")
 	cmdenv.StaleFlag(c, &stale)
 	return c
 }
@@ -293,13 +295,15 @@ func newEventTailCmd(env *cmdenv.Env) *cobra.Command {
 	var o filterFlags
 	var follow bool
 	c := &cobra.Command{
-		Use: "tail", Short: "Follow the log",
-		Long: `Print matching leaves as they are sequenced, from now on or from --from-index. It goes on through the loss of a node, without
-a gap and without repetition. Without -f it prints the last ten leaves, or those from --from-index on, and ends.`,
+		Use: "tail", Short: "Show recent events or follow new ones",
+		Long: `Print the matching events among the last ten, or from --from-index onward.
+
+With -f, print events as they are committed, starting now or at --from-index. If a node fails, the
+stream resumes on another without gaps or duplicates.`,
 		Example: "  creto event tail -f\n  creto event tail -f --kind approval.request -o jsonl",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			f, err := o.filter()
+			f, err := o.filter(c.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -313,7 +317,7 @@ a gap and without repetition. Without -f it prints the last ten leaves, or those
 		},
 	}
 	o.add(c, false)
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for what comes next")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new events")
 	return c
 }
 

@@ -24,15 +24,17 @@ func newEventForwardCmd(env *cmdenv.Env) *cobra.Command {
 	var c kafka.Config
 	var brokers, secretFile, kind string
 	cmd := &cobra.Command{
-		Use: "forward", Short: "Hand the tenant's log to a Kafka topic, leaf by leaf",
-		Long: `Hand each leaf to a Kafka topic as it comes, as one line of JSON like those of creto event tail -o jsonl. The key is the account, so what happens
-at one account stays in order. --cursor is a file that remembers how far the brokers have everything: started again, the command goes on there. No leaf is
-left out; after a crash some come twice, with the same index in the header creto-index.`,
+		Use: "forward", Short: "Stream events to a Kafka topic",
+		Long: `Publish each event to a Kafka topic in the format of creto event tail -o jsonl. Messages are keyed
+by account, so each account's events stay in order.
+
+The --cursor file stores the last acknowledged position, and a restart resumes from it. Delivery
+is at least once: use the creto-index header to discard duplicates after a crash.`,
 		Example: "  creto event forward --kafka broker1:9092,broker2:9092 --topic usage --cursor usage.cursor --kind usage",
 		Args:    cmdenv.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if brokers == "" || c.Topic == "" || c.Cursor == "" {
-				return cmdenv.UsageError(errors.New("give --kafka, --topic and --cursor"))
+				return cmdenv.UsageError(errors.New("--kafka, --topic and --cursor are required"))
 			}
 			c.Brokers = strings.Split(brokers, ",")
 			if secretFile != "" {
@@ -56,7 +58,7 @@ left out; after a crash some come twice, with the same index in the header creto
 					return err // a wrong address is no outage to wait for
 				}
 				f := &cretov1.EventFilter{FromIndex: sink.Next(), Kind: kind}
-				env.Infof("from index %d to %s of %s", f.FromIndex, c.Topic, brokers)
+				env.Infof("forwarding from index %d to %s on %s", f.FromIndex, c.Topic, brokers)
 				g, gctx := errgroup.WithContext(ctx)
 				g.Go(func() error { return cmdenv.LocalOr(sink.Run(gctx)) })
 				g.Go(func() error {
@@ -81,12 +83,12 @@ left out; after a crash some come twice, with the same index in the header creto
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&brokers, "kafka", "", "addresses of brokers, host:port, separated by commas")
-	f.StringVar(&c.Topic, "topic", "", "topic to write to; it has to exist, unless the brokers make topics")
-	f.StringVar(&c.Cursor, "cursor", "", "file that remembers how far it has come")
-	f.StringVar(&kind, "kind", "", "only leaves of this kind, such as usage")
-	f.BoolVar(&c.TLS, "kafka-tls", false, "speak TLS to the brokers")
-	f.StringVar(&c.User, "kafka-user", "", "name for SCRAM-SHA-512")
-	f.StringVar(&secretFile, "kafka-password-file", "", "file with its password")
+	f.StringVar(&brokers, "kafka", "", "comma-separated broker addresses (host:port)")
+	f.StringVar(&c.Topic, "topic", "", "destination topic; must exist unless the brokers create topics automatically")
+	f.StringVar(&c.Cursor, "cursor", "", "file that stores the stream position")
+	f.StringVar(&kind, "kind", "", "filter by event kind, such as usage")
+	f.BoolVar(&c.TLS, "kafka-tls", false, "connect to the brokers with TLS")
+	f.StringVar(&c.User, "kafka-user", "", "SCRAM-SHA-512 user name")
+	f.StringVar(&secretFile, "kafka-password-file", "", "file containing the SCRAM password")
 	return cmd
 }

@@ -27,18 +27,21 @@ func newEventSubmitCmd(env *cmdenv.Env) *cobra.Command {
 	}
 	c := &cobra.Command{
 		Use: "submit", Short: "Sign and submit one event, or submit a signed envelope",
-		Long: `Sign one event of any kind as the identity of --as and submit it, or submit an envelope that somebody has signed (--envelope).
+		Long: `Sign an event with the --as identity and submit it, or submit an already signed envelope with
+--envelope. Most event kinds also have their own command, such as creto usage add.
 
---body is JSON with the names of fields that creto event get shows, or with their numbers; "hex:…" and "id:…" strings become bytes. An
-unknown name is answered with those that there are. Most kinds have a command that makes them (creto usage add, creto quota set, …). --sign writes the signed envelope to a file instead of
-submitting it, and the addenda, of which it has only digests, to a second one (FILE.addenda), from which --envelope takes them.
+--body takes JSON with the field names that creto event get shows, or field numbers. Strings that
+start with "hex:" or "id:" are decoded as bytes.
 
-An event of one --id takes effect at most once. Run again with the same --id and the same event, the command gives the first answer;
-with another event, or with addenda, which are salted anew, it is refused as a conflict. The ledger notes the first time that an id
-comes with other bytes, and each run signs others: scripts that try again sign once with --sign and submit that envelope as often as
-it takes.`,
-		Example: `  creto event submit --as agent.key --link LINK --account ACCOUNT --kind usage --body '{"quantities": {"tokens": 3}}'
-  creto event submit --as agent.key --link LINK --account ACCOUNT --kind usage --body @usage.json --sign usage.envelope
+--sign FILE saves the envelope instead of submitting it. Addenda are saved in FILE.addenda, which
+--envelope reads automatically.
+
+An event with a given --id takes effect at most once. Repeating the command returns the original
+result. Reusing the ID for a different event, or for any event with addenda, is a conflict. Each
+run signs different bytes, and the ledger records the first such mismatch, so scripts should sign
+once with --sign and retry with --envelope.`,
+		Example: `  creto event submit --agent bot --kind usage --body '{"quantities": {"tokens": 3}}'
+  creto event submit --agent bot --kind usage --body @usage.json --sign usage.envelope
   creto event submit --envelope usage.envelope`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -46,7 +49,7 @@ it takes.`,
 				return submitEnvelope(c.Context(), env, o.envelope, o.published)
 			}
 			if o.kind == "" {
-				return cmdenv.UsageError(errors.New("no kind of event"), "name it with --kind, or submit a signed envelope with --envelope")
+				return cmdenv.UsageError(errors.New("missing event kind"), "pass --kind, or submit a signed envelope with --envelope")
 			}
 			raw, err := jsonBody(env, o.kind, o.body)
 			if err != nil {
@@ -91,20 +94,20 @@ it takes.`,
 				}
 				env.Infof("signed envelope written to %s", o.sign)
 				if len(s.Addenda) > 0 {
-					env.Infof("its addenda written to %s: they go with it", o.sign+addendaSuffix)
+					env.Infof("addenda written to %s; keep this file with the envelope", o.sign+addendaSuffix)
 				}
 				return nil
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.kind, "kind", "", "kind of the event")
+	f.StringVar(&o.kind, "kind", "", "event kind")
 	f.StringVar(&o.body, "body", "{}", "JSON, or @FILE, or @- for stdin")
-	f.StringArrayVar(&o.addenda, "addendum", nil, "file with personal or bulky data, kept erasable beside the log; repeat it")
-	f.StringVar(&o.id, "id", "", "idempotency key, 32 hexadecimal digits (default: drawn)")
-	f.StringVar(&o.sign, "sign", "", "write the signed envelope to this file and submit nothing")
+	f.StringArrayVar(&o.addenda, "addendum", nil, "file to attach as erasable personal or large data (repeatable)")
+	f.StringVar(&o.id, "id", "", "idempotency key, 32 hexadecimal digits (default: random)")
+	f.StringVar(&o.sign, "sign", "", "save the signed envelope to this file instead of submitting it")
 	f.StringVar(&o.envelope, "envelope", "", "submit the signed envelope in this file")
-	f.BoolVar(&o.published, "published", false, "wait until the leaf is under a published checkpoint")
+	f.BoolVar(&o.published, "published", false, "wait until a published checkpoint includes the event")
 	return c
 }
 
@@ -175,7 +178,7 @@ func readAddenda(envelope string) ([][]nhi.Addendum, error) {
 	list := make([]nhi.Addendum, len(saved))
 	for i, s := range saved {
 		if len(s.Salt) != len(list[i].Salt) {
-			return nil, fmt.Errorf("read addenda: salt of %d bytes", len(s.Salt))
+			return nil, fmt.Errorf("read addenda: salt is %d bytes, expected 16", len(s.Salt))
 		}
 		list[i] = nhi.Addendum{Salt: [16]byte(s.Salt), Data: s.Data}
 	}
@@ -195,7 +198,7 @@ func submitOne(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind strin
 	r := out[0]
 	if r.State == creto.StateConflict {
 		if first, ok := cmdenv.FirstAnswer(ctx, w, s.Envelope.Payloads[0], r.Index); ok {
-			env.Infof("the id was used before, for the same: this is what became of it")
+			env.Infof("this event was already submitted with the same ID; showing the original result")
 			r = first
 		}
 	}

@@ -18,9 +18,10 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
+// NewLedgerCmd returns the `creto ledger` command.
 func NewLedgerCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("ledger", "Checkpoints, proofs and exports",
-		"What these commands fetch is checked by `creto verify`, offline, against a trust file; nothing of it is to be believed as it is.",
+	return cmdenv.Group("ledger", "Download checkpoints, proofs and exports",
+		"Download evidence from the cluster. Check it offline with `creto verify` before relying on it.",
 		newLedgerCheckpointCmd(env), newLedgerProofCmd(env), newLedgerExportCmd(env), newLedgerConsistencyCmd(env), newLedgerAuditCmd(env), newLedgerTrustCmd(env))
 }
 
@@ -51,9 +52,10 @@ func newLedgerCheckpointCmd(env *cmdenv.Env) *cobra.Command {
 	var tenant, heights, witnessed bool
 	var out string
 	c := &cobra.Command{
-		Use: "checkpoint", Short: "Fetch the newest published checkpoint",
-		Long: `Fetch the newest published checkpoint, a C2SP note: of the spine, or of the tenant's log with --log. With --heights, show how
-far the log has come: sequenced, and under a published checkpoint.`,
+		Use: "checkpoint", Short: "Download the latest published checkpoint",
+		Long: `Download the latest published checkpoint as a C2SP signed note. By default it covers the spine,
+the log that commits to all tenant logs. Use --log for the tenant's log, or --heights to show the
+sequenced and published sizes.`,
 		Example: "  creto ledger checkpoint --out spine.checkpoint && creto verify spine.checkpoint\n  creto ledger checkpoint --heights -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -85,10 +87,10 @@ far the log has come: sequenced, and under a published checkpoint.`,
 					note = r.GetWitnessedCheckpoint()
 				}
 				if len(note) == 0 && witnessed {
-					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("nothing is witnessed"), Hints: []string{"see the witnesses in `creto cluster status`"}}
+					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("no witnessed checkpoint is available"), Hints: []string{"see the witnesses in `creto cluster status`"}}
 				}
 				if len(note) == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("nothing is published yet"), Hints: []string{"try again in a second"}}
+					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("no checkpoint has been published yet"), Hints: []string{"try again in a second"}}
 				}
 				if out == "" && env.Settings.Output != "table" {
 					return env.PrintObject(noteView{string(note)})
@@ -97,11 +99,11 @@ far the log has come: sequenced, and under a published checkpoint.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&tenant, "log", false, "of the tenant's log instead of the spine")
-	c.Flags().BoolVar(&witnessed, "witnessed", false, "the newest one of the spine that the witnesses have cosigned")
+	c.Flags().BoolVar(&tenant, "log", false, "use the tenant's log instead of the spine")
+	c.Flags().BoolVar(&witnessed, "witnessed", false, "get the latest spine checkpoint cosigned by the witnesses")
 	c.MarkFlagsMutuallyExclusive("log", "witnessed")
-	c.Flags().BoolVar(&heights, "heights", false, "show how far the log has come")
-	c.Flags().StringVar(&out, "out", "", "file to write to (default: stdout)")
+	c.Flags().BoolVar(&heights, "heights", false, "show the sequenced and published log sizes")
+	c.Flags().StringVar(&out, "out", "", "output file (default: stdout)")
 	return c
 }
 
@@ -109,9 +111,9 @@ func newLedgerProofCmd(env *cmdenv.Env) *cobra.Command {
 	var out string
 	var wait, witnessed bool
 	c := &cobra.Command{
-		Use: "proof INDEX", Short: "Fetch the proof file of one leaf",
-		Long: `Fetch the self-contained proof file of one leaf: the event, its signature, its key and chain, and its way to a checkpoint that
-the nodes have cosigned. It waits until the leaf is published.`,
+		Use: "proof INDEX", Short: "Download the proof for an event",
+		Long: `Download a self-contained proof: the event, its signature, key and delegation chain, and an
+inclusion proof for a checkpoint cosigned by the nodes. Waits until the event is published.`,
 		Example: "  creto ledger proof 42 --out leaf42.creto-proof && creto verify leaf42.creto-proof",
 		Args:    cmdenv.ExactArgs("INDEX"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -128,9 +130,9 @@ the nodes have cosigned. It waits until the leaf is published.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "file to write to (default: stdout)")
+	c.Flags().StringVar(&out, "out", "", "output file (default: stdout)")
 	c.Flags().BoolVar(&wait, "wait", true, "wait until the leaf is published")
-	c.Flags().BoolVar(&witnessed, "witnessed", false, "under a checkpoint that the witnesses have cosigned")
+	c.Flags().BoolVar(&witnessed, "witnessed", false, "use a checkpoint cosigned by the witnesses")
 	return c
 }
 
@@ -140,12 +142,12 @@ func newLedgerExportCmd(env *cmdenv.Env) *cobra.Command {
 		payloads, system bool
 	}
 	c := &cobra.Command{
-		Use: "export", Short: "Fetch every leaf of a period, with the proof that it is every one",
-		Long: `Fetch a completeness file: all leaves of the tenant's log whose commit time lies in [--from, --to), the heads before and after
-them, and the proof that leads to a published checkpoint. Without bounds, all of the log so far.
+		Use: "export", Short: "Export a period of the log with a completeness proof",
+		Long: `Download a completeness file: all of the tenant's leaves committed in [--from, --to), with a proof
+that none is missing. By default it covers the whole log.
 
-With --system, of the system log, which operators may read: from the genesis on it names every node key that was ever in force, and
-creto verify holds the trust file against it.`,
+Operators can export the system log with --system. It records every node key since the genesis, so
+creto verify can check the trust file against it.`,
 		Example: `  creto ledger export --from 2026-11-01 --to 2026-12-01 --payloads --out november.creto-complete
   creto verify november.creto-complete --report november.html
   creto ledger export --system --payloads --out system.creto-complete`,
@@ -156,7 +158,7 @@ creto verify holds the trust file against it.`,
 				return err
 			}
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "name it with --out")
+				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			var t nhi.ID // the system log's
 			if !o.system {
@@ -170,11 +172,11 @@ creto verify holds the trust file against it.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.from, "from", "", "from this commit time on: RFC 3339, a date, or how long ago")
-	f.StringVar(&o.to, "to", "", "before this commit time")
-	f.BoolVar(&o.payloads, "payloads", false, "also the signed events")
-	f.BoolVar(&o.system, "system", false, "of the system log")
-	f.StringVar(&o.out, "out", "", "file to write to; must not exist")
+	f.StringVar(&o.from, "from", "", "start commit time: RFC 3339, a date, or a duration ago (90m)")
+	f.StringVar(&o.to, "to", "", "end commit time, exclusive")
+	f.BoolVar(&o.payloads, "payloads", false, "include the signed events")
+	f.BoolVar(&o.system, "system", false, "export the system log")
+	f.StringVar(&o.out, "out", "", "output file (must not exist)")
 	return c
 }
 
@@ -201,13 +203,13 @@ func newLedgerConsistencyCmd(env *cmdenv.Env) *cobra.Command {
 	var log bool
 	var out string
 	c := &cobra.Command{
-		Use: "consistency FROM TO", Short: "Check that one size of a log is a prefix of another",
-		Long: `Check that the spine (or, with --log, the tenant's log) at size FROM is a prefix of it at size TO. FROM and TO are sizes, or
-checkpoint files: their origin, size and root are then what the proof must lead from and to. Files are also checked against the
-trust file, if there is one.
+		Use: "consistency FROM TO", Short: "Check that a log extends an earlier version of itself",
+		Long: `Check that the spine at size FROM is a prefix of the spine at size TO. Use --log for the tenant's
+log. FROM and TO are sizes or checkpoint files. The proof must match each file's origin, size and
+root. If a trust file is set, the files are also verified against it.
 
-Two checkpoints of one log that contradict one another are a split view: exit code 12. With --out, two checkpoint files and the proof
-become one file, which anybody can check with creto verify, also if it is the evidence of a split view.`,
+Conflicting checkpoints (a split view) give exit code 12. --out saves both checkpoints and the
+proof in one file for creto verify, even if they conflict.`,
 		Example: "  creto ledger consistency old.checkpoint new.checkpoint --out extends.creto-proof\n  creto ledger consistency 10 120 --log",
 		Args:    cmdenv.ExactArgs("FROM", "TO"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -220,13 +222,13 @@ become one file, which anybody can check with creto verify, also if it is the ev
 				return err
 			}
 			if out != "" && (from.note == nil || to.note == nil) {
-				return cmdenv.UsageError(errors.New("a consistency file holds two checkpoints"), "give the files of two checkpoints with --out")
+				return cmdenv.UsageError(errors.New("a consistency file requires two checkpoints"), "with --out, FROM and TO must be checkpoint files")
 			}
 			return consistency(c.Context(), env, from, to, log, out)
 		},
 	}
-	c.Flags().BoolVar(&log, "log", false, "of the tenant's log instead of the spine")
-	c.Flags().StringVar(&out, "out", "", "file for the two checkpoints and the proof; must not exist")
+	c.Flags().BoolVar(&log, "log", false, "use the tenant's log instead of the spine")
+	c.Flags().StringVar(&out, "out", "", "output file for the checkpoints and the proof (must not exist)")
 	return c
 }
 
@@ -247,7 +249,7 @@ func readHead(env *cmdenv.Env, arg string) (*head, error) {
 	}
 	b, err := cmdenv.ReadBounded(arg, verify.MaxNoteSize)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read checkpoint: %w", err), "a size, or the file of a checkpoint")
+		return nil, cmdenv.LocalError(fmt.Errorf("read checkpoint: %w", err), "pass a log size or a checkpoint file")
 	}
 	malformed := func(err error) error {
 		return &cmdenv.Failure{Code: cmdenv.ExitMalformed, Err: fmt.Errorf("read checkpoint %s: %w", arg, err)}
@@ -280,7 +282,7 @@ func consistency(ctx context.Context, env *cmdenv.Env, from, to *head, log bool,
 		return &cmdenv.Failure{Code: cmdenv.ExitConsistency, Err: err, Hints: []string{"keep both checkpoints: if both are signed, they are evidence of a split view; stop relying on this cluster"}}
 	}
 	if from.origin != to.origin && from.origin != "" && to.origin != "" {
-		return cmdenv.UsageError(fmt.Errorf("the checkpoints are of two logs: %s and %s", from.origin, to.origin))
+		return cmdenv.UsageError(fmt.Errorf("the checkpoints belong to different logs: %s and %s", from.origin, to.origin))
 	}
 	twoRoots := from.size == to.size && from.root != nil && to.root != nil && *from.root != *to.root
 	if twoRoots && out == "" {
@@ -303,7 +305,7 @@ func consistency(ctx context.Context, env *cmdenv.Env, from, to *head, log bool,
 		path := make([]nhi.Digest, len(r.GetHashes()))
 		for i, b := range r.GetHashes() {
 			if len(b) != len(nhi.Digest{}) {
-				return errors.New("read answer: a hash of the wrong length")
+				return errors.New("invalid response: hash has the wrong length")
 			}
 			path[i] = nhi.Digest(b)
 		}
@@ -319,7 +321,7 @@ func consistency(ctx context.Context, env *cmdenv.Env, from, to *head, log bool,
 		roots := [2]nhi.Digest{}
 		for i, b := range [][]byte{r.GetFromRoot(), r.GetToRoot()} {
 			if len(b) != len(nhi.Digest{}) {
-				return errors.New("read answer: a root of the wrong length")
+				return errors.New("invalid response: root has the wrong length")
 			}
 			roots[i] = nhi.Digest(b)
 		}
@@ -328,11 +330,11 @@ func consistency(ctx context.Context, env *cmdenv.Env, from, to *head, log bool,
 				continue
 			}
 			if roots[i] != *h.root {
-				return split(fmt.Errorf("the cluster's root at size %d is not that of the checkpoint", h.size))
+				return split(fmt.Errorf("the cluster's root at size %d does not match the checkpoint", h.size))
 			}
 		}
 		if err := verify.VerifyConsistency(from.size, to.size, path, roots[0], roots[1]); err != nil {
-			return split(fmt.Errorf("size %d is not shown to be a prefix of size %d: %w", from.size, to.size, err))
+			return split(fmt.Errorf("cannot prove that size %d is a prefix of size %d: %w", from.size, to.size, err))
 		}
 		if err := env.PrintObject(v); err != nil {
 			return err
@@ -350,7 +352,7 @@ func writeConsistency(ctx context.Context, env *cmdenv.Env, cl *creto.Client, fr
 	}
 	trust, err := verify.ParseTrust([]byte(t.GetTrust()))
 	if err != nil {
-		return fmt.Errorf("read answer: %w", err)
+		return fmt.Errorf("invalid response: %w", err)
 	}
 	file, err := (&verify.ConsistencyFile{LedgerID: trust.LedgerID, From: from.note, To: to.note, Path: path}).Encode()
 	if err != nil {
@@ -376,17 +378,17 @@ func newLedgerTrustCmd(env *cmdenv.Env) *cobra.Command {
 	var witnessed bool
 	var audited int
 	c := &cobra.Command{
-		Use: "trust", Short: "Fetch the trust file, to be compared by its twelve words",
-		Long: `Fetch this ledger's trust file: the keys and the quorum that proofs are checked against. Everything rests on it, so compare its
-twelve words with the operator's, or an auditor's, over another channel before you use it.
+		Use: "trust", Short: "Download the trust file and show its fingerprint",
+		Long: `Download the trust file, which lists the keys and the quorum used to verify proofs. Before using
+it, confirm its twelve-word fingerprint with the operator or an auditor over a separate channel.
 
-With --witnessed, the file asks for the cluster's witnesses as well as for its nodes: only checkpoints that both have signed pass
-(creto ledger checkpoint --witnessed, creto ledger proof --witnessed). Its words are others.
+With --witnessed, the file also requires witness signatures and has a different fingerprint. Pass
+--witnessed to creto ledger checkpoint and creto ledger proof to get matching files.
 
-With --audited N, the file demands that N nodes have verified again the signatures of every event of an export: creto verify of one needs
-their statements then (creto ledger audit --for EXPORT).
+With --audited N, verifying an export requires audit statements from N nodes. Download them with
+creto ledger audit --for EXPORT.
 
-With --trust FILE and no cluster, show the twelve words of that file.`,
+With --trust FILE and no cluster configured, show that file's fingerprint.`,
 		Example: "  creto ledger trust --out trust.txt\n  creto ledger trust --trust trust.txt",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -398,7 +400,7 @@ With --trust FILE and no cluster, show the twelve words of that file.`,
 				return env.PrintObject(trustView{t.Fingerprint(), cmdenv.HexHash(t.LedgerID), filepath.Clean(env.Settings.Trust), string(t.Format())})
 			}
 			if audited < 0 || audited > verify.MaxTrustReceipts {
-				return cmdenv.UsageError(errors.New("--audited is no number of nodes"))
+				return cmdenv.UsageError(fmt.Errorf("--audited must be between 0 and %d", verify.MaxTrustReceipts))
 			}
 			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
@@ -407,13 +409,13 @@ With --trust FILE and no cluster, show the twelve words of that file.`,
 				}
 				t, err := verify.ParseTrust([]byte(r.GetTrust()))
 				if err != nil {
-					return fmt.Errorf("read answer: %w", err)
+					return fmt.Errorf("invalid response: %w", err)
 				}
 				text := r.GetTrust()
 				if witnessed {
 					if !slices.ContainsFunc(t.Groups, func(g verify.TrustGroup) bool { return g.Name == witness.Strict }) {
-						return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("this cluster's nodes have no witnesses, or want none of them"),
-							Hints: []string{"add lines for the witnesses you trust to the trust file yourself (docs/witness.md)"}}
+						return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("this cluster has no witnesses or does not require their signatures"),
+							Hints: []string{"add the witnesses that you trust to the trust file (see docs/operations/witness.md)"}}
 					}
 					t.Quorum = witness.Strict
 				}
@@ -436,13 +438,13 @@ With --trust FILE and no cluster, show the twelve words of that file.`,
 				if err := env.PrintObject(v); err != nil {
 					return err
 				}
-				env.Infof("compare the twelve words over another channel before you rely on this file")
+				env.Infof("confirm the fingerprint over a separate channel before you rely on this file")
 				return nil
 			})
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "file to write to; must not exist")
-	c.Flags().BoolVar(&witnessed, "witnessed", false, "ask for the witnesses, too")
-	c.Flags().IntVar(&audited, "audited", 0, "demand that so many nodes have audited the signatures of an export")
+	c.Flags().StringVar(&out, "out", "", "output file (must not exist)")
+	c.Flags().BoolVar(&witnessed, "witnessed", false, "also require witness signatures")
+	c.Flags().IntVar(&audited, "audited", 0, "number of nodes that must have audited an export's signatures")
 	return c
 }

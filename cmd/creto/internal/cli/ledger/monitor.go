@@ -27,7 +27,7 @@ type monitorNodeView struct {
 // String is a node in a table.
 func (n monitorNodeView) String() string {
 	if n.Problem != "" {
-		return fmt.Sprintf("%s  does not count: %s", n.URL, n.Problem)
+		return fmt.Sprintf("%s  rejected: %s", n.URL, n.Problem)
 	}
 	return fmt.Sprintf("%s  size %s", n.URL, n.Size)
 }
@@ -41,6 +41,7 @@ type monitorView struct {
 
 func (m monitorView) QuietID() string { return m.Size.String() }
 
+// NewMonitorCmd returns the `creto monitor` command.
 func NewMonitorCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
 		urls     []string
@@ -50,35 +51,36 @@ func NewMonitorCmd(env *cmdenv.Env) *cobra.Command {
 		once     bool
 	}
 	c := &cobra.Command{
-		Use: "monitor", Short: "Follow a cluster from outside, and keep evidence if it shows two histories",
-		Long: `Follow the spine of a cluster through the read listeners of its nodes, check each new head against the trust file, and prove that it
-extends the one before. The newest head is kept in --dir, so that a cluster which rewrites its history is noticed whenever this runs
-again; give all nodes, so that one which shows another history than the others is. With --max-age, it says when the head moves no more.
+		Use: "monitor", Short: "Monitor a cluster for forks and rewritten history",
+		Long: `Poll the nodes' read listeners, verify each new checkpoint against the trust file, and check that
+it extends the previous one. The latest checkpoint is saved in --dir, so rewritten history is
+detected across restarts. List every node to detect nodes that disagree. No credentials are
+needed.
 
-It needs no account: the spine is public. Two heads that contradict one another end it with exit code 12, and with a file that anybody
-can check: creto verify fork-….creto-proof --trust trust.txt. With --once, it looks once; then exit code 13 means that no head is
-signed as the trust file asks, and 6 that no node answers.`,
+Conflicting checkpoints end the command with exit code 12 and an evidence file for creto verify.
+With --once, exit code 13 means that no checkpoint satisfies the trust file, and 6 that no node
+responded.`,
 		Example: `  creto monitor --url https://node1:7402 --url https://node2:7402 --ca bundle.pem --trust trust.txt --dir seen
   creto monitor --once --max-age 30m --url https://node1:7402 --trust trust.txt --dir seen -o json`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	f := c.Flags()
-	f.StringArrayVar(&o.urls, "url", nil, "URL prefix of a node's read listener; may be repeated")
-	f.StringVar(&o.dir, "dir", "", "directory of what was seen, and of evidence")
-	f.DurationVar(&o.interval, "interval", 10*time.Second, "time between two looks")
-	f.DurationVar(&o.maxAge, "max-age", 0, "say when the newest head's cosignatures are older, or with --once refuse it; an idle cluster's are fresh every ten minutes")
-	f.BoolVar(&o.once, "once", false, "look once")
+	f.StringArrayVar(&o.urls, "url", nil, "base URL of a node's read listener (repeatable)")
+	f.StringVar(&o.dir, "dir", "", "directory for saved checkpoints and evidence")
+	f.DurationVar(&o.interval, "interval", 10*time.Second, "polling interval")
+	f.DurationVar(&o.maxAge, "max-age", 0, "warn (or fail, with --once) if the latest checkpoint is older than this; idle clusters refresh it every ten minutes")
+	f.BoolVar(&o.once, "once", false, "check once and exit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case len(o.urls) == 0:
-			return cmdenv.UsageError(errors.New("no --url"), "name the read listener of each node (listen.read in its node.yaml)")
+			return cmdenv.UsageError(errors.New("no --url"), "pass --url for each node's read listener (listen.read in node.yaml)")
 		case o.dir == "":
-			return cmdenv.UsageError(errors.New("no --dir"), "name a directory in which what was seen is kept")
+			return cmdenv.UsageError(errors.New("no --dir"), "pass --dir with a directory for saved checkpoints")
 		case env.Settings.Trust == "":
-			return cmdenv.UsageError(errors.New("no trust file"), "name it with --trust FILE; `creto ledger trust` fetches it")
+			return cmdenv.UsageError(errors.New("no trust file"), "pass --trust FILE; download the file with `creto ledger trust`")
 		case o.interval < time.Second || o.maxAge < 0:
-			return cmdenv.UsageError(errors.New("--interval is below a second, or --max-age negative"))
+			return cmdenv.UsageError(errors.New("--interval must be at least 1s and --max-age must not be negative"))
 		}
 		for _, u := range o.urls {
 			if p, err := url.Parse(u); err != nil || p.Host == "" || p.Scheme != "https" && p.Scheme != "http" {
@@ -96,7 +98,7 @@ signed as the trust file asks, and 6 that no node answers.`,
 		m, err := monitor.Open(monitor.Config{Trust: trust, Sources: o.urls, Dir: o.dir, HTTP: client, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
 		switch {
 		case errors.Is(err, monitor.ErrInUse):
-			return cmdenv.LocalError(err, "give each monitor a directory of its own")
+			return cmdenv.LocalError(err, "use a separate directory for each monitor")
 		case err != nil:
 			return cmdenv.LocalError(err)
 		}
@@ -144,7 +146,7 @@ func followSpine(ctx context.Context, env *cmdenv.Env, m *monitor.Monitor, inter
 		seen, err := m.Check(ctx)
 		if fork, ok := errors.AsType[*monitor.ForkError](err); ok {
 			return &cmdenv.Failure{Code: cmdenv.ExitConsistency, Err: fork,
-				Hints: []string{"anybody can check it: creto verify " + fork.File + " --trust FILE", "keep it, and stop relying on this cluster"}}
+				Hints: []string{"verify the evidence: creto verify " + fork.File + " --trust FILE", "keep the evidence and stop relying on this cluster"}}
 		}
 		if err != nil {
 			return cmdenv.LocalError(err)
@@ -160,7 +162,7 @@ func followSpine(ctx context.Context, env *cmdenv.Env, m *monitor.Monitor, inter
 			}
 			v.Nodes = append(v.Nodes, n)
 			if !once && problems[s.URL] != n.Problem && n.Problem != "" {
-				env.Infof("%s does not count: %s", s.URL, n.Problem)
+				env.Infof("%s rejected: %s", s.URL, n.Problem)
 			}
 			problems[s.URL] = n.Problem
 		}
@@ -169,7 +171,7 @@ func followSpine(ctx context.Context, env *cmdenv.Env, m *monitor.Monitor, inter
 		}
 		if age := time.Since(seen.Time); maxAge > 0 && !seen.Time.IsZero() && frozen != (age > maxAge) {
 			if frozen = !frozen; frozen {
-				env.Infof("the newest head, of size %d, is %s old, more than %s: the cluster has stopped, or withholds what is newer", seen.Size, age.Round(time.Second), maxAge)
+				env.Infof("the newest head, of size %d, is %s old, more than %s: the cluster has stopped or is withholding newer checkpoints", seen.Size, age.Round(time.Second), maxAge)
 			} else {
 				env.Infof("the newest head, of size %d, is fresh again", seen.Size)
 			}
@@ -197,7 +199,7 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 		if s.Err == nil {
 			if age := time.Since(seen.Time); maxAge > 0 && age > maxAge {
 				return &cmdenv.Failure{Code: cmdenv.ExitUntrusted, Err: fmt.Errorf("the newest head is %s old, more than %s", age.Round(time.Second), maxAge),
-					Hints: []string{"the cluster has stopped, or withholds what is newer; an idle cluster's head is never older than ten minutes"}}
+					Hints: []string{"the cluster has stopped or is withholding newer checkpoints; idle clusters refresh theirs every ten minutes"}}
 			}
 			return nil
 		}
@@ -207,8 +209,8 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 	}
 	for _, is := range []error{verify.ErrUnknownLog, verify.ErrNoQuorum, verify.ErrOutOfPeriod, verify.ErrLeftBranch, verify.ErrSignature} {
 		if errors.Is(first, is) {
-			return &cmdenv.Failure{Code: cmdenv.ExitUntrusted, Err: first, Hints: []string{"is the trust file still the newest? compare its twelve words"}}
+			return &cmdenv.Failure{Code: cmdenv.ExitUntrusted, Err: first, Hints: []string{"check that the trust file is current by confirming its fingerprint with the operator; after a restore, use the new trust file and an empty --dir"}}
 		}
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("no node shows a head that counts: %w", first)}
+	return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("no node returned a trusted checkpoint: %w", first)}
 }

@@ -29,13 +29,13 @@ type retentionClassView struct {
 
 // String is a class in a table.
 func (r retentionClassView) String() string {
-	kept := "kept for ever"
+	kept := "kept forever"
 	if r.Days > 0 {
 		kept = fmt.Sprintf("kept %s days", r.Days)
 	}
 	s := fmt.Sprintf("%s: %s (at least %s), %s leaves pruned", r.Class, kept, r.Floor, r.Pruned)
 	if r.Open > 0 {
-		s += fmt.Sprintf(", %d wait for something to be closed", r.Open)
+		s += fmt.Sprintf(", %d kept for open leases, requests or claims", r.Open)
 	}
 	return s
 }
@@ -66,20 +66,23 @@ type retentionView struct {
 
 func (r retentionView) QuietID() string { return r.WholeFrom.String() }
 
+// NewRetentionCmd returns the `creto retention` command.
 func NewRetentionCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("retention", "How long leaves are kept, and legal holds",
-		`A tenant's authority says how long leaves of a class are kept; what it does not name is kept for ever. The classes are usage (usage,
-leases), approvals (requests, votes, claims, reports) and activity (sandboxes, attestations, messages); identities, delegation, policies,
-limits and administration are permanent. No class is kept for less than the floors of the ledger, which an admin sets.
+	return cmdenv.Group("retention", "Manage retention periods and legal holds",
+		`The tenant's authority sets a retention period for each class of events: usage (usage and leases),
+approvals (requests, votes, claims and reports) and activity (sandboxes, attestations and
+messages). Admins set the minimum periods. A class without a period is kept forever, as are
+identities, delegations, policies, limits and administrative events.
 
-What is older goes by itself, as an act that stands in the log; hashes stay, so that everything else verifies as before. Nothing goes
-while a legal hold stands, and no leaf of a lease, request or claim that is still open.`,
+Expired leaves are pruned automatically, and the log records the pruning. Their hashes remain, so
+other proofs still verify. Leaves under a legal hold, or of an open lease, request or claim, are
+not pruned.`,
 		newRetentionShowCmd(env), newRetentionSetCmd(env), newRetentionTermsCmd(env), newRetentionHoldCmd(env), newRetentionReleaseCmd(env))
 }
 
 func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show", Short: "Show what the tenant keeps, what was pruned, and its holds", Args: cmdenv.NoArgs,
+		Use: "show", Short: "Show retention periods, pruning progress and legal holds", Args: cmdenv.NoArgs,
 		Example: "  creto retention show\n  creto retention show -o json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -121,7 +124,7 @@ func parseClasses(args []string) ([]ledger.ClassDays, error) {
 			return nil, cmdenv.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals and activity")
 		}
 		if slices.ContainsFunc(out, func(c ledger.ClassDays) bool { return c.Class == class }) {
-			return nil, cmdenv.UsageError(fmt.Errorf("class %s is there twice", class))
+			return nil, cmdenv.UsageError(fmt.Errorf("class %s is listed twice", class))
 		}
 		out = append(out, ledger.ClassDays{Class: class, Days: n})
 	}
@@ -132,14 +135,14 @@ func parseClasses(args []string) ([]ledger.ClassDays, error) {
 func newRetentionSetCmd(env *cmdenv.Env) *cobra.Command {
 	var forever bool
 	c := &cobra.Command{
-		Use: "set CLASS=DAYS...", Short: "Say how long leaves of each class are kept",
-		Long: `Say how long leaves of each class are kept, all classes at once: one that is not named is kept for ever, and with --forever all are.
-Signed by the tenant's authority (--as).`,
+		Use: "set CLASS=DAYS...", Short: "Set the tenant's retention periods",
+		Long: `Replace the retention periods of all classes. Omitted classes are kept forever; --forever keeps
+everything. Requires the tenant's authority key (--as).`,
 		Example: "  creto retention set usage=400 approvals=3650 --as acme/authority.key\n  creto retention set --forever",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if forever != (len(args) == 0) {
-				return cmdenv.UsageError(fmt.Errorf("name classes with their days, or --forever"), "such as usage=400")
+				return cmdenv.UsageError(fmt.Errorf("pass either CLASS=DAYS arguments or --forever"), "for example, usage=400")
 			}
 			classes, err := parseClasses(args)
 			if err != nil {
@@ -157,16 +160,17 @@ Signed by the tenant's authority (--as).`,
 func newRetentionTermsCmd(env *cmdenv.Env) *cobra.Command {
 	var log, backup uint64
 	c := &cobra.Command{
-		Use: "terms [CLASS=DAYS...]", Short: "Set the floors of all tenants, and how long Raft logs and backups are kept",
-		Long: `Set the least days that any tenant keeps leaves of a class (default: usage 90, approvals 365, activity 90), and after how many days
-no Raft log and no backup holds anything any more that was erased: from these follows the date by which an erasure is complete. They
-are a promise of whoever runs the cluster: set them to what is done. Nodes keep nothing in their Raft logs for longer. Signed by an
-admin (--as, CRETO_ADMIN).`,
+		Use: "terms [CLASS=DAYS...]", Short: "Set cluster-wide retention minimums and backup lifetimes",
+		Long: `Set the minimum retention in days for all tenants (defaults: usage 90, approvals 365, activity
+90), and how long Raft logs and backups are kept. The last two determine when an erasure is
+complete. Nodes enforce --log-days; the operator must delete backups within --backup-days.
+
+Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto retention terms usage=180 --log-days 7 --backup-days 35 --as admin/admin.key",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if log == 0 || backup == 0 {
-				return cmdenv.UsageError(fmt.Errorf("--log-days and --backup-days are needed"), "such as --log-days 7 --backup-days 35")
+				return cmdenv.UsageError(fmt.Errorf("--log-days and --backup-days are required"), "for example, --log-days 7 --backup-days 35")
 			}
 			floors, err := parseClasses(args)
 			if err != nil {
@@ -177,8 +181,8 @@ admin (--as, CRETO_ADMIN).`,
 			})
 		},
 	}
-	c.Flags().Uint64Var(&log, "log-days", 0, "days after which nodes drop a full file of the Raft log")
-	c.Flags().Uint64Var(&backup, "backup-days", 0, "no backup is kept with its keyring for longer")
+	c.Flags().Uint64Var(&log, "log-days", 0, "days after which nodes delete a full Raft log segment")
+	c.Flags().Uint64Var(&backup, "backup-days", 0, "maximum days that a backup is kept with its keyring")
 	return c
 }
 
@@ -192,15 +196,16 @@ func (h heldView) QuietID() string { return h.Hold }
 func newRetentionHoldCmd(env *cmdenv.Env) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
-		Use: "hold", Short: "Place a legal hold: nothing of the tenant is pruned or erased",
-		Long: `Place a legal hold on the tenant: until it is released, nothing of the tenant is pruned or erased. Signed by the tenant's authority
-(--as), or by an admin, whose hold the authority cannot release; --tenant then names the tenant. The reason stands in the log for
-ever: a reference, never a person.`,
+		Use: "hold", Short: "Place a legal hold on a tenant",
+		Long: `Block all pruning and erasure for the tenant until the hold is released. Requires the tenant's
+authority key (--as), or an admin key and --tenant. The authority cannot release an admin's hold.
+
+The reason is recorded permanently. Use a case reference, not personal data.`,
 		Example: "  creto retention hold --reason 'case 17' --as acme/authority.key\n  creto retention hold --tenant TENANT --reason 'order 4' --as admin/admin.key",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if reason == "" {
-				return cmdenv.UsageError(fmt.Errorf("--reason is needed"), "such as --reason 'case 17'")
+				return cmdenv.UsageError(fmt.Errorf("--reason is required"), "for example, --reason 'case 17'")
 			}
 			id, err := cmdenv.NewID()
 			if err != nil {
@@ -223,7 +228,7 @@ ever: a reference, never a person.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why, in up to 64 characters; it stands in the log for ever")
+	c.Flags().StringVar(&reason, "reason", "", "reason, up to 64 characters; recorded permanently")
 	return c
 }
 
@@ -243,7 +248,7 @@ func holdTenant(env *cmdenv.Env, w *cmdenv.Actor, b *ledger.HoldBody) error {
 func newRetentionReleaseCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "release HOLD", Short: "Release a legal hold",
-		Long:    "Release a legal hold. Signed by whoever placed it: the tenant's authority (--as), or an admin.",
+		Long:    "Release a legal hold. Sign (--as) as the party that placed it: the tenant's authority or an admin.",
 		Example: "  creto retention release HOLD --as acme/authority.key",
 		Args:    cmdenv.ExactArgs("HOLD"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -303,11 +308,14 @@ func erasureOf(e *cretov1.Erasure) erasureView {
 	return v
 }
 
+// NewEraseCmd returns the `creto erase` command.
 func NewEraseCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("erase", "Erase what stands beside the log",
-		`Personal and bulky data stand beside the log, under keys of their own; leaves have only salted digests of them. Erasing deletes data and
-keys, in every node's files too; leaves and proofs stay whole. Every erasure says by when no Raft log and no backup holds it any more
-(creto retention terms). A legal hold refuses it.`,
+	return cmdenv.Group("erase", "Erase personal data",
+		`Personal and large data is stored outside the log in encrypted addenda. Leaves contain only salted
+digests. Erasure deletes the data and its keys from every node; leaves and proofs remain valid.
+
+Each erasure reports when the data will also be gone from Raft logs and backups (see creto
+retention terms). A legal hold blocks erasure.`,
 		newEraseLeafCmd(env), newEraseSubjectCmd(env), newEraseTenantCmd(env), newEraseStatusCmd(env))
 }
 
@@ -332,7 +340,7 @@ func erase(ctx context.Context, env *cmdenv.Env, kind string, body interface{ En
 		}
 		var d ledger.ErasureDetail
 		if err := canon.Unmarshal(r.Detail, &d); err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("invalid response: %w", err)
 		}
 		return env.PrintObject(erasingView{cmdenv.Count(r.Index), cmdenv.InstantNs(d.CompleteBy)})
 	})
@@ -340,14 +348,20 @@ func erase(ctx context.Context, env *cmdenv.Env, kind string, body interface{ En
 
 func newEraseSubjectCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "subject ID", Short: "Erase what stands beside all events about one human, agent, account or customer",
-		Long: `Erase the addenda of every event so far that is about a subject: that it signed, that were signed under a chain that begins with it, that
-were charged to it, or that registered it. What others have written about it beside events of their own is not found this way: erase it leaf by
-leaf. Signed by the tenant's authority (--as); it goes through the log step by step (creto erase status).`,
-		Example: "  creto erase subject HUMAN --as acme/authority.key",
-		Args:    cmdenv.ExactArgs("ID"),
+		Use: "subject SUBJECT", Short: "Erase the personal data of a human, agent, account or customer",
+		Long: `Erase the addenda of all existing events that the subject signed, that were signed under a
+delegation chain starting at it, that were charged to it, or that registered it. Mentions in other
+events are not found; erase those leaves individually.
+
+The subject is a name or an ID. If a name is ambiguous, write identity:NAME, account:NAME or
+customer:NAME.
+
+Requires the tenant's authority key (--as). Erasure runs in the background; see creto erase
+status.`,
+		Example: "  creto erase subject ada --as acme/authority.key\n  creto erase subject account:research --as acme/authority.key",
+		Args:    cmdenv.ExactArgs("SUBJECT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("subject", args[0])
+			id, err := env.ResolveSubject(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -359,9 +373,9 @@ leaf. Signed by the tenant's authority (--as); it goes through the log step by s
 func newEraseTenantCmd(env *cmdenv.Env) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "tenant TENANT", Short: "Destroy the keys of everything beside a tenant's log, and close the tenant",
-		Long: `Destroy the keys of all addenda of the tenant and close it: no event of it is taken any more, and nothing undoes it. Its log and all proofs
-stay. Signed by the tenant's authority (--as).`,
+		Use: "tenant TENANT", Short: "Erase all of a tenant's personal data and close the tenant",
+		Long: `Destroy the keys of all the tenant's addenda and close the tenant to new events. This cannot be
+undone. The log and its proofs remain. Requires the tenant's authority key (--as).`,
 		Example: "  creto erase tenant TENANT --yes --as acme/authority.key",
 		Args:    cmdenv.ExactArgs("TENANT"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -370,21 +384,21 @@ stay. Signed by the tenant's authority (--as).`,
 				return err
 			}
 			if !yes {
-				return cmdenv.UsageError(fmt.Errorf("this cannot be undone: the tenant is closed and all its personal data are lost"), "say --yes if that is meant")
+				return cmdenv.UsageError(fmt.Errorf("this cannot be undone: it closes the tenant and erases all of its personal data"), "pass --yes to confirm")
 			}
 			return erase(c.Context(), env, ledger.KindEraseTenant, &ledger.EraseTenantBody{Tenant: id})
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "close the tenant for good")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm closing the tenant permanently")
 	return c
 }
 
 func newEraseStatusCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "status [INDEX]", Short: "Show how far erasures are, on the node that answers",
-		Long: `Show how far the erasures of subjects and of the tenant are, or one erasure: by the leaf of the act, or by a leaf whose addenda were
-erased. The files and the Raft log are those of the node that answers; --addr asks another one. One that a legal hold keeps back is held, and
-the day by which it was to be complete stays.`,
+		Use: "status [INDEX]", Short: "Show erasure progress on a node",
+		Long: `Show the progress of subject and tenant erasures. To show one erasure, pass the index of the
+erasure event or of an erased leaf. Progress is per node; select one with --addr. A legal hold
+pauses an erasure but does not change its due date.`,
 		Example: "  creto erase status\n  creto erase status 17 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
