@@ -4,11 +4,11 @@
   const text = id => $(id).textContent;
   const most = 1 << 30; // bytes of one file: it is held whole
   const meanings = {
-    "damaged": "the file is damaged: it is not what was written",
-    "malformed": "this is no file of a kind or version that this page knows",
-    "trust-out-of-date": "the trust file does not vouch for it: it is out of date or of another cluster, too few of its keys have signed, or the ledger was restored from an earlier head",
-    "tampering": "an intact file whose proof does not hold: this is evidence of tampering",
-    "not-what-was-asked": "a good proof, but of something else than was asked for",
+    "damaged": "the file is damaged: it changed after it was written",
+    "malformed": "the file's format or version is not supported",
+    "trust-out-of-date": "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head",
+    "tampering": "the file is intact but its proof is invalid, which is evidence of tampering",
+    "not-what-was-asked": "the file does not prove what was requested",
   };
   let trust = null, words = "", version = "", dropped = [], number = 0, running = Promise.resolve();
   const waiting = new Map();
@@ -83,8 +83,8 @@
     version = result.version;
     words = result.fingerprint || "";
     $("words").replaceChildren(...(result.error ?
-      [el("p", {class: "bad v"}, file.name + " is no trust file: " + result.error)] :
-      [el("p", {}, "Compare these twelve words with those that the operator or an auditor gave you over another channel. Everything rests on them:"),
+      [el("p", {class: "bad v"}, file.name + " is not a trust file: " + result.error)] :
+      [el("p", {}, "Confirm this fingerprint with the operator or an auditor over a separate channel. All results depend on it:"),
         el("strong", {}, words), el("p", {class: "k"}, "ledger " + result.ledger_id + ", " + result.keys + " keys, " + file.name)]));
     await check();
   };
@@ -117,22 +117,22 @@
   const show = out => {
     const bad = out.filter(o => !o.report.ok);
     const all = out.length === 1;
-    const line = bad.length ? (all ? "FAILED, the file does not hold" : `FAILED, ${bad.length} of ${out.length} files do not hold`) :
-      (all ? "PASS, the file holds" : `PASS, all ${out.length} files hold`);
+    const line = bad.length ? (all ? "FAILED, the file did not verify" : `FAILED, ${bad.length} of ${out.length} files did not verify`) :
+      (all ? "PASS, the file is valid" : `PASS, all ${out.length} files are valid`);
     verdict(bad.length ? "bad" : "ok", line, bad.length ? bad.map(({f, report: {failure: x}}) => el("p", {}, el("b", {}, f.name), `, step ${x.step}: ${x.detail}. `,
       el("b", {}, "This means:"), ` ${meanings[x.class] || x.class}. `, el("b", {}, "Next:"), ` ${x.hint || "choose another file"}.`)) :
-      [el("p", {}, "Under the trust file whose twelve words are: " + words)]);
+      [el("p", {}, "Trust file fingerprint: " + words)]);
     $("results").replaceChildren(...out.map(({f, report: r, sha256}) => el("article", {},
       el("h2", {}, f.name),
       el("p", {class: "v " + (r.ok ? "ok" : "bad")}, `${r.ok ? "PASS" : "FAIL"} (${r.kind} file)`),
       el("p", {}, `${f.size} bytes, SHA-256 `, el("code", {}, sha256 || "unknown")),
       ...list("Proved", r.statement),
       ...(r.ok && r.as_of ? [el("p", {}, "As of " + r.as_of + "." + (r.test ? " This is a test ledger, whose clock can be moved." : ""))] : []),
-      ...(r.period ? list("Adds up to", Object.entries(r.period.totals).map(([m, n]) => `${n} ${m}`).concat(`${r.period.leaves} leaves from ${r.period.from} until before ${r.period.to}`)) : []),
+      ...(r.period ? list("Totals", Object.entries(r.period.totals).map(([m, n]) => `${n} ${m}`).concat(`${r.period.leaves} leaves from ${r.period.from} to ${r.period.to} (exclusive)`)) : []),
       el("h3", {}, "Steps"),
       table(["Result", "Step", "What was checked"], r.steps.map(s => el("tr", {},
         el("td", {class: s.skipped ? "" : s.ok ? "ok" : "bad v"}, s.skipped ? "skipped" : s.ok ? "ok" : "FAIL"), el("td", {}, s.name), el("td", {}, s.detail)))),
-      ...(r.keys.length ? [el("h3", {}, "Under whose keys"), table(["Role", "Name", "Key", "Signed"], r.keys.map(k => el("tr", {},
+      ...(r.keys.length ? [el("h3", {}, "Signing keys"), table(["Role", "Name", "Key", "Signed"], r.keys.map(k => el("tr", {},
         el("td", {}, k.role), el("td", {class: "k"}, k.name), el("td", {class: "k"}, k.id), el("td", {}, k.time || ""))), true)] : []),
       ...list("Not proved", r.not_proved))));
     $("results").append(el("p", {class: "foot"}, `Checked at ${new Date().toISOString()} by this computer's clock, with the verifier of version ${version}, offline.`));
@@ -149,7 +149,7 @@
       dropped.push(f);
     }
     $("busy").hidden = true;
-    if (!trust) verdict("", "A trust file is needed", [el("p", {}, "Without one there is nobody to believe: choose it first.")]);
+    if (!trust) verdict("", "A trust file is needed", [el("p", {}, "Choose a trust file to start verification.")]);
     await check();
   };
   // One after the other, so that what is shown belongs to what was dropped last.

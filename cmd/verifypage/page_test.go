@@ -226,10 +226,10 @@ func TestPage(t *testing.T) {
 		return line
 	}
 	c.choose("trust", write("none.txt", []byte("x\n")))
-	c.until("document.getElementById('words').innerText.includes('is no trust file')")
+	c.until("document.getElementById('words').innerText.includes('is not a trust file')")
 	c.choose("trust", write("trust.txt", []byte(trust)))
 	c.until("document.getElementById('words').innerText.includes('mother interest camera')")
-	if got := check(named["receipt"], named["complete from the first leaf"], hostile); !strings.HasPrefix(got, "PASS, all 3 files hold\n") || !strings.Contains(got, "mother interest") {
+	if got := check(named["receipt"], named["complete from the first leaf"], hostile); !strings.HasPrefix(got, "PASS, all 3 files are valid\n") || !strings.Contains(got, "mother interest") {
 		t.Errorf("three good files: got %q", got)
 	}
 	if got, _ := c.eval("document.getElementById('results').innerText").(string); !strings.Contains(got, `<img src=x onerror=alert(1)>\u202e`) || !strings.Contains(got, "3600 input_tokens") || !strings.Contains(got, "verifier of version ") {
@@ -240,7 +240,7 @@ func TestPage(t *testing.T) {
 	}
 	c.shot("page-pass")
 	got := check(named["path too short"], named["receipt"])
-	for _, want := range []string{"FAILED, 1 of 2 files do not hold\n", "path too short", "step tenant tree", "evidence of tampering", "Next: the file is intact"} {
+	for _, want := range []string{"FAILED, 1 of 2 files did not verify\n", "path too short", "step tenant tree", "evidence of tampering", "Next: keep the file"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("one bad file: got %q, want %q in it", got, want)
 		}
@@ -256,7 +256,7 @@ func TestPage(t *testing.T) {
 		}
 	}
 	c.shot("page-fail-narrow")
-	if got := check(named["fork: two roots at one size"]); !strings.HasPrefix(got, "FAILED, the file does not hold\n") || !strings.Contains(got, "two histories of") {
+	if got := check(named["fork: two roots at one size"]); !strings.HasPrefix(got, "FAILED, the file did not verify\n") || !strings.Contains(got, "two histories of") {
 		t.Errorf("fork evidence: got %q", got)
 	}
 	// Audit files beside an export count for it, where the trust file demands them.

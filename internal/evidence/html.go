@@ -31,13 +31,13 @@ func verdictText(r *Report) string {
 	}
 	switch {
 	case r.Verdict == OwnKeys:
-		return "OWN KEYS, it holds by keys that came with it"
+		return "OWN KEYS, verified only with keys that came with the files"
 	case failed == 0 && len(r.Files) == 1:
-		return "PASS, the file holds"
+		return "PASS, the file is valid"
 	case failed == 0:
-		return fmt.Sprintf("PASS, all %d files hold", len(r.Files))
+		return fmt.Sprintf("PASS, all %d files are valid", len(r.Files))
 	case len(r.Files) == 1:
-		return "FAILED, the file does not hold"
+		return "FAILED, the file did not verify"
 	}
-	return fmt.Sprintf("FAILED, %d of %d files do not hold", failed, len(r.Files))
+	return fmt.Sprintf("FAILED, %d of %d files did not verify", failed, len(r.Files))
 }

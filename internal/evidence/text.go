@@ -39,7 +39,7 @@ func (v Verified) Text() string {
 	if r.OK {
 		section("proved:", r.Statement)
 		if p := r.Period; p != nil {
-			section("adds up to:", periodLines(p))
+			section("totals:", periodLines(p))
 		}
 		as := r.AsOf
 		if r.Test {
@@ -56,7 +56,7 @@ func (v Verified) Text() string {
 			}
 			keys = append(keys, line)
 		}
-		section("under the keys:", append(keys, "trust file: "+v.Fingerprint))
+		section("signing keys:", append(keys, "trust file: "+v.Fingerprint))
 		section("not proved:", r.NotProved)
 		return b.String()
 	}
@@ -79,7 +79,7 @@ func periodLines(p *verify.Period) []string {
 		out = append(out, fmt.Sprintf("total    %s %s", p.Totals[meter], meter))
 	}
 	if p.Partial {
-		out = append(out, "more meters or kinds than are listed here")
+		out = append(out, "some meters or kinds are omitted")
 	}
 	return out
 }
@@ -96,15 +96,15 @@ func joinCounts(m map[string]uint64) string {
 func classText(c verify.FailureClass) string {
 	switch c {
 	case verify.ClassDamaged:
-		return "the file is damaged: it is not what was written"
+		return "the file is damaged: it changed after it was written"
 	case verify.ClassMalformed:
-		return "this is no file of a kind or version that this program knows"
+		return "the file's format or version is not supported"
 	case verify.ClassTrust:
-		return "the trust file does not vouch for it: it is out of date or of another cluster, too few of its keys have signed, or the ledger was restored from an earlier head"
+		return "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head"
 	case verify.ClassTampering:
-		return "an intact file whose proof does not hold: this is evidence of tampering"
+		return "the file is intact but its proof is invalid, which is evidence of tampering"
 	case verify.ClassMismatch:
-		return "a good proof, but of something else than was asked for"
+		return "the file does not prove what was requested"
 	}
 	return string(c)
 }

@@ -26,7 +26,7 @@ func VerifyAny(file io.Reader, t *Trust, o Options) (*Report, error) {
 		return unreadable(t, o, fmt.Errorf("read file: %w", err))
 	}
 	if len(b) > MaxProofFile+MaxNoteSize {
-		return unreadable(t, o, errors.New("the file is longer than any proof"))
+		return unreadable(t, o, errors.New("unrecognized file format: larger than any proof file"))
 	}
 	switch {
 	case bytes.HasPrefix(b, []byte(containerHead)):
@@ -47,7 +47,7 @@ func VerifyAny(file io.Reader, t *Trust, o Options) (*Report, error) {
 	case bytes.Contains(b, []byte("\n\n"+sigPrefix)):
 		return VerifyCheckpoint(b, t, o)
 	}
-	return unreadable(t, o, errors.New("the file begins like no file of this project"))
+	return unreadable(t, o, errors.New("unrecognized file format"))
 }
 
 func unreadable(t *Trust, o Options, err error) (*Report, error) {
@@ -75,8 +75,8 @@ func VerifyCheckpoint(note []byte, t *Trust, o Options) (*Report, error) {
 		return r.failed(err)
 	}
 	r.proves("vouched for %s: %s had %s and root %x", r.vouched(), e.Checkpoint.Origin, counted(e.Checkpoint.Size, "leaf", "leaves"), e.Checkpoint.Root)
-	r.doesNotProve("anything about a single entry: an event proof does that",
-		"that an earlier checkpoint you hold is a prefix of this one: that takes a consistency proof")
+	r.doesNotProve("anything about an individual entry (use an event proof)",
+		"that this checkpoint extends an earlier one (use a consistency proof)")
 	return r.finish(), nil
 }
 
@@ -92,7 +92,7 @@ func VerifyTLogProof(text []byte, t *Trust, o Options) (*Report, error) {
 		return fail(ClassMalformed, ExitMalformed, err)
 	}
 	if o.Leaf == nil {
-		return fail(ClassMismatch, ExitMalformed, errors.New("a tlog-proof does not hold its entry: give the entry's bytes beside it"))
+		return fail(ClassMismatch, ExitMalformed, errors.New("a tlog-proof does not contain its entry; supply the entry separately"))
 	}
 	n, err := ParseNote(p.Checkpoint)
 	if err != nil {
@@ -115,15 +115,15 @@ func VerifyTLogProof(text []byte, t *Trust, o Options) (*Report, error) {
 	}
 	r.proves("included: the entry is leaf %d of %s, vouched for %s", p.Index, e.Checkpoint.Origin, r.vouched())
 	if p.Extra != nil {
-		r.doesNotProve("the extra data of the proof: nothing authenticates it")
+		r.doesNotProve("the extra data in the proof, which is not authenticated")
 	}
 	r.doesNotProve("who signed what the entry reports")
 	return r.finish(), nil
 }
 
 var (
-	errNoPeriod = errors.New("the file is not about a period: that takes a completeness file")
-	errNoLeaf   = errors.New("the file is not about one leaf: that takes an event proof")
+	errNoPeriod = errors.New("the file does not cover a period; use a completeness file")
+	errNoLeaf   = errors.New("the file does not cover a single leaf; use an event proof")
 )
 
 // ofNote says why a checkpoint of the log origin, with the proof of one of its leaves unless index is nil, is not what was asked for.

@@ -121,7 +121,7 @@ func TestEventProofWithRegistration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(strings.Join(r.NotProved, "\n"), "whose key it is") {
+	if strings.Contains(strings.Join(r.NotProved, "\n"), "who owns the key") {
 		t.Errorf("got %q, want the key's owner proved", r.NotProved)
 	}
 	self := f.proof(t, f.one, 10) // an authority's own registration proves itself

@@ -16,7 +16,7 @@ func (r *run) checkAudits(first, last uint64, cp Checkpoint) error {
 		return nil
 	}
 	if len(r.opt.Audits) > MaxAudits {
-		return r.fail(StepAudit, ClassMismatch, ExitMalformed, fmt.Errorf("%d audit statements are more than %d", len(r.opt.Audits), MaxAudits))
+		return r.fail(StepAudit, ClassMismatch, ExitMalformed, fmt.Errorf("too many audit statements: %d, maximum %d", len(r.opt.Audits), MaxAudits))
 	}
 	var nodes, short []string
 	seen := make(map[nhi.ID]bool)
@@ -44,7 +44,7 @@ func (r *run) checkAudits(first, last uint64, cp Checkpoint) error {
 			r.rep.Keys = append(r.rep.Keys, sub.rep.Keys...)
 		}
 	}
-	said := fmt.Sprintf("the signatures of epochs %d to %d are audited by %d of the %d nodes that the trust file demands", first+1, last, len(nodes), r.trust.Audited)
+	said := fmt.Sprintf("the signatures of epochs %d to %d are audited by %d of the %d nodes that the trust file requires", first+1, last, len(nodes), r.trust.Audited)
 	if len(short) > 0 {
 		said += ": " + strings.Join(short, "; ")
 	}
@@ -53,7 +53,7 @@ func (r *run) checkAudits(first, last uint64, cp Checkpoint) error {
 	}
 	r.ok(StepAudit, "%s", said)
 	if len(nodes) > 0 {
-		r.proves("audited: the signature of every signed leaf in this file was verified again, by the word of node %s", strings.Join(nodes, ", "))
+		r.proves("audited: the signature of every signed leaf in this file was verified again, according to node %s", strings.Join(nodes, ", "))
 	}
 	return nil
 }

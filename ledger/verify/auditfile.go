@@ -53,7 +53,7 @@ func (s *AuditStatement) check() error {
 	case s.From == 0 || s.To < s.From || s.To > MaxTreeSize || s.Leaves > MaxTreeSize:
 		return fmt.Errorf("audit statement of epochs %d to %d", s.From, s.To)
 	case len(s.Bad) > MaxAuditBad || s.Void > s.Leaves || uint64(len(s.Bad)) > s.Leaves:
-		return errors.New("audit statement counts more than there is")
+		return errors.New("audit statement has inconsistent counts")
 	}
 	return nil
 }
@@ -107,10 +107,10 @@ func (r *run) audit(file []byte) error {
 	if err != nil {
 		return err
 	}
-	r.proves("audited: node %s says that it has verified the signatures of all %s that epochs %d to %d sealed, under spine root %x",
+	r.proves("audited: node %s states that it verified the signatures of all %s in epochs %d to %d, under spine root %x",
 		s.Node, counted(s.Leaves, "signed leaf", "signed leaves"), s.From, s.To, s.Root)
 	r.doesNotProve(
-		"anything that the node did not do: it is one node's word, and a verifier of exports needs nobody's",
+		"that the node really performed the audit: this is a single node's statement",
 		fmt.Sprintf("anything before epoch %d or after epoch %d", s.From, s.To),
 		"that the head of the last epoch was published: compare its root with a checkpoint",
 	)
@@ -135,13 +135,13 @@ func (r *run) readAudit(file []byte) (*AuditFile, *AuditStatement, error) {
 	if r.damaged {
 		return nil, nil, r.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	r.ok(StepIntegrity, "the file is as it was written")
+	r.ok(StepIntegrity, "the checksum matches")
 	r.rep.AsOf, r.rep.Epoch = formatTime(s.Time), s.To
 	if err := r.checkAge(s.Time); err != nil {
 		return nil, nil, err
 	}
 	if len(s.Bad) > 0 {
-		return nil, nil, r.fail(StepSignature, ClassTampering, ExitSignature, fmt.Errorf("node %s found %s whose signature does not hold and that nothing voids, first leaf %d of %s",
+		return nil, nil, r.fail(StepSignature, ClassTampering, ExitSignature, fmt.Errorf("node %s found %s with an invalid signature and not voided, first leaf %d of %s",
 			s.Node, counted(uint64(len(s.Bad)), "leaf", "leaves"), s.Bad[0].Index, logOf(s.Bad[0].Tenant)))
 	}
 	r.ok(StepSignature, "%s, of which %d are void", counted(s.Leaves, "signed leaf", "signed leaves"), s.Void)

@@ -68,7 +68,7 @@ func parseLink(body []byte) (*linkParts, error) {
 		return nil, err
 	}
 	if !l.complete {
-		return nil, errors.New("a link without depth")
+		return nil, errors.New("a link has no depth")
 	}
 	return l, nil
 }
@@ -89,7 +89,7 @@ func (r *run) checkChain(p *parsedEvent) error {
 		if p.leaf.Link.IsZero() {
 			r.skip(StepChain, "the agent acts for itself")
 		} else {
-			r.skip(StepChain, "the links are not in the file; the chain's id %s… stands in the leaf", p.leaf.Link.String()[:16])
+			r.skip(StepChain, "the delegation links are not in the file; the leaf records chain ID %s…", p.leaf.Link.String()[:16])
 		}
 		return nil
 	}
@@ -102,17 +102,17 @@ func (r *run) checkChain(p *parsedEvent) error {
 		}
 		switch {
 		case linkID(body) != want:
-			return bad(fmt.Errorf("link %d is not the one that is named", i))
+			return bad(fmt.Errorf("link %d does not match the referenced ID", i))
 		case l.ledger != p.LedgerID || l.tenant != p.Tenant:
-			return bad(fmt.Errorf("link %d is of another ledger or tenant", i))
+			return bad(fmt.Errorf("link %d belongs to another ledger or tenant", i))
 		case l.subject != subject && i == 0 && p.leaf.Outcome.Code != OutcomeAccepted:
 			// An agent may name any link; doing so with another's is refused, on the record.
-			r.skip(StepChain, "the leaf names a link that was given to %s, not to its agent; its outcome is %q", l.subject, p.leaf.Outcome.Code)
+			r.skip(StepChain, "the leaf names a link issued to %s, not to its agent; its outcome is %q", l.subject, p.leaf.Outcome.Code)
 			return nil
 		case l.subject != subject:
-			return bad(fmt.Errorf("link %d was given to somebody else", i))
+			return bad(fmt.Errorf("link %d was issued to a different identity", i))
 		case l.depth != uint64(len(p.Links)-1-i) || l.parent.IsZero() != (l.depth == 0):
-			return bad(fmt.Errorf("link %d has another depth than its place in the chain", i))
+			return bad(fmt.Errorf("the depth of link %d does not match its position in the chain", i))
 		}
 		want, subject = l.parent, l.issuer
 		chain = append([]string{subject.String()}, chain...)

@@ -285,7 +285,7 @@ func (c *completeness) readHeader() error {
 	case h.A > h.B || h.B > MaxTreeSize:
 		return fmt.Errorf("no leaves [%d, %d)", h.A, h.B)
 	case (h.A == 0) != (h.Start == nil):
-		return errors.New("a start head comes with a first leaf other than 0")
+		return errors.New("a start head is required if and only if the first leaf is not 0")
 	}
 	if h.Start != nil {
 		if c.start, err = parseHead(h.Start); err != nil {
@@ -330,7 +330,7 @@ func (c *completeness) checkHeads() error {
 	case x.From != nil && !x.From.Equal(time.Unix(0, h.From)), x.To != nil && !x.To.Equal(time.Unix(0, h.To)): // UnixNano of far times is that of near ones
 		return c.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the file is about %s to %s", formatTime(h.From), formatTime(h.To)))
 	}
-	c.ok(StepAsked, "%s, from %s until before %s", logOf(h.Tenant), formatTime(h.From), formatTime(h.To))
+	c.ok(StepAsked, "%s, from %s to %s (exclusive)", logOf(h.Tenant), formatTime(h.From), formatTime(h.To))
 	if c.start != nil {
 		if err := c.checkOneHead(c.start, h.A); err != nil {
 			return err
@@ -361,7 +361,7 @@ func (c *completeness) checkHeads() error {
 func (c *completeness) checkOneHead(p *headParts, size uint64) error {
 	h := &c.head
 	if p.head.Size != size || p.head.Slot != h.Slot || p.head.Cell != h.Cell {
-		return c.fail(StepHeadsTree, ClassTampering, ExitInclusion, fmt.Errorf("the head of epoch %d is of another log or size than the file says", p.spine.leaf.Epoch))
+		return c.fail(StepHeadsTree, ClassTampering, ExitInclusion, fmt.Errorf("the head of epoch %d does not match the log or size in the file header", p.spine.leaf.Epoch))
 	}
 	if err := c.checkHead(p.head, p.proof.Head, p.proof.HeadPath, p.spine, h.Tenant); err != nil {
 		return err
@@ -378,7 +378,7 @@ func (c *completeness) checkEpochs() error {
 		return c.fail(StepEpochs, ClassTampering, ExitConsistency, fmt.Errorf(format, args...))
 	}
 	if end.leaf.Time < h.To {
-		return bad("the end epoch %d is of %s, before the period ends", end.leaf.Epoch, formatTime(end.leaf.Time))
+		return bad("the end epoch %d is dated %s, before the period ends", end.leaf.Epoch, formatTime(end.leaf.Time))
 	}
 	if c.start == nil {
 		c.ok(StepEpochs, "from the log's first leaf through epoch %d (%s)", end.leaf.Epoch, formatTime(end.leaf.Time))
@@ -387,9 +387,9 @@ func (c *completeness) checkEpochs() error {
 	start := c.start.spine
 	switch {
 	case start.leaf.Time > h.From:
-		return bad("the start epoch %d is of %s, after the period begins", start.leaf.Epoch, formatTime(start.leaf.Time))
+		return bad("the start epoch %d is dated %s, after the period begins", start.leaf.Epoch, formatTime(start.leaf.Time))
 	case start.leaf.Epoch > end.leaf.Epoch || start.proof.Index > end.proof.Index || start.leaf.Time > end.leaf.Time:
-		return bad("the start epoch %d lies after the end epoch %d", start.leaf.Epoch, end.leaf.Epoch)
+		return bad("the start epoch %d is after the end epoch %d", start.leaf.Epoch, end.leaf.Epoch)
 	}
 	c.ok(StepEpochs, "from epoch %d (%s) through epoch %d (%s)", start.leaf.Epoch, formatTime(start.leaf.Time), end.leaf.Epoch, formatTime(end.leaf.Time))
 	return nil
@@ -407,7 +407,7 @@ func (c *completeness) resumeTree() error {
 		return c.fail(StepLeaves, ClassTampering, ExitConsistency, err)
 	}
 	if c.start != nil && root != c.start.head.Root {
-		return c.fail(StepLeaves, ClassTampering, ExitConsistency, errors.New("the compact range does not give the root of the start head"))
+		return c.fail(StepLeaves, ClassTampering, ExitConsistency, errors.New("the compact range does not match the root of the start head"))
 	}
 	c.tree = tree
 	if h.Slot == systemSlot && h.A == 0 {
@@ -422,7 +422,7 @@ func (c *completeness) checkKeys() error {
 	case c.keys == nil:
 		return nil
 	case errors.Is(c.keyErr, errNoPayload):
-		c.skip(StepKeys, "the file has no events, which say whose keys are in force")
+		c.skip(StepKeys, "the file has no event payloads, which are needed to check the keys")
 		return nil
 	case c.keyErr != nil:
 		return c.fail(StepKeys, ClassMalformed, ExitMalformed, c.keyErr)
@@ -431,7 +431,7 @@ func (c *completeness) checkKeys() error {
 		return c.fail(StepKeys, ClassTrust, ExitUntrusted, fmt.Errorf("as of epoch %d: %w", c.end.spine.leaf.Epoch, err))
 	}
 	c.ok(StepKeys, "the trust file's log and node keys are those of the genesis and of the %d voters after it", len(c.keys.Nodes))
-	c.proves("keys: from the genesis, whose hash is the ledger id, to epoch %d the log names the keys that the trust file takes", c.end.spine.leaf.Epoch)
+	c.proves("keys: the trust file matches the keys in the log from the genesis (whose hash is the ledger ID) to epoch %d", c.end.spine.leaf.Epoch)
 	return nil
 }
 
@@ -448,7 +448,7 @@ func (c *completeness) readLeaves() error {
 		switch {
 		case typ == framePayload && pending:
 			if nhi.PayloadDigest(b) != leaf.Payload {
-				return c.fail(StepPayload, ClassTampering, ExitSignature, fmt.Errorf("the event of leaf %d is not the one whose digest stands in it", leaf.Index))
+				return c.fail(StepPayload, ClassTampering, ExitSignature, fmt.Errorf("the event of leaf %d does not match the digest in the leaf", leaf.Index))
 			}
 			c.tally.payloads++
 			if err := c.visit(leaf, raw, b); err != nil {
@@ -489,13 +489,13 @@ func (c *completeness) addLeaf(leaf *Leaf, raw []byte) error {
 	}
 	switch {
 	case leaf.Index != index:
-		return bad(fmt.Errorf("it says that it is leaf %d", leaf.Index))
+		return bad(fmt.Errorf("it has index %d", leaf.Index))
 	case leaf.Slot != c.head.Slot || leaf.Cell != c.head.Cell:
-		return bad(errors.New("it is of another log"))
+		return bad(errors.New("it belongs to another log"))
 	case leaf.Time <= c.last && index > c.head.A, c.start != nil && leaf.Time < c.start.spine.leaf.Time:
 		return bad(errors.New("its commit time does not increase"))
 	case leaf.Time > c.end.spine.leaf.Time:
-		return bad(errors.New("its commit time lies after the end epoch's"))
+		return bad(errors.New("its commit time is after the end epoch"))
 	}
 	c.last = leaf.Time
 	if err := c.tree.Append(LeafHash(raw)); err != nil {
@@ -534,13 +534,13 @@ func (c *completeness) readEnd(b []byte) error {
 		return c.fail(StepLeaves, ClassTampering, ExitConsistency, err)
 	}
 	if root != c.end.head.Root {
-		return c.fail(StepLeaves, ClassTampering, ExitConsistency, fmt.Errorf("the leaves do not give the root of the end head at size %d", c.head.B))
+		return c.fail(StepLeaves, ClassTampering, ExitConsistency, fmt.Errorf("the leaves do not match the root of the end head at size %d", c.head.B))
 	}
-	c.ok(StepLeaves, "%s without a gap rebuild the root at size %d", counted(c.head.B-c.head.A, "leaf", "leaves"), c.head.B)
+	c.ok(StepLeaves, "recomputed the root from %s without gaps, at size %d", counted(c.head.B-c.head.A, "leaf", "leaves"), c.head.B)
 	if c.damaged {
 		return c.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	c.ok(StepIntegrity, "the file is as it was written")
+	c.ok(StepIntegrity, "the checksum matches")
 	return nil
 }
 
@@ -577,13 +577,13 @@ func (c *completeness) conclude() {
 	if c.tally.leaves == 1 {
 		these = "this one leaf is"
 	}
-	c.proves("complete: %s all that %s has with a commit time from %s until before %s",
+	c.proves("complete: %s everything that %s recorded from %s to %s (exclusive)",
 		these, logOf(h.Tenant), formatTime(h.From), formatTime(h.To))
-	c.proves("vouched for %s: that the two heads are the only ones of this log in their epochs, and that verdicts, outcomes, quantities and times are as the leaves say", c.vouched())
+	c.proves("vouched for %s: the log has no other heads in these two epochs, and the recorded verdicts, outcomes, quantities and times are correct", c.vouched())
 	c.doesNotProve(
-		"that every event reached the ledger: gaps in an agent's own sequence numbers show what did not",
+		"that every event reached the ledger (look for gaps in each agent's sequence numbers)",
 		"that what the events report is true",
-		"the signatures over the events: event proofs show them one by one",
+		"the signatures of the events (use event proofs)",
 		"anything after "+c.rep.AsOf+": a later leaf may reverse or void one of these",
 	)
 	if c.rep.Test {

@@ -78,13 +78,13 @@ func (r *run) consistency(file []byte) error {
 	if r.damaged {
 		return r.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	r.ok(StepIntegrity, "the file is as it was written")
-	r.proves("consistent: %s at size %d holds every leaf that it held at size %d, unchanged and in its place", to.cp.Origin, to.cp.Size, from.cp.Size)
+	r.ok(StepIntegrity, "the checksum matches")
+	r.proves("consistent: %s at size %d contains every leaf that it had at size %d, unchanged and in order", to.cp.Origin, to.cp.Size, from.cp.Size)
 	r.proves("vouched for %s: that %s had root %x at size %d and root %x at size %d",
 		r.vouched(), from.cp.Origin, from.cp.Root, from.cp.Size, to.cp.Root, to.cp.Size)
 	r.doesNotProve(
-		"anything about a single entry: an event proof does that",
-		"that everybody was shown these two heads: compare the first with the checkpoint that you kept",
+		"anything about an individual entry (use an event proof)",
+		"that every client saw these two heads (compare the first with a checkpoint that you saved)",
 		"anything after size "+fmt.Sprint(to.cp.Size),
 	)
 	return nil

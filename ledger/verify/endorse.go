@@ -38,7 +38,7 @@ var (
 	ErrUnknownLog  = errors.New("no log key of the trust file signed the checkpoint")
 	ErrNoQuorum    = errors.New("the quorum of the trust file is not reached")
 	ErrOutOfPeriod = errors.New("the key is not valid at the time of its signature")
-	ErrLeftBranch  = errors.New("the ledger was restored from an earlier head and goes on from there: this one is of the branch that it has left")
+	ErrLeftBranch  = errors.New("this head belongs to a history that was abandoned when the ledger was restored from an earlier head")
 )
 
 // Endorse checks a checkpoint note: the log's signature, every cosignature by a key that the trust file knows, and the

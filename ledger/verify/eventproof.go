@@ -65,7 +65,7 @@ func (r *run) eventProof(file []byte) error {
 	if r.damaged {
 		return r.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	r.ok(StepIntegrity, "the file is as it was written")
+	r.ok(StepIntegrity, "the checksum matches")
 	r.rep.AsOf, r.rep.Epoch = formatTime(p.spine.leaf.Time), p.spine.leaf.Epoch
 	r.conclude(p)
 	return nil
@@ -106,10 +106,10 @@ func (r *run) parseEvent(file []byte) (*parsedEvent, error) {
 		return nil, malformed(err)
 	}
 	if (p.Evidence == nil) != (p.Key == nil) {
-		return nil, malformed(errors.New("signature and key come together or not at all"))
+		return nil, malformed(errors.New("signature and key must both be present or both be absent"))
 	}
 	if len(p.Links) > MaxChain {
-		return nil, malformed(fmt.Errorf("%d links are more than %d", len(p.Links), MaxChain))
+		return nil, malformed(fmt.Errorf("too many links: %d, maximum %d", len(p.Links), MaxChain))
 	}
 	r.ok(StepFile, "an event proof of %d bytes", len(file))
 	return p, nil
@@ -120,9 +120,9 @@ func (r *run) checkAsked(p *parsedEvent) error {
 	x := r.opt.Expect
 	switch {
 	case p.leaf.Index != p.Index:
-		return r.fail(StepAsked, ClassTampering, ExitInclusion, fmt.Errorf("the file names index %d, its leaf %d", p.Index, p.leaf.Index))
+		return r.fail(StepAsked, ClassTampering, ExitInclusion, fmt.Errorf("the file names index %d, but its leaf has index %d", p.Index, p.leaf.Index))
 	case p.leaf.Slot != p.head.Slot || p.leaf.Cell != p.head.Cell:
-		return r.fail(StepAsked, ClassTampering, ExitInclusion, fmt.Errorf("the leaf is of cell %d and slot %d, the head of cell %d and slot %d",
+		return r.fail(StepAsked, ClassTampering, ExitInclusion, fmt.Errorf("the leaf is in cell %d and slot %d, but the head is in cell %d and slot %d",
 			p.leaf.Cell, p.leaf.Slot, p.head.Cell, p.head.Slot))
 	case x.Tenant != nil && *x.Tenant != p.Tenant:
 		return r.fail(StepAsked, ClassMismatch, ExitInclusion, fmt.Errorf("the proof is about %s, not %s", logOf(p.Tenant), logOf(*x.Tenant)))
@@ -171,17 +171,17 @@ func (r *run) checkPayload(p *parsedEvent) error {
 	l, e := p.leaf, p.event
 	if e == nil {
 		if l.Payload == (nhi.Digest{}) {
-			r.skip(StepPayload, "a leaf of the ledger itself, without an event")
+			r.skip(StepPayload, "the ledger created this leaf, so it has no event")
 		} else {
-			r.skip(StepPayload, "the event is not in the file: erased, or left out; its digest stands in the leaf")
+			r.skip(StepPayload, "the event was erased or omitted; the leaf records its digest")
 		}
 		r.skip(StepIdentity, "no event to compare with")
 		return nil
 	}
 	if nhi.PayloadDigest(p.Payload) != l.Payload {
-		return r.fail(StepPayload, ClassTampering, ExitSignature, errors.New("the event is not the one whose digest stands in the leaf"))
+		return r.fail(StepPayload, ClassTampering, ExitSignature, errors.New("the event does not match the digest in the leaf"))
 	}
-	r.ok(StepPayload, "the event of %d bytes is the one whose digest stands in the leaf", len(p.Payload))
+	r.ok(StepPayload, "the event (%d bytes) matches the digest in the leaf", len(p.Payload))
 	var differs string
 	switch {
 	case e.LedgerID != p.LedgerID:
@@ -208,7 +208,7 @@ func (r *run) checkPayload(p *parsedEvent) error {
 	if differs != "" {
 		return r.fail(StepIdentity, ClassTampering, ExitSignature, fmt.Errorf("event and leaf differ in %s", differs))
 	}
-	r.ok(StepIdentity, "ledger, tenant, id, kind, agent, chain, sequence, account and addenda are the leaf's")
+	r.ok(StepIdentity, "ledger, tenant, id, kind, agent, chain, sequence, account and addenda match the leaf")
 	return nil
 }
 
@@ -224,9 +224,9 @@ func tokenOf(e *nhi.Event) nhi.Digest {
 func (r *run) checkSignature(p *parsedEvent) error {
 	if p.Evidence == nil {
 		if p.leaf.Signature == (nhi.Digest{}) {
-			r.skip(StepSignature, "a leaf of the ledger itself, without a signature")
+			r.skip(StepSignature, "the ledger created this leaf, so it has no signature")
 		} else {
-			r.skip(StepSignature, "the signature is not in the file; its digest stands in the leaf")
+			r.skip(StepSignature, "the signature is not in the file; the leaf records its digest")
 		}
 		return nil
 	}
@@ -236,10 +236,10 @@ func (r *run) checkSignature(p *parsedEvent) error {
 		return bad(err)
 	}
 	if pk.ID() != p.Evidence.KeyID {
-		return bad(errors.New("the key in the file is not the one that the signature names"))
+		return bad(errors.New("the key in the file does not match the signature's key ID"))
 	}
 	if sha256.Sum256(p.Evidence.Signature) != p.leaf.Signature {
-		return bad(errors.New("the signature is not the one whose digest stands in the leaf"))
+		return bad(errors.New("the signature does not match the digest in the leaf"))
 	}
 	id := pk.ID()
 	use := KeyUse{Role: "agent", ID: id.String()}
@@ -250,18 +250,18 @@ func (r *run) checkSignature(p *parsedEvent) error {
 	b := p.Evidence.Batch
 	if b == nil {
 		if p.Payload == nil {
-			r.skip(StepSignature, "the signed event is not in the file, so its signature cannot be checked; both digests stand in the leaf")
+			r.skip(StepSignature, "the signed event is not in the file, so its signature cannot be checked; the leaf records both digests")
 			return nil
 		}
 		e := nhi.Envelope{Payloads: [][]byte{p.Payload}, KeyID: id, Signature: p.Evidence.Signature}
 		if _, err := e.Verify(pk); err != nil {
 			return bad(err)
 		}
-		r.ok(StepSignature, "signed alone by key %s… (%s)", id.String()[:16], pk.Suite())
+		r.ok(StepSignature, "signed individually by key %s… (%s)", id.String()[:16], pk.Suite())
 		return nil
 	}
 	if b.LedgerID != p.LedgerID || b.Tenant != p.Tenant {
-		return bad(errors.New("the batch is of another ledger or tenant"))
+		return bad(errors.New("the batch belongs to another ledger or tenant"))
 	}
 	if err := nhi.VerifyBatchPath(b, p.leaf.Payload); err != nil {
 		return bad(err)
@@ -269,7 +269,7 @@ func (r *run) checkSignature(p *parsedEvent) error {
 	if err := b.VerifySignature(pk, p.Evidence.Signature); err != nil {
 		return bad(err)
 	}
-	r.ok(StepSignature, "number %d of a batch of %d, signed by key %s… (%s)", b.K, b.N, id.String()[:16], pk.Suite())
+	r.ok(StepSignature, "event %d in a batch of %d, signed by key %s… (%s)", b.K, b.N, id.String()[:16], pk.Suite())
 	return nil
 }
 
@@ -309,7 +309,7 @@ func (r *run) checkTenantTree(p *parsedEvent) error {
 func (r *run) checkRegistration(p *parsedEvent) error {
 	g := p.Register
 	if g == nil {
-		r.skip(StepRegistration, "the key's own leaf is not in the file: whose key it was is vouched for by the node quorum")
+		r.skip(StepRegistration, "the key's registration is not in the file; the node quorum vouches for its owner")
 		return nil
 	}
 	bad := func(err error) error { return r.fail(StepRegistration, ClassTampering, ExitInclusion, err) }
@@ -324,7 +324,7 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 		}
 		var ok bool
 		if tenant, ok = TenantOf(p.spine.cluster, head.Origin); !ok || !tenant.IsZero() {
-			return bad(errors.New("keys are registered in the tenant's own log or in the system log"))
+			return bad(errors.New("the key must be registered in the tenant's log or in the system log"))
 		}
 		if err := r.checkHead(head, g.Head, g.HeadPath, p.spine, tenant); err != nil {
 			return err
@@ -336,13 +336,13 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	}
 	switch {
 	case p.Key == nil:
-		return bad(errors.New("a registration without the key it registers"))
+		return bad(errors.New("the file has a key registration but no key"))
 	case leaf.Slot != head.Slot || leaf.Cell != head.Cell:
-		return bad(errors.New("the registration is of another log than its head"))
+		return bad(errors.New("the registration and its head belong to different logs"))
 	case head == p.head && leaf.Index > p.leaf.Index: // an authority signs its own registration
 		return bad(errors.New("the key was registered after it signed"))
 	case !leaf.Outcome.Code.Accepted() || nhi.PayloadDigest(g.Payload) != leaf.Payload:
-		return bad(errors.New("the registration was refused, or is of another event"))
+		return bad(errors.New("the registration was refused or does not match its event"))
 	case event.Kind != leaf.Kind || event.LedgerID != p.LedgerID || event.Tenant != tenant:
 		return bad(errors.New("the registration's event and leaf differ"))
 	}
@@ -351,7 +351,7 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	case err != nil:
 		return bad(err)
 	case key.Suite != p.Key.Suite || !bytes.Equal(key.Public, p.Key.Public):
-		return bad(errors.New("the registration is of another key"))
+		return bad(errors.New("the registration is for another key"))
 	case owner != p.leaf.Agent && p.leaf.Assurance == AssuranceSelf:
 		return bad(fmt.Errorf("the key was registered for %s, not for the agent", owner))
 	}
@@ -407,20 +407,20 @@ func (r *run) conclude(p *parsedEvent) {
 		r.proves("signed by: key %s over the event (kind %s, agent %s)", p.Evidence.KeyID, l.Kind, l.Agent)
 	case p.Evidence.Batch != nil:
 		// Kind and agent stand in the leaf alone: nothing that was signed is at hand to hold them against.
-		r.proves("signed by: key %s over an event with the digest that stands in the leaf", p.Evidence.KeyID)
+		r.proves("signed by: key %s over an event with the digest recorded in the leaf", p.Evidence.KeyID)
 	}
 	r.proves("included: leaf %d of %s at commit time %s with outcome %q", l.Index, logOf(p.Tenant), formatTime(l.Time), l.Outcome.Code)
-	r.proves("vouched for %s: that this head is the only one of its log in epoch %d, and that keys, chain, verdict, outcome, quantities and time were as the leaf says",
+	r.proves("vouched for %s: the log has no other head in epoch %d, and the recorded keys, chain, verdict, outcome, quantities and time are correct",
 		r.vouched(), p.spine.leaf.Epoch)
 	if p.Payload == nil && l.Payload != (nhi.Digest{}) {
-		r.doesNotProve("what the event said, its kind and agent included: the event is not in the file, and that the leaf says the same is the node quorum's word")
+		r.doesNotProve("the content of the event, including its kind and agent: the event is not in the file, so only the node quorum vouches that the leaf matches it")
 	}
 	if p.Register == nil && p.Evidence != nil {
-		r.doesNotProve("whose key it is: that is the node quorum's word, since the key's own leaf is not in the file")
+		r.doesNotProve("who owns the key: its registration is not in the file, so only the node quorum vouches for the owner")
 	}
 	r.doesNotProve(
-		"that what the event reports is true: the ledger proves that it was said, by whom and when",
-		"that nothing else happened: a completeness file proves that for a period",
+		"that the event is true: the ledger proves only who reported it and when",
+		"that no other events occurred (use a completeness file)",
 		"anything after "+r.rep.AsOf+": a later leaf may reverse, void or revoke",
 	)
 	if r.rep.Test {

@@ -28,8 +28,8 @@ func (p *ForkFile) Encode() ([]byte, error) { return encodeContainer(KindFork, p
 var ErrNoFork = errors.New("the two heads do not contradict one another")
 
 // forkAdvice is what to do with evidence that holds.
-const forkAdvice = "keep this file and your trust file, rely on nothing of this cluster that is newer than the smaller head, and show both to an " +
-	"auditor and to the witnesses; any copy of `creto verify` comes to the same result without asking anybody"
+const forkAdvice = "keep this file and your trust file, distrust everything from this cluster after the smaller head, and send both files to an " +
+	"auditor and the witnesses; anyone can confirm the result offline with `creto verify`"
 
 // VerifyForkFile verifies a fork-evidence file. It never succeeds: where the evidence holds, the *Failure has step StepConsistency,
 // class ClassTampering and exit code ExitConsistency, and names the keys that have signed both heads, or one against the other that
@@ -61,7 +61,7 @@ func (r *run) fork(file []byte) error {
 	if r.damaged {
 		return r.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	r.ok(StepIntegrity, "the file is as it was written")
+	r.ok(StepIntegrity, "the checksum matches")
 	said := fmt.Errorf("two histories of %s: %s signed root %x at size %d, and root %x at size %d",
 		first.cp.Origin, who, first.cp.Root, first.cp.Size, second.cp.Root, second.cp.Size)
 	if p.Prefix != nil {
@@ -100,7 +100,7 @@ func (r *run) parseFork(file []byte) (p *ForkFile, first, second signedHead, err
 	case first.cp.Size > second.cp.Size || first.cp.Size == 0:
 		return nil, first, second, malformed(fmt.Errorf("from size %d to size %d", first.cp.Size, second.cp.Size))
 	case (p.Prefix == nil) != (first.cp.Size == second.cp.Size) || p.Prefix == nil && p.Path != nil:
-		return nil, first, second, malformed(errors.New("a proof is wanted where the sizes differ, and only there"))
+		return nil, first, second, malformed(errors.New("a proof is required if and only if the sizes differ"))
 	}
 	r.ok(StepFile, "fork evidence of %d bytes", len(file))
 	return p, first, second, nil

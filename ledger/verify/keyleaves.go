@@ -160,7 +160,7 @@ const (
 )
 
 // errNoPayload says that a key leaf came without what it says.
-var errNoPayload = errors.New("its content is not there")
+var errNoPayload = errors.New("its payload is missing")
 
 // Add takes the next leaf of the system log with its payload, whose digest the caller has held against the leaf. Leaves of
 // other kinds, and refused ones, change nothing.
@@ -214,7 +214,7 @@ func (h *KeyHistory) genesis(l *Leaf, payload []byte) error {
 	g := new(keyGenesis)
 	switch {
 	case l.Index != 0 || h.Cluster != "":
-		return errors.New("a genesis is leaf 0")
+		return errors.New("the genesis must be leaf 0")
 	case nhi.Digest(sum.Sum(nil)) != h.ledger:
 		return errors.New("it is the genesis of another ledger")
 	}
@@ -258,7 +258,7 @@ func (h *KeyHistory) goesOn(payload []byte, how uint64, at int64) error {
 	case h.Cluster == "":
 		return errors.New("it comes before the genesis")
 	case c.LedgerID != h.ledger || c.How != how:
-		return errors.New("its statement is about something else")
+		return errors.New("its statement does not match the log")
 	}
 	for _, n := range h.Voters() {
 		if how == goesOnRestored || !slices.Contains(c.Voters, n.ID) {
@@ -438,7 +438,7 @@ func (h *KeyHistory) Check(t *Trust) error {
 		return errors.New("the log has no genesis")
 	}
 	if t.LedgerID != h.ledger {
-		return errors.New("the trust file is of another ledger")
+		return errors.New("the trust file is for another ledger")
 	}
 	for _, l := range t.Logs {
 		if l.Key.Name != h.LogKey.Name {
@@ -450,10 +450,10 @@ func (h *KeyHistory) Check(t *Trust) error {
 		}
 		from, to := h.Logs[i].interval()
 		if gotFrom, gotTo := t.interval(l.Key.String()); gotFrom < from || gotTo > to {
-			return fmt.Errorf("the trust file takes signatures of log key %s outside of its time", l.Key)
+			return fmt.Errorf("the trust file accepts signatures of log key %s outside its validity period", l.Key)
 		}
 		if until, ok := t.until(l.Key.String()); h.Logs[i].To != 0 && (!ok || until > h.Logs[i].Until) {
-			return fmt.Errorf("the trust file takes heads of log key %s beyond size %d, from which the ledger was restored", l.Key, h.Logs[i].Until)
+			return fmt.Errorf("the trust file accepts heads of log key %s beyond size %d, from which the ledger was restored", l.Key, h.Logs[i].Until)
 		}
 	}
 	named := make(map[string]*TrustWitness)
@@ -468,19 +468,19 @@ func (h *KeyHistory) Check(t *Trust) error {
 			delete(named, key.String())
 			if w == nil {
 				if n.Votes() {
-					return fmt.Errorf("node %s has a vote, and the trust file has not its key %s", n.ID, key.Name)
+					return fmt.Errorf("node %s is a voter, but the trust file lacks its key %s", n.ID, key.Name)
 				}
 				continue
 			}
 			from, to := n.interval()
 			gotFrom, gotTo := t.interval(w.Name)
 			if gotFrom < from || gotTo > to {
-				return fmt.Errorf("the trust file takes signatures of %s outside of the time of node %s's vote", w.Name, n.ID)
+				return fmt.Errorf("the trust file accepts signatures of %s from when node %s was not a voter", w.Name, n.ID)
 			}
 		}
 	}
 	for _, w := range named {
-		return fmt.Errorf("the log knows no key %s of the trust file", w.Key.Name)
+		return fmt.Errorf("key %s of the trust file is not in the log", w.Key.Name)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func TestKeyHistory(t *testing.T) {
 	if v := l.h.Voters(); len(v) != 4 || l.h.Trust().Groups[4].K != 3 {
 		t.Errorf("after a join: got %d voters, want 4, of whom 3 are needed", len(v))
 	}
-	if err := l.h.Check(founders); err == nil || !strings.Contains(err.Error(), "has not its key") {
+	if err := l.h.Check(founders); err == nil || !strings.Contains(err.Error(), "lacks its key") {
 		t.Errorf("the founders' trust file after a join: got %v, want a missing key", err)
 	}
 	l.must(l.event(kindMember, &keyMember{Op: memberRemove, Node: nhi.ID{1}}, 2000*second))
@@ -155,11 +155,11 @@ func TestKeyHistory(t *testing.T) {
 		"unchanged":            {edit(func(*Trust) {}), ""},
 		"a witness of its own": {edit(func(c *Trust) { c.Witnesses = append(c.Witnesses, TrustWitness{Name: "w", Key: outside}) }), ""},
 		"without removed node": {edit(func(c *Trust) { c.Witnesses = c.Witnesses[2:] }), ""},
-		"an unknown node":      {edit(func(c *Trust) { c.Witnesses = append(c.Witnesses, TrustWitness{Name: "x", Key: strange}) }), "knows no key"},
-		"a voter less":         {edit(func(c *Trust) { c.Witnesses = append(c.Witnesses[:2:2], c.Witnesses[4:]...) }), "has not its key"},
-		"no end":               {edit(func(c *Trust) { c.Valid = c.Valid[2:] }), "outside of the time"},
-		"a later end":          {edit(func(c *Trust) { c.Valid[0].To++ }), "outside of the time"},
-		"an earlier beginning": {edit(func(c *Trust) { c.Valid[2].From-- }), "outside of the time"},
+		"an unknown node":      {edit(func(c *Trust) { c.Witnesses = append(c.Witnesses, TrustWitness{Name: "x", Key: strange}) }), "is not in the log"},
+		"a voter less":         {edit(func(c *Trust) { c.Witnesses = append(c.Witnesses[:2:2], c.Witnesses[4:]...) }), "lacks its key"},
+		"no end":               {edit(func(c *Trust) { c.Valid = c.Valid[2:] }), "was not a voter"},
+		"a later end":          {edit(func(c *Trust) { c.Valid[0].To++ }), "was not a voter"},
+		"an earlier beginning": {edit(func(c *Trust) { c.Valid[2].From-- }), "was not a voter"},
 		"another ledger":       {edit(func(c *Trust) { c.LedgerID[0] ^= 1 }), "another ledger"},
 		"another log key":      {edit(func(c *Trust) { c.Logs[0].Key.Key = string(stranger.Ed) }), "another log key"},
 	} {

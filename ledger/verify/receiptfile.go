@@ -122,7 +122,7 @@ func (c *Receipt) CheckLeaf(leaf []byte) error {
 	case err != nil:
 		return err
 	case LeafHash(leaf) != c.LeafHash:
-		return errors.New("the leaf is not the one that the receipt promised")
+		return errors.New("the leaf does not match the receipt")
 	case l.Slot != c.Slot || l.Index != c.Index || l.Time != c.Time || l.Outcome.Code != c.Outcome,
 		c.Quality != nil && (l.Quality.Code != c.Quality.Code || l.Quality.Flags != c.Quality.Flags):
 		return errors.New("the receipt contradicts the leaf whose hash it names")
@@ -183,12 +183,12 @@ func (r *run) receipt(file []byte) error {
 	} else if err := body.CheckLeaf(p.Leaf); err != nil {
 		return r.fail(StepPayload, ClassTampering, ExitSignature, err)
 	} else {
-		r.ok(StepPayload, "the leaf in the file is the one promised")
+		r.ok(StepPayload, "the leaf in the file matches the receipt")
 	}
 	if r.damaged {
 		return r.fail(StepIntegrity, ClassDamaged, ExitMalformed, errors.New("the file's checksum does not match its content"))
 	}
-	r.ok(StepIntegrity, "the file is as it was written")
+	r.ok(StepIntegrity, "the checksum matches")
 	r.rep.AsOf = formatTime(body.Time)
 	r.rep.Subject = &Subject{
 		LedgerID: fmt.Sprintf("%x", body.LedgerID), Tenant: body.Tenant.String(), Slot: body.Slot, Index: body.Index,
@@ -202,7 +202,7 @@ func (r *run) receipt(file []byte) error {
 		p.Receipt.Node, body.Index, logOf(body.Tenant), formatTime(body.Time), body.Outcome)
 	r.doesNotProve(
 		"that the leaf is in the published log: fetch its event proof once it is published; a proof of another leaf at this index is evidence against the node",
-		"anything that the other nodes say",
+		"that the other nodes agree",
 	)
 	return nil
 }
@@ -227,6 +227,6 @@ func (r *run) checkReceiptKey(p *ReceiptFile) error {
 		return r.fail(StepReceipt, ClassTampering, ExitSignature, err)
 	}
 	r.rep.Keys = append(r.rep.Keys, KeyUse{Role: "node", Name: p.Receipt.Node.String(), ID: p.Receipt.Key.String()})
-	r.ok(StepReceipt, "number %d of %d receipts under one signature of node %s", p.Receipt.K, p.Receipt.N, p.Receipt.Node)
+	r.ok(StepReceipt, "receipt %d in a batch of %d, signed by node %s", p.Receipt.K, p.Receipt.N, p.Receipt.Node)
 	return nil
 }

@@ -70,14 +70,14 @@ func (f *Failure) Hint() string { return f.Advice }
 
 // hints has a sentence for each class.
 var hints = map[FailureClass]string{
-	ClassDamaged: "the file was changed after it was written (in transfer, on disk or by hand): fetch it again and verify the fresh copy; " +
+	ClassDamaged: "the file changed after it was written; download it again and verify the new copy; " +
 		"if that fails too, keep both and ask the operator",
-	ClassMalformed: "this is no file of a kind and version that this program reads: check that it is complete and try the newest release",
-	ClassTrust: "get the newest trust file over a channel you trust and compare its twelve words with the operator's by telephone; " +
+	ClassMalformed: "check that this is a complete Creto proof file; a newer format needs a newer verifier",
+	ClassTrust: "get the latest trust file and confirm its fingerprint with the operator over a separate channel; " +
 		"if it still fails, the checkpoint was not endorsed by the parties you rely on",
-	ClassTampering: "the file is intact and its proof does not hold: keep the file, your trust file and this report as evidence, " +
+	ClassTampering: "keep the file, your trust file and this report as evidence, " +
 		"fetch the proof again through another node, and tell the auditor and the operator's witnesses",
-	ClassMismatch: "the proof is about another tenant, entry or period than you asked for: check what you asked",
+	ClassMismatch: "check the tenant, index and period that you requested",
 	ClassStopped:  "the program that reads the leaves stopped; nothing was proved",
 }
 

@@ -87,7 +87,7 @@ func (r *run) checkHead(head *HeadLeaf, raw []byte, path []nhi.Digest, s *spineP
 	if err := VerifyInclusion(uint64(head.Slot), s.leaf.HeadsSize, LeafHash(raw), path, s.leaf.HeadsRoot); err != nil {
 		return r.fail(StepHeadsTree, ClassTampering, ExitInclusion, err)
 	}
-	r.ok(StepHeadsTree, "%s has %s and this root in epoch %d: the one head of slot %d", head.Origin, counted(head.Size, "leaf", "leaves"), s.leaf.Epoch, head.Slot)
+	r.ok(StepHeadsTree, "%s has %s and this root in epoch %d, as the only head of slot %d", head.Origin, counted(head.Size, "leaf", "leaves"), s.leaf.Epoch, head.Slot)
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (r *run) checkSpine(s *spineProof) error {
 		r.rep.Test = true
 	}
 	if s.leaf.Epoch != s.proof.Index+1 {
-		return r.fail(StepSpine, ClassTampering, ExitInclusion, fmt.Errorf("leaf %d of the spine says that it is epoch %d", s.proof.Index, s.leaf.Epoch))
+		return r.fail(StepSpine, ClassTampering, ExitInclusion, fmt.Errorf("leaf %d of the spine claims to be epoch %d", s.proof.Index, s.leaf.Epoch))
 	}
 	if err := VerifyInclusion(s.proof.Index, s.cp.Size, LeafHash(s.raw), s.proof.Path, s.cp.Root); err != nil {
 		return r.fail(StepSpine, ClassTampering, ExitInclusion, err)
@@ -107,8 +107,8 @@ func (r *run) checkSpine(s *spineProof) error {
 }
 
 // leftAdvice is for whoever holds a proof of what a restored ledger does not have.
-const leftAdvice = "fetch the proof again from the cluster that goes on; if it does not have the leaf, that was committed after the backup: keep this file, which shows that it was, " +
-	"ask the operator when and why the ledger was restored, and submit what is yours again under the same id"
+const leftAdvice = "fetch the proof from the restored cluster; if the leaf is missing, it was committed after the backup: keep this file as evidence, " +
+	"ask the operator when and why the ledger was restored, and resubmit your events with the same IDs"
 
 // checkNote checks the signatures and the quorum of a checkpoint note. at is the consensus time of what it proves, or 0.
 func (r *run) checkNote(n *Note, at int64) (*Endorsement, error) {
@@ -141,7 +141,7 @@ func (r *run) checkNote(n *Note, at int64) (*Endorsement, error) {
 		r.addNoteKey("cosigner", c.Name, c.Key, c.Time)
 	}
 	if r.trust.Quorum == QuorumNone {
-		r.ok(StepCheckpoint, "%s at size %d, signed by the log key; the trust file asks for no cosignature", e.Checkpoint.Origin, e.Checkpoint.Size)
+		r.ok(StepCheckpoint, "%s at size %d, signed by the log key; the trust file requires no cosignature", e.Checkpoint.Origin, e.Checkpoint.Size)
 	} else {
 		r.ok(StepCheckpoint, "%s at size %d, signed by the log key and %d known cosigners: quorum %q is reached",
 			e.Checkpoint.Origin, e.Checkpoint.Size, len(e.Cosigners), e.Quorum)
@@ -179,7 +179,7 @@ func (r *run) checkNoteAge(e *Endorsement) error {
 		return r.checkAge(at * 1e9)
 	}
 	if r.opt.MaxAge > 0 && !r.opt.Now.IsZero() {
-		return r.fail(StepAge, ClassTrust, ExitUntrusted, errors.New("no cosignature that counts says how old the head is"))
+		return r.fail(StepAge, ClassTrust, ExitUntrusted, errors.New("the age of the head is unknown because it has no trusted cosignature"))
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (r *run) checkNoteAge(e *Endorsement) error {
 // checkLedger checks that the file is about the ledger of the trust file.
 func (r *run) checkLedger(id nhi.Digest) error {
 	if id != r.trust.LedgerID {
-		return r.fail(StepTrust, ClassTrust, ExitUntrusted, fmt.Errorf("the file is about ledger %x…, the trust file about %x…", id[:4], r.trust.LedgerID[:4]))
+		return r.fail(StepTrust, ClassTrust, ExitUntrusted, fmt.Errorf("the file is for ledger %x…, but the trust file is for ledger %x…", id[:4], r.trust.LedgerID[:4]))
 	}
 	r.ok(StepTrust, "ledger %x", id)
 	return nil

@@ -123,7 +123,7 @@ func ParsePolicyLines(b []byte) (*Trust, error) {
 		case "witness", "group", "quorum":
 			return p.line(words)
 		}
-		return fmt.Errorf("keyword %q has no place in a policy of witnesses", clip(words[0]))
+		return fmt.Errorf("keyword %q is not allowed in a witness policy", clip(words[0]))
 	})
 	if err != nil {
 		return nil, err
@@ -237,7 +237,7 @@ func parseDigest(s string) (nhi.Digest, error) {
 
 func (p *trustParser) ledgerID(s string) error {
 	if p.ledger {
-		return errors.New("a second ledger_id")
+		return errors.New("duplicate ledger_id line")
 	}
 	d, err := parseDigest(s)
 	if err != nil {
@@ -255,7 +255,7 @@ func (p *trustParser) log(args []string) error {
 	case key.Type != KeyEd25519:
 		return fmt.Errorf("a log's key is of type 01, not %#02x", byte(key.Type))
 	case p.logKeys[key.Key]:
-		return errors.New("the same log key twice")
+		return errors.New("duplicate log key")
 	case len(p.t.Logs) == MaxTrustLogs:
 		return fmt.Errorf("more than %d logs", MaxTrustLogs)
 	}
@@ -296,7 +296,7 @@ func (p *trustParser) witness(args []string) error {
 	case key.Type == KeyEd25519:
 		return errors.New("a witness key is of type 04 or 06, not 01")
 	case p.wtKeys[key.Key]:
-		return errors.New("the same witness key twice")
+		return errors.New("duplicate witness key")
 	case len(p.t.Witnesses) == MaxTrustWitnesses:
 		return fmt.Errorf("more than %d witnesses", MaxTrustWitnesses)
 	}
@@ -351,7 +351,7 @@ func (p *trustParser) group(args []string) error {
 
 func (p *trustParser) quorum(name string) error {
 	if p.t.Quorum != "" {
-		return errors.New("a second quorum")
+		return errors.New("duplicate quorum line")
 	}
 	if name != QuorumNone && !p.defined[name] {
 		return fmt.Errorf("quorum %q is not defined before", clip(name))
@@ -374,7 +374,7 @@ func (p *trustParser) receiptKey(args []string) error {
 	}
 	for _, r := range p.t.Receipts {
 		if r.Key == key {
-			return errors.New("the same receipt key twice")
+			return errors.New("duplicate receipt key")
 		}
 	}
 	p.t.Receipts = append(p.t.Receipts, TrustReceiptKey{Node: node, Key: key})
@@ -418,7 +418,7 @@ func (p *trustParser) until(args []string) error {
 
 func (p *trustParser) audited(s string) error {
 	if p.t.Audited != 0 {
-		return errors.New("a second line audited")
+		return errors.New("duplicate audited line")
 	}
 	n, err := parseDecimal(s)
 	if err != nil || n < 1 || n > MaxTrustReceipts {
@@ -456,7 +456,7 @@ func (p *trustParser) finish() error {
 		nodes[r.Node] = true
 	}
 	if p.t.Audited > len(nodes) {
-		return fmt.Errorf("audits of %d nodes are demanded, and %d nodes have a receipt_key line", p.t.Audited, len(nodes))
+		return fmt.Errorf("audits by %d nodes are required, but only %d nodes have a receipt_key line", p.t.Audited, len(nodes))
 	}
 	for _, u := range p.t.Until {
 		if !slices.ContainsFunc(p.t.Logs, func(l TrustLog) bool { return u.Log == l.Key.String() }) {

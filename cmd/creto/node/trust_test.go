@@ -113,7 +113,7 @@ func (c *cluster) auditAgain(cc *grpc.ClientConn, before audited, removed, added
 	}
 	stretched := *after.trust
 	stretched.Valid = nil
-	if _, err := verify.VerifyAny(bytes.NewReader(file), &stretched, verify.Options{}); !errors.As(err, &f) || f.Step != verify.StepKeys || !strings.Contains(err.Error(), "outside of the time") {
+	if _, err := verify.VerifyAny(bytes.NewReader(file), &stretched, verify.Options{}); !errors.As(err, &f) || f.Step != verify.StepKeys || !strings.Contains(err.Error(), "was not a voter") {
 		t.Errorf("a trust file that believes a removed node for ever: got %v, want a failure at step keys", err)
 	}
 	if r, err := verify.VerifyAny(bytes.NewReader(c.exportSystem(cc, false)), after.trust, verify.Options{}); err != nil || hasKeys(r) {

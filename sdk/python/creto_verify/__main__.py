@@ -24,7 +24,7 @@ def _duration(text: str) -> int:
     """A duration such as 24h or 1h30m in nanoseconds."""
     parts = re.findall(r"(\d{1,12})(ns|us|ms|s|m|h)", text, re.ASCII)
     if not parts or "".join(n + unit for n, unit in parts) != text:
-        raise argparse.ArgumentTypeError(f"{text!r} is no duration: write 24h, or 1h30m")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 24h or 1h30m")
     return sum(int(n) * _UNITS[unit] for n, unit in parts)
 
 
@@ -36,7 +36,7 @@ def _time(text: str) -> int:
     except ValueError:
         whole = None
     if match is None or whole is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is no time: write 2026-11-01T00:00:00Z")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 2026-11-01T00:00:00Z")
     return (whole - _EPOCH) // timedelta(seconds=1) * 10**9 + int((match[2] or "0").ljust(9, "0"))
 
 
@@ -80,19 +80,19 @@ def _parser() -> argparse.ArgumentParser:
         prog="creto_verify",
         description="Check proof, receipt, checkpoint, tlog-proof, consistency, completeness, fork-evidence and audit files offline, against a trust file.",
         epilog="Exit codes: 10 signature, 11 inclusion, 12 consistency, 13 untrusted, 14 malformed, 1 wrong command line. With "
-        "several files it is that of the first failure.",
+        "several files, the first failure sets the code. For invoices, use creto invoice verify.",
     )
     p.add_argument("files", nargs="+", metavar="FILE")
     p.add_argument("--trust", required=True, help="trust file that proofs are checked against")
-    p.add_argument("-o", "--output", choices=("table", "json"), default="table", help="form of the output (default table)")
-    p.add_argument("--tenant", type=_tenant, help="refuse a proof of another tenant")
-    p.add_argument("--index", type=int, help="refuse a proof of another leaf")
-    p.add_argument("--from", dest="begin", type=_time, help="refuse a completeness file that does not begin at this time (RFC 3339)")
-    p.add_argument("--to", dest="end", type=_time, help="refuse a completeness file that does not end at this time (RFC 3339)")
-    p.add_argument("--max-age", type=_duration, help="refuse a proof whose head is older, such as 24h")
-    p.add_argument("--leaf", help="file with the entry that a bare tlog-proof is about")
-    p.add_argument("--audit", action="append", default=[], metavar="FILE", help="audit file that completeness files are held against; may be repeated")
-    p.add_argument("--report", type=_report, help="write a report to this file as well: .html (one page, to be filed) or .json")
+    p.add_argument("-o", "--output", choices=("table", "json"), default="table", help="output format (default table)")
+    p.add_argument("--tenant", type=_tenant, help="require a proof for this tenant")
+    p.add_argument("--index", type=int, help="require a proof for this leaf index")
+    p.add_argument("--from", dest="begin", type=_time, help="require a completeness file that starts at this time (RFC 3339)")
+    p.add_argument("--to", dest="end", type=_time, help="require a completeness file that ends at this time (RFC 3339)")
+    p.add_argument("--max-age", type=_duration, help="maximum age of the proof's checkpoint, such as 24h")
+    p.add_argument("--leaf", help="file containing the entry for a bare tlog-proof")
+    p.add_argument("--audit", action="append", default=[], metavar="FILE", help="audit statement to check completeness files against (repeatable)")
+    p.add_argument("--report", type=_report, help="also write a report to this .html or .json file")
     p.add_argument("--version", action="version", version=__version__)
     return p
 

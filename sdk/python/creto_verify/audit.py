@@ -109,29 +109,28 @@ def check(report: Report, audit: Audit, intact: bool, trust: Trust, asked) -> No
     if (audit.node, key.id) not in trust.receipt_keys:
         raise StepError("receipt", EXIT_UNTRUSTED, OUT_OF_DATE, f"the trust file does not know this receipt key of node {node}")
     if not key.verify(audit.data, audit.signature, composite.CTX_AUDIT):
-        raise tampered("receipt", "the signature does not hold", EXIT_SIGNATURE)
+        raise tampered("receipt", "the signature is invalid", EXIT_SIGNATURE)
     report.keys.append(Key("node", node, key.id.hex()))
     report.passed("receipt", f"signed by node {node}")
     if not intact:
         raise StepError("integrity", EXIT_MALFORMED, DAMAGED, "the file's checksum does not match its content")
-    report.passed("integrity", "the file is as it was written")
+    report.passed("integrity", "the checksum matches")
     check_age(report, audit.time, asked)
     if audit.bad:
         tenant, index = audit.bad[0]
         raise tampered(
             "signature",
-            f"node {node} found {len(audit.bad)} leaves whose signature does not hold and that nothing voids, first leaf {index} of {_log(tenant)}",
+            f"node {node} found {len(audit.bad)} leaves with an invalid signature and not voided, first leaf {index} of {_log(tenant)}",
             EXIT_SIGNATURE,
         )
     leaves = "1 signed leaf" if audit.leaves == 1 else f"{audit.leaves} signed leaves"
     report.passed("signature", f"{leaves}, of which {audit.void} are void")
     report.as_of, report.epoch = time_text(audit.time), audit.last
     report.statement.append(
-        f"audited: node {node} says that it has verified the signatures of all {leaves} that epochs {audit.first} to {audit.last} sealed, "
-        f"under spine root {audit.root.hex()}"
+        f"audited: node {node} states that it verified the signatures of all {leaves} in epochs {audit.first} to {audit.last}, under spine root {audit.root.hex()}"
     )
     report.not_proved += [
-        "anything that the node did not do: it is one node's word, and a verifier of exports needs nobody's",
+        "that the node really performed the audit: this is a single node's statement",
         f"anything before epoch {audit.first} or after epoch {audit.last}",
         "that the head of the last epoch was published: compare its root with a checkpoint",
     ]
@@ -160,7 +159,7 @@ def check_beside(report: Report, begin: int, end: int, checkpoint: Checkpoint, t
             nodes.append(node)
             keys += sub.keys
     report.keys += keys
-    said = f"the signatures of epochs {begin + 1} to {end} are audited by {len(nodes)} of the {trust.audited} nodes that the trust file demands"
+    said = f"the signatures of epochs {begin + 1} to {end} are audited by {len(nodes)} of the {trust.audited} nodes that the trust file requires"
     if short:
         said += ": " + "; ".join(short)
     if len(nodes) < trust.audited:
@@ -168,7 +167,7 @@ def check_beside(report: Report, begin: int, end: int, checkpoint: Checkpoint, t
     report.passed("audit", said)
     if nodes:
         report.statement.append(
-            f"audited: the signature of every signed leaf in this file was verified again, by the word of node {', '.join(nodes)}"
+            f"audited: the signature of every signed leaf in this file was verified again, according to node {', '.join(nodes)}"
         )
 
 

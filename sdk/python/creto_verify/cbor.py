@@ -96,7 +96,7 @@ def _map(data: bytes, at: int, depth: int, count: int):
     for _ in range(count):
         begin = at
         if at < len(data) and data[at] >> 5 > 3:
-            raise DecodeError("a map key that is no integer, byte string or text")
+            raise DecodeError("a map key that is not an integer, byte string or text")
         key, at = _value(data, at, depth)
         if isinstance(key, int) and key < _INT64_MIN:
             raise DecodeError("a map key below -2^63")

@@ -49,12 +49,12 @@ def check_consistency(report: Report, proof: ConsistencyProof, trust: Trust, ask
     check_age(report, _time(later), asked)
     report.as_of = _as_of(later)
     report.statement += [
-        f"consistent: {two.origin} at size {two.size} holds every leaf that it held at size {one.size}, unchanged and in its place",
+        f"consistent: {two.origin} at size {two.size} contains every leaf that it had at size {one.size}, unchanged and in order",
         f"{vouched(trust)}: that {one.origin} had root {one.root.hex()} at size {one.size} and root {two.root.hex()} at size {two.size}",
     ]
     report.not_proved += [
-        "anything about a single entry: an event proof does that",
-        "that everybody was shown these two heads: compare the first with the checkpoint that you kept",
+        "anything about an individual entry (use an event proof)",
+        "that every client saw these two heads (compare the first with a checkpoint that you saved)",
         f"anything after size {two.size}",
     ]
 
@@ -78,8 +78,8 @@ def check_note(report: Report, note: Note, trust: Trust, asked) -> None:
     report.as_of = _as_of(endorsement)
     report.statement.append(f"{vouched(trust)}: {checkpoint.origin} had {checkpoint.size} leaves and root {checkpoint.root.hex()}")
     report.not_proved += [
-        "anything about a single entry: an event proof does that",
-        "that an earlier checkpoint you hold is a prefix of this one: that takes a consistency proof",
+        "anything about an individual entry (use an event proof)",
+        "that this checkpoint extends an earlier one (use a consistency proof)",
     ]
 
 
@@ -97,12 +97,12 @@ def check_tlog_proof(report: Report, proof: TlogProof, note: Note, trust: Trust,
     report.as_of = _as_of(endorsement)
     report.statement.append(f"included: the entry is leaf {proof.index} of {checkpoint.origin}, {vouched(trust)}")
     if proof.extra:
-        report.not_proved.append("the extra data of the proof: nothing authenticates it")
+        report.not_proved.append("the extra data in the proof, which is not authenticated")
     report.not_proved.append("who signed what the entry reports")
 
 
 def entry_missing() -> StepError:
-    return StepError("file", EXIT_MALFORMED, NOT_ASKED, "a tlog-proof does not hold its entry: give the entry's bytes beside it")
+    return StepError("file", EXIT_MALFORMED, NOT_ASKED, "a tlog-proof does not contain its entry; supply the entry separately")
 
 
 def _time(endorsement: Endorsement) -> int | None:

@@ -203,7 +203,7 @@ def check(report: Report, header: Header, file: BinaryIO, trust: Trust, asked) -
             head = bundle.head
             report.test = report.test or bundle.spine.test
             if (head.slot, head.cell, head.size) != (header.slot, header.cell, size):
-                raise tampered("heads tree", f"the head of epoch {bundle.spine.epoch} is of another log or size than the header says")
+                raise tampered("heads tree", f"the head of epoch {bundle.spine.epoch} does not match the log or size in the file header")
             check_head(report, bundle.head, bundle.heads_path, bundle, header.tenant)
             check_spine(report, bundle)
     _check_epochs(report, header)
@@ -222,7 +222,7 @@ def _check_asked(report: Report, header: Header, asked) -> None:
     asked.check_tenant(header.tenant)
     asked.no_index()
     asked.check_period(header.begin, header.end)
-    report.passed("asked", f"tenant {id_text(header.tenant)}, from {time_text(header.begin)} until before {time_text(header.end)}")
+    report.passed("asked", f"tenant {id_text(header.tenant)}, from {time_text(header.begin)} to {time_text(header.end)} (exclusive)")
 
 
 def _check_epochs(report: Report, header: Header) -> None:
@@ -232,12 +232,12 @@ def _check_epochs(report: Report, header: Header) -> None:
         return tampered("epochs", detail, EXIT_CONSISTENCY)
 
     if last.spine.time < header.end:
-        raise bad(f"the end epoch is of {time_text(last.spine.time)}, before the end of the period")
+        raise bad(f"the end epoch is dated {time_text(last.spine.time)}, before the end of the period")
     if first is None:
         report.passed("epochs", f"from the log's first leaf through epoch {last.spine.epoch} ({time_text(last.spine.time)})")
         return
     if first.spine.time > header.begin:
-        raise bad(f"the start epoch is of {time_text(first.spine.time)}, after the beginning of the period")
+        raise bad(f"the start epoch is dated {time_text(first.spine.time)}, after the beginning of the period")
     if first.spine.epoch > last.spine.epoch or first.spine.time > last.spine.time:
         raise bad("the start epoch comes after the end epoch")
     report.passed(
@@ -265,7 +265,7 @@ def _check_leaves(report: Report, header: Header, file: BinaryIO, history: KeyHi
     except ValueError as err:
         raise tampered("leaves", str(err), EXIT_CONSISTENCY) from None
     if header.first is not None and compact.root() != header.first.head.root:
-        raise tampered("leaves", "the compact range does not give the root of the start head", EXIT_CONSISTENCY)
+        raise tampered("leaves", "the compact range does not match the root of the start head", EXIT_CONSISTENCY)
     low = header.first.spine.time if header.first is not None else -1
     high = header.last.spine.time
     last_time = low
@@ -282,7 +282,7 @@ def _check_leaves(report: Report, header: Header, file: BinaryIO, history: KeyHi
                 tally.add(leaf)
         elif kind == FRAME_PAYLOAD and leaf is not None:
             if payload_digest(content) != leaf.payload_digest:
-                raise tampered("payload", f"the event behind leaf {leaf.index} is not the one whose digest stands in it", EXIT_SIGNATURE)
+                raise tampered("payload", f"the event of leaf {leaf.index} does not match the digest in the leaf", EXIT_SIGNATURE)
             tally.payloads += 1
             if history is not None:
                 history.add(leaf, content)
@@ -294,7 +294,7 @@ def _check_leaves(report: Report, header: Header, file: BinaryIO, history: KeyHi
     if compact.size != header.b:
         raise tampered("leaves", f"{compact.size - header.a} leaves instead of {header.b - header.a}")
     if compact.root() != header.last.head.root:
-        raise tampered("leaves", f"the leaves do not give the root of the end head at size {header.b}", EXIT_CONSISTENCY)
+        raise tampered("leaves", f"the leaves do not match the root of the end head at size {header.b}", EXIT_CONSISTENCY)
     report.passed("leaves", f"{header.b - header.a} leaves, without a gap, rebuild the root at size {header.b}")
     return tally
 
@@ -307,7 +307,7 @@ def _leaf(content: bytes, header: Header, index: int, last_time: int, low: int, 
     if index >= header.b or leaf.index != index:
         raise tampered("leaves", f"leaf {leaf.index} where leaf {index} belongs")
     if (leaf.slot, leaf.cell) != (header.slot, header.cell):
-        raise tampered("leaves", f"leaf {index} is of another log")
+        raise tampered("leaves", f"leaf {index} belongs to another log")
     if leaf.time <= last_time and not (leaf.time == low and index == header.a):
         raise tampered("leaves", f"the time of leaf {index} does not increase")
     if not low <= leaf.time <= high:
@@ -333,14 +333,14 @@ def _conclude(report: Report, header: Header, tally: Tally, trust: Trust) -> Non
     if tally.partial:
         report.period["partial"] = True
     report.statement += [
-        f"complete: these {tally.leaves} leaves are all that tenant {tenant} has with a commit time from {begin} until before {end}",
-        f"{vouched(trust)}: that the two heads are the only ones of this log in their epochs, and that verdicts, outcomes, quantities and "
-        "times are as the leaves say",
+        f"complete: these {tally.leaves} leaves are everything that tenant {tenant} recorded from {begin} to {end} (exclusive)",
+        f"{vouched(trust)}: the log has no other heads in these two epochs, and the recorded verdicts, outcomes, quantities and "
+        "times are correct",
     ]
     report.not_proved += [
-        "that every event reached the ledger: gaps in an agent's own sequence numbers show what did not",
+        "that every event reached the ledger (look for gaps in each agent's sequence numbers)",
         "that what the events report is true",
-        "the signatures over the events: event proofs show them one by one",
+        "the signatures of the events (use event proofs)",
         f"anything after {report.as_of}: a later leaf may reverse or void one of these",
     ]
     if report.test:

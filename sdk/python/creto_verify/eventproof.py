@@ -74,7 +74,7 @@ def parse_event_proof(body: bytes) -> EventProof:
     signed = parse_evidence(evidence) if evidence is not None else None
     key = parse_key(f.submap(6)) if f.has(6) else None
     if (signed is None) != (key is None):
-        raise DecodeError("event proof: evidence and key stand there together or not at all")
+        raise DecodeError("event proof: evidence and key must both be present or both be absent")
     event = parse_event(payload) if payload is not None else None
     links = _byte_strings(f, 7, events.MAX_CHAIN)
     leaf, path = parse_leaf(f.bstr(8)), f.opt_hashes(9)
@@ -153,17 +153,17 @@ def _check_payload(report: Report, proof: EventProof) -> None:
         none = leaf.payload_digest is None
         report.skipped(
             "payload",
-            "a leaf of the ledger itself, without an event"
+            "the ledger created this leaf, so it has no event"
             if none
-            else "the event is not in the file: erased, or left out; its digest stands in the leaf",
+            else "the event was erased or omitted; the leaf records its digest",
         )
         report.skipped("identity", "no event to compare with")
         return
     if events.payload_digest(event.data) != leaf.payload_digest:
-        raise tampered("payload", "the event is not the one whose digest stands in the leaf", EXIT_SIGNATURE)
-    report.passed("payload", f"the event of {len(event.data)} bytes is the one whose digest stands in the leaf")
+        raise tampered("payload", "the event does not match the digest in the leaf", EXIT_SIGNATURE)
+    report.passed("payload", f"the event ({len(event.data)} bytes) matches the digest in the leaf")
     _check_identity(event, leaf, proof.ledger_id, proof.tenant)
-    report.passed("identity", "ledger, tenant, id, kind, agent, chain, sequence, account and addenda are the leaf's")
+    report.passed("identity", "ledger, tenant, id, kind, agent, chain, sequence, account and addenda match the leaf")
 
 
 def _check_identity(event: Event, leaf: Leaf, ledger_id: bytes, tenant: bytes) -> None:
@@ -188,16 +188,16 @@ def _check_signature(report: Report, proof: EventProof) -> None:
     leaf, evidence = proof.leaf, proof.evidence
     if evidence is None or proof.key is None:
         if leaf.signature_digest is None:
-            report.skipped("signature", "a leaf of the ledger itself, without a signature")
+            report.skipped("signature", "the ledger created this leaf, so it has no signature")
         else:
-            report.skipped("signature", "the signature is not in the file: its digest stands in the leaf")
+            report.skipped("signature", "the signature is not in the file; the leaf records its digest")
         return
 
     def bad(detail: str) -> Exception:
         return tampered("signature", detail, EXIT_SIGNATURE)
 
     if hashlib.sha256(evidence.signature).digest() != leaf.signature_digest:
-        raise bad("the signature is not the one whose digest stands in the leaf")
+        raise bad("the signature does not match the digest in the leaf")
     try:
         key = composite.public_key(*proof.key)
     except KeyFormatError as err:
@@ -208,25 +208,25 @@ def _check_signature(report: Report, proof: EventProof) -> None:
     batch = evidence.batch
     if batch is None:
         if proof.event is None:
-            report.skipped("signature", "the event is not in the file, and only over it a signature of one event can be checked")
+            report.skipped("signature", "the event is not in the file, so its signature cannot be checked")
             return
         if not key.verify(events.pae(proof.event.data), evidence.signature, composite.CTX_EVENT):
-            raise bad("the signature does not hold")
-        report.passed("signature", f"signed alone by key {key.id.hex()[:16]}… ({composite.SUITE_NAME})")
+            raise bad("the signature is invalid")
+        report.passed("signature", f"signed individually by key {key.id.hex()[:16]}… ({composite.SUITE_NAME})")
         return
     _check_batch(batch, proof, key, bad)
     if not key.verify(batch.statement, evidence.signature, composite.CTX_BATCH):
-        raise bad("the signature does not hold")
-    report.passed("signature", f"number {batch.k} of a batch of {batch.n}, signed by key {key.id.hex()[:16]}… ({composite.SUITE_NAME})")
+        raise bad("the signature is invalid")
+    report.passed("signature", f"event {batch.k} in a batch of {batch.n}, signed by key {key.id.hex()[:16]}… ({composite.SUITE_NAME})")
 
 
 def _check_batch(batch: BatchProof, proof: EventProof, key: composite.PublicKey, bad) -> None:
     if batch.version != 1:
-        raise bad("the batch is of an unknown version")
+        raise bad("the batch has an unknown version")
     if not 1 <= batch.n <= events.MAX_BATCH or batch.k >= batch.n:
         raise bad(f"the batch has {batch.n} events, and this is number {batch.k}")
     if (batch.ledger_id, batch.tenant, batch.key_id) != (proof.ledger_id, proof.tenant, key.id):
-        raise bad("the batch is of another ledger, tenant or key")
+        raise bad("the batch belongs to another ledger, tenant or key")
     if proof.leaf.payload_digest is None:
         raise bad("a batch over a leaf without an event")
     if not merkle.included(proof.leaf.payload_digest, batch.k, batch.n, batch.path, batch.root):
@@ -240,7 +240,7 @@ def _check_chain(report: Report, proof: EventProof) -> list[bytes]:
         if leaf.link_id is None:
             report.skipped("chain", "the agent acts for itself")
         else:
-            report.skipped("chain", f"the links are not in the file; the chain's id {leaf.link_id.hex()[:16]}… stands in the leaf")
+            report.skipped("chain", f"the delegation links are not in the file; the leaf records chain ID {leaf.link_id.hex()[:16]}…")
         return []
 
     def bad(detail: str) -> Exception:
@@ -254,16 +254,16 @@ def _check_chain(report: Report, proof: EventProof) -> list[bytes]:
         except DecodeError as err:
             raise bad(f"link {i}: {err}") from None
         if link.id != want:
-            raise bad(f"link {i} is not the one that is named")
+            raise bad(f"link {i} does not match the referenced ID")
         if (link.ledger_id, link.tenant) != (proof.ledger_id, proof.tenant):
-            raise bad(f"link {i} is of another ledger or tenant")
+            raise bad(f"link {i} belongs to another ledger or tenant")
         if link.subject != subject:
             if i == 0 and leaf.outcome != 0:
-                report.skipped("chain", f"the leaf names a link that was given to {id_text(link.subject)}, not to its agent")
+                report.skipped("chain", f"the leaf names a link issued to {id_text(link.subject)}, not to its agent")
                 return []
-            raise bad(f"link {i} was given to somebody else")
+            raise bad(f"link {i} was issued to a different identity")
         if link.depth != len(links) - 1 - i or (link.parent is None) != (link.depth == 0):
-            raise bad(f"link {i} has another depth than its place in the chain")
+            raise bad(f"the depth of link {i} does not match its position in the chain")
         want, subject = link.parent, link.issuer
         chain.insert(0, subject)
     report.passed(
@@ -276,7 +276,7 @@ def _check_chain(report: Report, proof: EventProof) -> list[bytes]:
 def _check_registration(report: Report, proof: EventProof) -> None:
     reg = proof.registration
     if reg is None:
-        report.skipped("registration", "the key's own leaf is not in the file: whose key it was is vouched for by the node quorum")
+        report.skipped("registration", "the key's registration is not in the file; the node quorum vouches for its owner")
         return
     head, tenant = proof.bundle.head, proof.tenant
     try:
@@ -291,7 +291,7 @@ def _check_registration(report: Report, proof: EventProof) -> None:
         check_head(report, head, reg.heads_path, proof.bundle, SYSTEM_TENANT)
     _check_registration_leaf(proof, leaf, head, event, tenant)
     if (suite, public) != proof.key:
-        raise tampered("registration", "the registration is of another key")
+        raise tampered("registration", "the registration is for another key")
     if proof.leaf.assurance == ASSURANCE_SELF and owner != (proof.leaf.agent or events.ZERO_ID):
         raise tampered("registration", f"the key was registered for {id_text(owner)}, not for the agent")
     if not merkle.included(leaf.hash, leaf.index, head.size, reg.path, head.root):
@@ -301,9 +301,9 @@ def _check_registration(report: Report, proof: EventProof) -> None:
 
 def _check_registration_leaf(proof: EventProof, leaf: Leaf, head: Head, event: Event, tenant: bytes) -> None:
     if proof.key is None:
-        raise tampered("registration", "a registration without the key it registers")
+        raise tampered("registration", "the file has a key registration but no key")
     if (leaf.slot, leaf.cell) != (head.slot, head.cell):
-        raise tampered("registration", "the registration is of another log than its head")
+        raise tampered("registration", "the registration and its head belong to different logs")
     if head is proof.bundle.head and leaf.index > proof.leaf.index:
         raise tampered("registration", "the key was registered after it signed")
     if not leaf.accepted:
@@ -348,23 +348,23 @@ def _conclude(report: Report, proof: EventProof, trust: Trust) -> None:
         who = id_text(leaf.agent or events.ZERO_ID)
         report.statement.append(f"signed by: key {evidence.key_id.hex()} over the event (kind {leaf.kind}, agent {who})")
     elif evidence is not None and evidence.batch is not None:
-        report.statement.append(f"signed by: key {evidence.key_id.hex()} over an event with the digest that stands in the leaf")
+        report.statement.append(f"signed by: key {evidence.key_id.hex()} over an event with the digest recorded in the leaf")
     report.statement += [
         f'included: leaf {leaf.index} of tenant {id_text(proof.tenant)} at commit time {time_text(leaf.time)} with outcome "{outcome}"',
-        f"{vouched(trust)}: that this head is the only one of its log in epoch {report.epoch}, and that keys, chain, verdict, outcome, "
-        "quantities and time were as the leaf says",
+        f"{vouched(trust)}: the log has no other head in epoch {report.epoch}, and the recorded keys, chain, verdict, outcome, "
+        "quantities and time are correct",
     ]
     if event is None and leaf.payload_digest is not None:
         report.not_proved.append(
-            "what the event said, its kind and agent included: the event is not in the file, and that the leaf says the same is the node quorum's word"
+            "the content of the event, including its kind and agent: the event is not in the file, so only the node quorum vouches that the leaf matches it"
         )
     if proof.registration is None and evidence is not None:
-        report.not_proved.append("whose key it is: that is the node quorum's word, since the key's own leaf is not in the file")
+        report.not_proved.append("who owns the key: its registration is not in the file, so only the node quorum vouches for the owner")
     if event is not None and event.kind == "attestation.sandbox":
         report.not_proved.append("what the in-toto statement in the event says, and who signed it: this program does not read statements")
     report.not_proved += [
-        "that what the event reports is true: the ledger proves that it was said, by whom and when",
-        "that nothing else happened: a completeness file proves that for a period",
+        "that the event is true: the ledger proves only who reported it and when",
+        "that no other events occurred (use a completeness file)",
         f"anything after {report.as_of}: a later leaf may reverse, void or revoke",
     ]
     if report.test:

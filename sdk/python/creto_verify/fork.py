@@ -16,7 +16,7 @@ from .text import MAX_SECONDS, NANOSECOND, time_text
 from .trust import EndorsementError, Trust
 
 ADVICE = (
-    "keep this file and your trust file, rely on nothing of this cluster that is newer than the smaller head, and show both to an auditor and to "
+    "keep this file and your trust file, distrust everything from this cluster after the smaller head, and send both files to an auditor and to "
     "the witnesses; any copy of `creto verify` comes to the same result without asking anybody"
 )
 
@@ -102,7 +102,7 @@ def _blame(report: Report, fork: ForkEvidence, trust: Trust) -> str:
             report.passed("checkpoint", f'one endorsed by the quorum "{trust.quorum or "none"}", the other signed by {who}')
             return f'{who} against the quorum "{trust.quorum or "none"}"'
     if bad:
-        raise StepError("checkpoint", EXIT_UNTRUSTED, TAMPERING, f"the signature by {bad} does not hold")
+        raise StepError("checkpoint", EXIT_UNTRUSTED, TAMPERING, f"the signature by {bad} is invalid")
     raise StepError(
         "checkpoint",
         EXIT_UNTRUSTED,
@@ -112,7 +112,7 @@ def _blame(report: Report, fork: ForkEvidence, trust: Trust) -> str:
 
 
 def _signers(report: Report, head: Checkpoint, trust: Trust) -> tuple[list[VerifierKey], list[SignatureLine], str | None]:
-    """The keys of the trust file whose signatures over a head hold, whenever they were made; their lines; and who is named by the first
+    """Trusted keys whose signatures over a head hold, whenever they were made; their lines; and who is named by the first
     line that does not hold. Such a line takes nothing away from the others: whoever serves a head can add one."""
     out: list[VerifierKey] = []
     held: list[SignatureLine] = []

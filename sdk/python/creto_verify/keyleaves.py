@@ -102,7 +102,7 @@ class KeyHistory:
 
     def _genesis(self, leaf: Leaf, payload: bytes) -> None:
         if leaf.index != 0:
-            raise DecodeError("a genesis is leaf 0")
+            raise DecodeError("the genesis must be leaf 0")
         if hashlib.sha256(b"creto/genesis/v1\0" + payload).digest() != self._ledger_id:
             raise DecodeError("it is the genesis of another ledger")
         f = Fields(cbor.decode(payload), "genesis")
@@ -165,7 +165,7 @@ class KeyHistory:
         if not self._cluster:
             raise DecodeError("it comes before the genesis")
         if (statement.ledger_id, statement.how) != (self._ledger_id, how):
-            raise DecodeError("its statement is about something else")
+            raise DecodeError("its statement does not match the log")
         for node_id, node in self._nodes.items():
             if node.votes_now and (how == _RESTORED or node_id not in statement.voters):
                 node.votes[-1][1] = leaf.time
@@ -204,7 +204,7 @@ class KeyHistory:
         if self._problem is not None:
             raise StepError("keys", EXIT_MALFORMED, MALFORMED, self._problem)
         if self._incomplete:
-            report.skipped("keys", "the file has no events, which say whose keys are in force")
+            report.skipped("keys", "the file has no event payloads, which are needed to check the keys")
             return
         problem = self._against(trust)
         if problem is not None:
@@ -213,7 +213,7 @@ class KeyHistory:
         report.passed("keys", f"the trust file's log and node keys are those of the genesis and of the {voters} voters after it")
         report.statement.insert(
             0,
-            f"keys: from the genesis, whose hash is the ledger id, to epoch {report.epoch} the log names the keys that the trust file takes",
+            f"keys: the trust file matches the keys in the log from the genesis (whose hash is the ledger ID) to epoch {report.epoch}",
         )
 
     def _against(self, trust: Trust) -> str | None:
@@ -228,10 +228,10 @@ class KeyHistory:
                 return f"the log names another log key than {log.text}"
             have, most = trust.interval(log.text), _interval(*span)
             if have.begin < most.begin or have.end > most.end:
-                return f"the trust file takes signatures of log key {log.name} outside of its time"
+                return f"the trust file accepts signatures of log key {log.name} outside its validity period"
             until = self._until.get(log.text)
             if until is not None and trust.until.get(log.text, until + 1) > until:
-                return f"the trust file takes heads of log key {log.text} beyond size {until}, from which the ledger was restored"
+                return f"the trust file accepts heads of log key {log.text} beyond size {until}, from which the ledger was restored"
         prefix = f"{self._cluster}/node/"
         named = {key.text: name for name, key in trust.witnesses.items() if key.name.startswith(prefix)}
         for node in self._nodes.values():
@@ -243,9 +243,9 @@ class KeyHistory:
                     continue
                 have, most = trust.interval(name), node.interval()
                 if have.begin < most.begin or have.end > most.end:
-                    return f"the trust file takes signatures of {name} outside of the time of its node's vote"
+                    return f"the trust file accepts signatures of {name} from when its node was not a voter"
         for name in named.values():
-            return f"the log knows no key {trust.witnesses[name].name} of the trust file"
+            return f"key {trust.witnesses[name].name} of the trust file is not in the log"
         return None
 
 
@@ -289,7 +289,7 @@ def _continuation(payload: bytes) -> _Continuation:
     epoch, _ = f.uint(9), f.bstr(10, 32)
     voters = f.array(11, 0, MAX_ITEMS)
     if not all(isinstance(one, bytes) and len(one) == 16 for one in voters):
-        raise DecodeError("continuation: voters that are no ids")
+        raise DecodeError("continuation: invalid voter IDs")
     nodes = _nodes(f, 12, "continuation: node", 1) if f.has(12) else []
     log_key = f.text(13, 1, _MAX_CONTINUATION) if f.has(13) else ""
     for one in f.array(14, 1, MAX_ITEMS) if f.has(14) else []:

@@ -81,16 +81,16 @@ def asked_for(
     """What was demanded of the proofs beyond that they hold, in words."""
     out = []
     if tenant is not None:
-        out.append(f"of tenant {id_text(tenant)}")
+        out.append(f"tenant {id_text(tenant)}")
     if index is not None:
-        out.append(f"of leaf {index}")
+        out.append(f"leaf {index}")
     if begin is not None:
         out.append(f"from {time_text(begin)}")
     if end is not None:
         out.append(f"to {time_text(end)}")
     if max_age:
         out.append(f"not older than {max_age // 10**9} s")
-    out += [f"held against the audit file of SHA-256 {hashlib.sha256(a).hexdigest()}" for a in audits]
+    out += [f"checked against the audit file with SHA-256 {hashlib.sha256(a).hexdigest()}" for a in audits]
     return out
 
 
@@ -173,7 +173,7 @@ def _file(entry: dict, report: Report) -> str:
             _table(
                 [
                     ("Failed at", f"{f.step} (exit code {f.exit_code})"),
-                    ("What", f.detail),
+                    ("Error", f.detail),
                     ("This means", meaning(f.failure_class)),
                     ("Next", report.advice()),
                 ]
@@ -182,7 +182,7 @@ def _file(entry: dict, report: Report) -> str:
     parts.append(_list("Proved", report.statement))
     parts.append(f"<p>As of {_shown(report.as_of)}." + (" This is a test ledger, whose clock can be moved." if report.test else "") + "</p>")
     if report.ok and report.period is not None:
-        parts.append(_list("Adds up to", [line.strip() for line in report.sums()]))
+        parts.append(_list("Totals", [line.strip() for line in report.sums()]))
     if report.ok and report.subject is not None:
         s = report.subject
         quality = f" ({s['time_quality']})" if s.get("time_quality") else ""
@@ -192,13 +192,13 @@ def _file(entry: dict, report: Report) -> str:
         rows += [("Chain", link, _CODE) for link in s.get("chain", [])]
         rows += sorted(s.get("quantities", {}).items())
         rows.append(("Leaf hash", s["leaf_hash"], _CODE))
-        parts.append("<h3>The leaf</h3>" + _table(rows))
+        parts.append("<h3>Leaf</h3>" + _table(rows))
     marks = [("skipped", "") if s.skipped else ("ok", ' class="ok"') if s.ok else ("FAIL", ' class="bad"') for s in report.steps]
     steps = "".join(_cells(mark, (s.name, ""), (s.detail, "")) for mark, s in zip(marks, report.steps, strict=True))
     parts.append("<h3>Steps</h3>" + _columns(("Result", "Step", "What was checked"), steps, stacked=False))
     if report.keys:
         keys = "".join(_cells((k.role, ""), (k.name, _CODE), (k.id, _CODE), (k.time, "")) for k in report.keys)
-        parts.append("<h3>Under whose keys</h3>" + _columns(("Role", "Name", "Key", "Signed"), keys))
+        parts.append("<h3>Signing keys</h3>" + _columns(("Role", "Name", "Key", "Signed"), keys))
     parts.append(_list("Not proved", report.not_proved))
     return "\n".join(p for p in parts if p)
 
@@ -207,8 +207,8 @@ def verdict(reports: list[Report]) -> str:
     """The first line of a report."""
     failed, count = sum(not r.ok for r in reports), len(reports)
     if not failed:
-        return "PASS, the file holds" if count == 1 else f"PASS, all {count} files hold"
-    return "FAILED, the file does not hold" if count == 1 else f"FAILED, {failed} of {count} files do not hold"
+        return "PASS, the file is valid" if count == 1 else f"PASS, all {count} files are valid"
+    return "FAILED, the file did not verify" if count == 1 else f"FAILED, {failed} of {count} files did not verify"
 
 
 def _failed(report: Report) -> str:
@@ -224,12 +224,12 @@ def _failed(report: Report) -> str:
 def _page(content: dict, reports: list[Report]) -> str:
     ok = content["ok"]
     head = [
-        ("Made", f"{content['made']} by {content['program']}, offline"),
+        ("Created", f"{content['made']} by {content['program']}, offline"),
         ("Ledger", content["ledger_id"], _CODE),
         ("Trust file", f"{content['trust_file']}, SHA-256 {content['trust_sha256']}", _CODE),
-        ("Its words", content["trust_fingerprint"]),
-        ("It demands", content["quorum"]),
-        ("Asked for", ", ".join(content["asked"]) or "nothing more than that it holds"),
+        ("Fingerprint", content["trust_fingerprint"]),
+        ("Required signatures", content["quorum"]),
+        ("Constraints", ", ".join(content["asked"]) or "none"),
     ]
     keys = "".join(_cells((k["role"], ""), (k["name"], _CODE), (k["id"], _CODE)) for k in content["trusted_keys"])
     listed = "".join(
@@ -247,16 +247,16 @@ def _page(content: dict, reports: list[Report]) -> str:
 {"".join(_failed(r) for r in reports)}</div>
 {_table(head)}
 {_columns(("Result", "File", "SHA-256"), listed, "Files")}
-<p>The result rests on the trust file. Its twelve words above are to be compared, over another channel, with those the operator
-or an auditor gave.</p>
+<p>This result depends on the trust file. Confirm its fingerprint with the operator or an auditor
+over a separate channel.</p>
 {files}
-<h2>The keys of the trust file</h2>
+<h2>Trusted keys</h2>
 {_columns(("Role", "Name", "Key"), keys)}
 <h2>Checked by</h2>
-<table class="sign"><tr><th scope="row">Name</th><td></td></tr><tr><th scope="row">Words compared with, and how</th><td></td></tr><tr>
+<table class="sign"><tr><th scope="row">Name</th><td></td></tr><tr><th scope="row">Fingerprint confirmed with (person and channel)</th><td></td></tr><tr>
 <th scope="row">Date and signature</th><td></td></tr></table>
-<p>Anybody who has the files and a trust file finds the same, without this program too: docs/formats.md says how, and
-sdk/python in the same repository does it.</p>
+<p>Anyone with these files and the trust file can reproduce this result. In the Creto repository,
+docs/formats.md specifies the checks and sdk/python contains an independent verifier.</p>
 </main>
 </body></html>
 """

@@ -120,7 +120,7 @@ def check(report: Report, receipt: Receipt, trust: Trust, asked) -> None:
     report.not_proved += [
         "that the leaf is in the published log: fetch its event proof once it is published; a proof of another leaf at this index is "
         "evidence against the node",
-        "anything that the other nodes say",
+        "that the other nodes agree",
     ]
 
 
@@ -147,14 +147,14 @@ def _check_signature(report: Report, receipt: Receipt, trust: Trust) -> None:
         b"\xa5\x01\x01\x02\x58\x20" + receipt.ledger_id + b"\x03\x50" + receipt.node + b"\x04" + cbor.encode_uint(receipt.n) + b"\x05\x58\x20" + root
     )
     if not key.verify(statement, receipt.signature, composite.CTX_RECEIPT):
-        raise bad("the signature does not hold")
+        raise bad("the signature is invalid")
     report.keys.append(Key("node", node, key.id.hex()))
-    report.passed("receipt", f"number {receipt.k} of {receipt.n} receipts under one signature of node {node}")
+    report.passed("receipt", f"receipt {receipt.k} in a batch of {receipt.n}, signed by node {node}")
 
 
 def _check_leaf(report: Report, receipt: Receipt) -> None:
     if receipt.leaf is None:
-        report.skipped("payload", "the leaf is not in the file: its hash stands in the receipt")
+        report.skipped("payload", "the leaf is not in the file; the receipt records its hash")
         return
     try:
         leaf = parse_leaf(receipt.leaf)
@@ -162,7 +162,7 @@ def _check_leaf(report: Report, receipt: Receipt) -> None:
         raise tampered("payload", str(err), EXIT_SIGNATURE) from None
     have = (leaf.hash, leaf.slot, leaf.index, leaf.time, leaf.outcome)
     if receipt.quality is not None and receipt.quality != (leaf.quality, leaf.flags):
-        raise tampered("payload", "the leaf in the file is not the one promised", EXIT_SIGNATURE)
+        raise tampered("payload", "the leaf in the file does not match the receipt", EXIT_SIGNATURE)
     if have != (receipt.leaf_hash, receipt.slot, receipt.index, receipt.time, receipt.outcome):
-        raise tampered("payload", "the leaf in the file is not the one promised", EXIT_SIGNATURE)
-    report.passed("payload", "the leaf in the file is the one promised")
+        raise tampered("payload", "the leaf in the file does not match the receipt", EXIT_SIGNATURE)
+    report.passed("payload", "the leaf in the file matches the receipt")

@@ -15,22 +15,22 @@ from .errors import (
 )
 
 _HINTS = {
-    DAMAGED: "the file was changed after it was written (in transfer, on disk or by hand): fetch it again and verify the fresh copy; if that "
+    DAMAGED: "the file changed after it was written; download it again and verify the new copy; if that "
     "fails too, keep both and ask the operator",
-    MALFORMED: "this is no file of a kind and version that this program reads: check that it is complete and try the newest release",
-    OUT_OF_DATE: "get the newest trust file over a channel you trust and compare its twelve words with the operator's by telephone; if it "
+    MALFORMED: "check that this is a complete Creto proof file; a newer format needs a newer verifier",
+    OUT_OF_DATE: "get the latest trust file and confirm its fingerprint with the operator over a separate channel; if it "
     "still fails, the checkpoint was not endorsed by the parties you rely on",
-    NOT_ASKED: "the proof is about another tenant, entry or period than you asked for: check what you asked",
-    TAMPERING: "the file is intact and its proof does not hold: keep the file, your trust file and this report as evidence, fetch the proof "
+    NOT_ASKED: "check the tenant, index and period that you requested",
+    TAMPERING: "keep the file, your trust file and this report as evidence, fetch the proof "
     "again through another node, and tell the auditor and the operator's witnesses",
 }
 
 _MEANINGS = {
-    DAMAGED: "the file is damaged: it is not what was written",
+    DAMAGED: "the file is damaged: it changed after it was written",
     MALFORMED: "the file cannot be read",
-    OUT_OF_DATE: "the trust file does not vouch for it: it is out of date or of another cluster, too few of its keys have signed, or the ledger was restored from an earlier head",
+    OUT_OF_DATE: "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head",
     NOT_ASKED: "the file is not what was asked for",
-    TAMPERING: "an intact file whose proof does not hold: this is evidence of tampering",
+    TAMPERING: "the file is intact but its proof is invalid, which is evidence of tampering",
 }
 
 
@@ -146,8 +146,8 @@ class Report:
         lines.append("proved:")
         lines += [f"  {s}" for s in self.statement]
         if self.period is not None:
-            lines += ["adds up to:", *self.sums()]
-        lines += ["as of:", f"  {self.as_of}" + ("  (a test ledger: its clock can be moved)" if self.test else ""), "under the keys:"]
+            lines += ["totals:", *self.sums()]
+        lines += ["as of:", f"  {self.as_of}" + ("  (a test ledger: its clock can be moved)" if self.test else ""), "signing keys:"]
         lines += [f"  {k.role} {k.name} {k.id}" + (f" at {k.time}" if k.time else "") for k in self.keys]
         lines += [f"  trust file: {fingerprint}", "not proved:", *(f"  {s}" for s in self.not_proved)]
         return _printable(lines)

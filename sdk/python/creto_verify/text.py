@@ -26,7 +26,7 @@ def parse_id(text: str) -> bytes:
     except (binascii.Error, ValueError):
         data = b""
     if len(data) != 16 or id_text(data) != text:
-        raise DecodeError(f"{text!r} is no id: 26 characters of lower-case base32")
+        raise DecodeError(f"{text!r} is not an ID: expected 26 characters of lower-case base32")
     return data
 
 
@@ -41,7 +41,7 @@ def time_text(ns: int) -> str:
 def parse_decimal(text: str, limit: int) -> int:
     """A decimal without sign and leading zeros, at most limit. Raises DecodeError."""
     if not text.isascii() or not text.isdigit() or len(text) > 20 or (text[0] == "0" and text != "0"):
-        raise DecodeError(f"{text[:40]!r} is no canonical decimal")
+        raise DecodeError(f"{text[:40]!r} is not a canonical decimal")
     number = int(text)
     if number > limit:
         raise DecodeError(f"{number} is too large")
@@ -53,9 +53,9 @@ def parse_base64(text: str) -> bytes:
     try:
         data = base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):
-        raise DecodeError(f"{text[:40]!r} is no base64") from None
+        raise DecodeError(f"{text[:40]!r} is not base64") from None
     if base64.b64encode(data).decode("ascii") != text:
-        raise DecodeError(f"{text[:40]!r} is no canonical base64")
+        raise DecodeError(f"{text[:40]!r} is not canonical base64")
     return data
 
 

@@ -151,7 +151,7 @@ class Trust:
             seen.add((line.name, line.key_id))
             seconds = key.verify(checkpoint, line.signature)
             if seconds is None or (key.kind != TYPE_ED25519 and not 0 < seconds <= MAX_SECONDS):
-                raise EndorsementError(f"the signature by {line.name} does not hold", forged=True)
+                raise EndorsementError(f"the signature by {line.name} is invalid", forged=True)
             if key.kind == TYPE_ED25519:
                 if key.name == checkpoint.origin:
                     logs.append(key)
@@ -163,7 +163,7 @@ class Trust:
         left = self.left(logs, checkpoint.size)
         logs = [k for k in logs if not self.left([k], checkpoint.size)]
         if left:
-            raise EndorsementError(f"the ledger was restored from an earlier head: size {checkpoint.size} is of the branch that it has left")
+            raise EndorsementError(f"the ledger was restored from an earlier head: size {checkpoint.size} belongs to the abandoned history")
         log = next((k for k in logs if (not times or self.interval(k.text).holds(min(times))) and after < self.interval(k.text).end), None)
         if not logs:
             raise EndorsementError(f"no log key of {checkpoint.origin} that the trust file knows has signed")
@@ -223,10 +223,10 @@ class _Reader:
             raise TrustError("trust file: no log")
         nodes = {node for node, _ in self.trust.receipt_keys}
         if self.trust.audited > len(nodes):
-            raise TrustError(f"trust file: audits of {self.trust.audited} nodes are demanded, and {len(nodes)} nodes have a receipt_key line")
+            raise TrustError(f"trust file: audits of {self.trust.audited} nodes are required, but only {len(nodes)} nodes have a receipt_key line")
         for name in self.trust.until:
             if all(name != k.text for k in self.trust.logs):
-                raise TrustError(f"trust file: a size for {name[:80]!r}, which is no log key")
+                raise TrustError(f"trust file: a size for {name[:80]!r}, which is not a log key")
         for name in self.trust.intervals:
             if name not in self.trust.witnesses and all(name != k.text for k in self.trust.logs):
                 raise TrustError(f"trust file: an interval of {name[:80]!r}, which is neither a witness nor a log key")
@@ -235,7 +235,7 @@ class _Reader:
     def _ledger_id(self, args: list[str]) -> list[str]:
         _count(args, 1, 1)
         if self.trust.ledger_id:
-            raise DecodeError("a second ledger_id")
+            raise DecodeError("duplicate ledger_id line")
         self.trust.ledger_id = parse_hex(args[0], 32)
         return args
 
@@ -245,7 +245,7 @@ class _Reader:
             raise DecodeError(f"a vkey of type {key.kind} does not belong here")
         identity = (TYPE_ED25519 in kinds, key.identity)  # a log and a witness may share a key
         if identity in self._seen_keys:
-            raise DecodeError("a public key that stands there twice")
+            raise DecodeError("duplicate public key")
         self._seen_keys.add(identity)
         return key
 
@@ -291,7 +291,7 @@ class _Reader:
     def _quorum(self, args: list[str]) -> list[str]:
         _count(args, 1, 1)
         if self._has_quorum:
-            raise DecodeError("a second quorum")
+            raise DecodeError("duplicate quorum line")
         self._has_quorum = True
         if args[0] != "none":
             if args[0] not in self.trust.witnesses and args[0] not in self.trust.groups:
@@ -304,14 +304,14 @@ class _Reader:
         _room(self.trust.receipt_keys, MAX_RECEIPT_KEYS)
         pair = parse_id(args[0]), parse_hex(args[1], 32)
         if any(pair[1] == other[1] for other in self.trust.receipt_keys):
-            raise DecodeError("a receipt key that stands there twice")
+            raise DecodeError("duplicate receipt key")
         self.trust.receipt_keys.append(pair)
         return args
 
     def _audited(self, args: list[str]) -> list[str]:
         _count(args, 1, 1)
         if self.trust.audited:
-            raise DecodeError("a second line audited")
+            raise DecodeError("duplicate audited line")
         self.trust.audited = parse_decimal(args[0], MAX_RECEIPT_KEYS)
         if not self.trust.audited:
             raise DecodeError("audits of no node")

@@ -71,11 +71,11 @@ class Asked:
 
     def no_index(self) -> None:
         if self.index is not None:
-            raise self._other("the file is not about one leaf: that takes an event proof")
+            raise self._other("the file does not cover a single leaf; use an event proof")
 
     def no_period(self) -> None:
         if self.begin is not None or self.end is not None:
-            raise self._other("the file is not about a period: that takes a completeness file")
+            raise self._other("the file does not cover a period; use a completeness file")
 
     @staticmethod
     def _other(detail: str) -> StepError:
@@ -177,14 +177,14 @@ class _Checker:
                 "ledger",
                 EXIT_UNTRUSTED,
                 OUT_OF_DATE,
-                f"the file is about ledger {ledger_id.hex()[:8]}…, the trust file about {self.trust.ledger_id.hex()[:8]}…",
+                f"the file is for ledger {ledger_id.hex()[:8]}…, but the trust file is for ledger {self.trust.ledger_id.hex()[:8]}…",
             )
         self.report.passed("ledger", f"ledger {ledger_id.hex()}")
 
     def _integrity(self) -> None:
         if not self.intact:
             raise StepError("integrity", EXIT_MALFORMED, DAMAGED, "the file's checksum does not match its content")
-        self.report.passed("integrity", "the file is as it was written")
+        self.report.passed("integrity", "the checksum matches")
 
     def _completeness(self, file: BinaryIO) -> None:
         report = self.report
@@ -211,7 +211,7 @@ class _Checker:
     def _note(self, data: bytes) -> None:
         report = self.report
         if "\n\n— ".encode() not in data:
-            raise DecodeError("the file begins like no file of this project")
+            raise DecodeError("unrecognized file format")
         report.kind = "checkpoint"
         note = parse_note(data)
         report.passed("file", f"a note with {len(note.signatures)} signatures")

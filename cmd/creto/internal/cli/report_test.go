@@ -64,7 +64,7 @@ func TestReportPage(t *testing.T) {
 		t.Errorf("the page lacks %s", want)
 	}
 	for _, want := range []string{
-		"&lt;script&gt;alert(1)", sum(good), sum(bad), sum(trust), parsed.Fingerprint(), parsed.Logs[0].Key.Name, "Verification report: FAILED, 1 of 2 files do not hold", "PASS", "FAIL",
+		"&lt;script&gt;alert(1)", sum(good), sum(bad), sum(trust), parsed.Fingerprint(), parsed.Logs[0].Key.Name, "Verification report: FAILED, 1 of 2 files did not verify", "PASS", "FAIL",
 		"input_tokens", "Not proved", "exit code 11", "evidence of tampering", "Checked by", "tenant tree", "heads tree", "creto ",
 	} {
 		if !strings.Contains(text, want) {
@@ -73,8 +73,8 @@ func TestReportPage(t *testing.T) {
 	}
 	// Whoever opens it reads first that it failed, where, what that means and what to do.
 	body := strings.Join(strings.Fields(regexp.MustCompile(`(?s)^.*<body>`).ReplaceAllString(page, "")), " ")
-	first := `<main> <div class="verdict fail" role="status"><h1>Verification report: FAILED, 1 of 2 files do not hold</h1> <p><b>path-too-short</b>, step tenant tree: `
-	if !strings.HasPrefix(body, first) || strings.Index(body, "<b>Next:</b> the file is intact") > strings.Index(body, "<table") || !strings.Contains(page, "<title>FAILED: ") {
+	first := `<main> <div class="verdict fail" role="status"><h1>Verification report: FAILED, 1 of 2 files did not verify</h1> <p><b>path-too-short</b>, step tenant tree: `
+	if !strings.HasPrefix(body, first) || strings.Index(body, "<b>Next:</b> keep the file") > strings.Index(body, "<table") || !strings.Contains(page, "<title>FAILED: ") {
 		t.Errorf("the page begins with %.600s", body)
 	}
 	for _, w := range parsed.Witnesses {
