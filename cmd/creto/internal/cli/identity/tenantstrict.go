@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/ledger"
@@ -53,7 +51,7 @@ func makeStrict(ctx context.Context, env *cmdenv.Env, client *creto.Client, auth
 	if _, err = authority.Do(ctx, ledger.KindTenantStrict, body); err == nil {
 		return nil
 	}
-	if status.Code(err) == codes.InvalidArgument {
+	if _, refused := errors.AsType[*creto.RefusedError](err); refused {
 		cluster, err := cretov1.NewClusterServiceClient(client).Status(ctx, &cretov1.StatusRequest{})
 		if err == nil && cluster.GetActiveLevel() < level.StrictTenants {
 			env.Infof("warning: least privilege is off because it requires feature level %d; "+
