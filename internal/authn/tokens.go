@@ -121,7 +121,8 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 }
 
 // agentTokenRoles returns the roles of a valid agent token. It always records usage. It also has
-// the agent role while its identity is active and has that role, and its delegation is not revoked.
+// the agent role while its identity is active and has that role. Revoking the delegation leaves
+// the role, so that an enforcer can learn of the revocation and settle its leases.
 func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Token) (roles.Set, error) {
 	v, err := snap.View(t)
 	if err != nil {
@@ -129,15 +130,8 @@ func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Tok
 	}
 	held := roles.SetOf(roles.Recorder)
 	err = ledger.Guard(func() error {
-		rv := ledger.RegistryView(v)
-		who, err := registry.ResolveIdentity(rv, token.Agent, v.NextIndex())
-		if err != nil || who.Status != registry.Active || !ledger.RolesOf(v, who).Has(roles.Agent) {
-			return nil
-		}
-		if !token.Link.IsZero() {
-			_, err = registry.ResolveChain(rv, token.Link, v.NextIndex())
-		}
-		if err == nil {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(v), token.Agent, v.NextIndex())
+		if err == nil && who.Status == registry.Active && ledger.RolesOf(v, who).Has(roles.Agent) {
 			held |= roles.SetOf(roles.Agent)
 		}
 		return nil

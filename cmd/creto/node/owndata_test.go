@@ -340,11 +340,16 @@ func TestAgentRoleFollowsChanges(t *testing.T) {
 	check(svid, s.other, codes.PermissionDenied)
 	check(token, s.me, codes.OK)
 
-	// A token inherits no other role, and stops reading when its delegation is revoked.
+	// A token inherits no other role. It outlives its delegation, but not its identity.
 	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: s.me.id, Roles: []roles.Role{roles.Auditor, roles.Agent}})
 	check(svid, s.other, codes.OK)
 	check(token, s.other, codes.PermissionDenied)
 	s.byAuthority(registry.KindRevokeLink, &registry.RevokeLinkBody{Link: s.me.link})
+	s.noError(second(s.me.CloseLease(ctx, s.me.lease, 0)))
+	if err := firstReplyError(ctx, token, cretov1.MeterService_GetQuota_FullMethodName, s.requestsFor(s.me)["GetQuota"]); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("quota after revocation: got %v, want permission denied", err)
+	}
+	s.byAuthority(registry.KindSuspend, &registry.StatusBody{ID: s.me.id})
 	check(token, s.me, codes.NotFound)
 }
 
