@@ -38,8 +38,9 @@ cross: ## compile for every supported platform; run before a release
 demo: build ## run the demo on a local three-node cluster
 	@bin/creto demo
 
-generate: ## regenerate code from proto/
+generate: ## regenerate code from proto/, and the reference pages
 	tools/generate.sh
+	$(GO) test ./cmd/creto/internal/cli ./cmd/creto/internal/cli/cmdenv -run 'CLIReference|ExitTable' -update
 
 clean: ## remove build and demo output
 	rm -rf bin proto/.deps demo-out

@@ -24,8 +24,8 @@ import (
 // DefaultTTL is the usual lifetime of an agent's delegation and token.
 const DefaultTTL = 90 * 24 * time.Hour
 
-// defaultActions lets an agent spend and ask for approval. It lists quota actions one by one,
-// because "quota.*" would let the agent set its own limits.
+// defaultActions lets an agent spend and ask for approval. It has no wildcard, so that kinds
+// added by later releases are not granted implicitly.
 var defaultActions = []string{
 	oversight.Cancel, oversight.Claim, oversight.Report, oversight.Request,
 	meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage,

@@ -17,12 +17,37 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/server"
 )
 
-// addCommands adds what talks to a cluster, or is one.
-func addCommands(env *cmdenv.Env, add func(group string, list ...*cobra.Command)) {
-	add(groupPeople, agent.NewAgentCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env), identity.NewDelegationCmd(env), identity.NewTokenCmd(env), identity.NewRoleCmd(env), ledger.NewRetentionCmd(env), ledger.NewEraseCmd(env))
-	add(groupSelf, newConfigCmd(env), newEnvCmd(env))
-	add(groupWork, ledger.NewEventCmd(env), meter.NewAccountCmd(env), meter.NewMeterCmd(env), billing.NewCustomerCmd(env), billing.NewPlanCmd(env), billing.NewSubscriptionCmd(env), meter.NewQuotaCmd(env), meter.NewUsageCmd(env), apply.NewDiffCmd(env), apply.NewApplyCmd(env), apply.NewExportCmd(env), billing.NewPriceCmd(env), billing.NewInvoiceCmd(env), billing.NewWalletCmd(env), billing.NewContractCmd(env), billing.NewStripeCmd(env), approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), sandbox.NewSandboxCmd(env))
-	add(groupProof, ledger.NewLedgerCmd(env), ledger.NewMonitorCmd(env))
-	add(groupRun, demo.NewLoadCmd(env), meter.NewEnforceCmd(env))
-	add(groupRun, server.NewDevCmd(env), server.NewServerCmd(env), server.NewInitCmd(env), cluster.NewClusterCmd(env), cluster.NewRecoverCmd(env), cluster.NewRestoreCmd(env), cluster.NewKekCmd(env), sandbox.NewSandboxNodeCmd(env), cluster.NewDebugCmd(env), demo.NewDemoCmd())
+// addCommands adds the top-level commands, under the headings that the help shows.
+func addCommands(root *cobra.Command, env *cmdenv.Env) {
+	add := func(heading string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: heading, Title: heading + ":"})
+		for _, c := range commands {
+			c.GroupID = heading
+			root.AddCommand(c)
+		}
+	}
+	add("Getting started", demo.NewDemoCmd(), server.NewDevCmd(env), newEnvCmd(env))
+	add("Agents and access",
+		agent.NewAgentCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env),
+		identity.NewDelegationCmd(env), identity.NewTokenCmd(env), identity.NewRoleCmd(env))
+	add("Usage and quotas",
+		meter.NewAccountCmd(env), meter.NewMeterCmd(env), meter.NewQuotaCmd(env), meter.NewUsageCmd(env),
+		meter.NewEnforceCmd(env))
+	add("Billing",
+		billing.NewCustomerCmd(env), billing.NewPlanCmd(env), billing.NewSubscriptionCmd(env),
+		billing.NewPriceCmd(env), billing.NewInvoiceCmd(env), billing.NewWalletCmd(env),
+		billing.NewContractCmd(env), billing.NewStripeCmd(env))
+	add("Approvals and sandboxes",
+		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), sandbox.NewSandboxCmd(env),
+		sandbox.NewSandboxNodeCmd(env))
+	add("Audit and retention",
+		ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewVerifyCmd(env),
+		ledger.NewMonitorCmd(env), ledger.NewRetentionCmd(env), ledger.NewEraseCmd(env))
+	add("Declarative configuration", apply.NewDiffCmd(env), apply.NewApplyCmd(env), apply.NewExportCmd(env))
+	add("Cluster operations",
+		server.NewInitCmd(env), server.NewServerCmd(env), cluster.NewClusterCmd(env),
+		cluster.NewRecoverCmd(env), cluster.NewRestoreCmd(env), cluster.NewKekCmd(env),
+		cluster.NewDebugCmd(env), demo.NewLoadCmd(env))
+	add("Other", newConfigCmd(env), newVersionCmd(env), newCompletionCmd(env))
+	root.SetHelpCommandGroupID("Other")
 }

@@ -22,11 +22,11 @@ type valueView struct {
 func (v valueView) QuietID() string { return v.Name }
 
 func newConfigCmd(env *cmdenv.Env) *cobra.Command {
-	const which = `Without FILE it is about the client's configuration (--config, or creto/config.yaml in the user's configuration folder); with
-FILE about a node's (node.yaml). Environment and flags are taken into account.`
+	const which = `Without FILE, the command reads the client configuration (--config, or creto/config.yaml in your
+configuration directory). FILE is a node.yaml. Environment variables and flags also apply.`
 	check := &cobra.Command{
-		Use: "check [FILE]", Short: "Check a configuration, reporting everything that is wrong",
-		Long:        "Check a configuration, reporting everything that is wrong. Unknown keys are errors.\n\n" + which,
+		Use: "check [FILE]", Short: "Validate a client or node configuration",
+		Long:        "Validate a configuration and report all errors, including unknown keys.\n\n" + which,
 		Example:     "  creto config check\n  creto config check /var/lib/creto/node.yaml",
 		Args:        cmdenv.OptionalArg,
 		Annotations: map[string]string{},
@@ -35,14 +35,14 @@ FILE about a node's (node.yaml). Environment and flags are taken into account.`
 				if _, _, err := env.NodeConfig(c, args[0]); err != nil {
 					return err
 				}
-				env.Infof("%s is in order", args[0])
+				env.Infof("%s is valid", args[0])
 				return nil
 			}
 			if env.Settings.ConfigFile == "" {
-				env.Infof("there is no configuration file; environment and flags are in order")
+				env.Infof("no configuration file; the environment and flags are valid")
 				return nil
 			}
-			env.Infof("%s is in order", env.Settings.ConfigFile) // resolve has read it
+			env.Infof("%s is valid", env.Settings.ConfigFile) // resolve has read it
 			return nil
 		},
 	}
@@ -91,15 +91,15 @@ func (e envView) QuietID() string { return e["CRETO_TENANT"] }
 func newEnvCmd(env *cmdenv.Env) *cobra.Command {
 	var shell string
 	c := &cobra.Command{
-		Use: "env", Short: "Print what a shell needs to reach a development cluster",
-		Long: `Print the export lines of a development cluster's ready file: addresses, certificates, the tenant and its read token, the trust
-file, and the key files of its authority and admin.`,
+		Use: "env", Short: "Print the environment variables for a development cluster",
+		Long: `Print shell commands that set the addresses, certificates, tenant, read token, trust file and
+key files of a development cluster.`,
 		Example: `  eval "$(creto env --ready dev.json)"
   creto env --ready dev.json --shell fish | source`,
 		Args: cmdenv.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if env.Settings.Ready == nil {
-				return cmdenv.UsageError(errors.New("no ready file"), "name it with --ready FILE: the one that `creto dev` has printed")
+				return cmdenv.UsageError(errors.New("no ready file"), "pass --ready FILE, with the path that `creto dev` printed")
 			}
 			values := cmdenv.ReadySettings(env.Settings.Ready)
 			// Only for -o itself: what a shell evaluates must not depend on CRETO_OUTPUT.

@@ -13,16 +13,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/ledger"
-)
-
-// Groups of commands, as the help lists them.
-const (
-	groupRun    = "run"
-	groupPeople = "identity"
-	groupWork   = "work"
-	groupProof  = "proof"
-	groupSelf   = "self"
 )
 
 // Run executes the command line and returns the exit code.
@@ -43,8 +33,8 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	if h := env.Settings.HintOfLink(err); h != "" {
 		f.Hints = append(f.Hints, h)
 	}
-	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" {
-		f.Hints = append([]string{"give --cert and --key: an admin's, for what is about the cluster"}, f.Hints...)
+	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" && strings.HasPrefix(env.Command, "creto cluster") {
+		f.Hints = append([]string{"cluster operations need an admin certificate: pass --cert and --key"}, f.Hints...)
 	}
 	if cmdenv.Interrupted(ctx, err) {
 		f = &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("interrupted"), Hints: f.Hints, Silent: f.Silent}
@@ -70,14 +60,15 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 func root(env *cmdenv.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "creto",
-		Short: "A ledger for AI agents that somebody has to answer for",
-		Long: `Creto orders the signed usage, approval and attestation events of AI agents into a log that anybody can verify offline.
+		Short: "A verifiable ledger for AI agents",
+		Long: `Creto enforces quotas and approvals for AI agents and records their actions in a log that
+auditors can verify offline.
 
-Start with a cluster on this machine:
+To try it, run "creto dev --ready dev.json". Then, in another shell:
 
-  creto dev --ready dev.json             # in one shell; it prints what to try
-  eval "$(creto env --ready dev.json)"   # in another
-  creto event list
+  eval "$(creto env --ready dev.json)"
+  creto agent create bot --quota tokens=1000/day
+  creto usage add tokens=900 --agent bot
 
 Exit codes: ` + cmdenv.ExitSummary(),
 		Version:       cmdenv.BuildVersion().Version,
@@ -99,24 +90,8 @@ Exit codes: ` + cmdenv.ExitSummary(),
 		}
 		help(c, args)
 	})
-	root.AddGroup(
-		&cobra.Group{ID: groupRun, Title: "Run a cluster:"},
-		&cobra.Group{ID: groupPeople, Title: "Who acts, and for whom:"},
-		&cobra.Group{ID: groupWork, Title: "What they do:"},
-		&cobra.Group{ID: groupProof, Title: "Prove and verify:"},
-		&cobra.Group{ID: groupSelf, Title: "This program:"},
-	)
 	env.Settings.Flags(root)
-	add := func(group string, list ...*cobra.Command) {
-		for _, c := range list {
-			c.GroupID = group
-			root.AddCommand(c)
-		}
-	}
-	add(groupProof, ledger.NewVerifyCmd(env))
-	add(groupSelf, newVersionCmd(env), newCompletionCmd(env))
-	addCommands(env, add)
-	root.SetHelpCommandGroupID(groupSelf)
+	addCommands(root, env)
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {
 		if c.Name() == "help" {
@@ -153,7 +128,7 @@ func flagError(_ *cobra.Command, err error) error {
 		want := ""
 		switch t := e.GetFlag().Value.Type(); {
 		case errors.Is(err, strconv.ErrRange):
-			want = "within the bounds of this flag"
+			want = "in the range of this flag"
 		case t == "duration":
 			want = "a duration, such as 90s or 24h"
 		case strings.HasPrefix(t, "uint"):

@@ -10,7 +10,7 @@ import (
 
 func newVersionCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Say which program this is", Args: cmdenv.NoArgs,
+		Use: "version", Short: "Print the version", Args: cmdenv.NoArgs,
 		Example:     "  creto version\n  creto version -o json",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE:        func(*cobra.Command, []string) error { return env.PrintObject(cmdenv.BuildVersion()) },

@@ -56,10 +56,10 @@ func ParseQuantities(args []string) ([]verify.Quantity, error) {
 			return nil, UsageError(fmt.Errorf("%q is not METER=N", a))
 		}
 		if kind.CheckMeter(meter) != nil {
-			return nil, UsageError(fmt.Errorf("%q is not the name of a meter", meter), "a small letter, then up to 63 small letters, digits, _, . and -")
+			return nil, UsageError(fmt.Errorf("invalid meter name %q", meter), "use a lowercase letter, then up to 63 lowercase letters, digits, '_', '.' or '-'")
 		}
 		if slices.ContainsFunc(out, func(q verify.Quantity) bool { return q.Meter == meter }) {
-			return nil, UsageError(fmt.Errorf("meter %s stands there twice", meter))
+			return nil, UsageError(fmt.Errorf("meter %s is given twice", meter))
 		}
 		amount, err := ParseAmount("amount of "+meter, n)
 		if err != nil {
@@ -75,7 +75,7 @@ func ParseTime(what, s string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339Nano, "2006-01-02"} {
 		if t, err := time.Parse(layout, s); err == nil {
 			if !time.Unix(0, t.UnixNano()).Equal(t) {
-				return time.Time{}, UsageError(fmt.Errorf("%s %q is beyond what a ledger counts", what, s), "its times lie between 1970 and April 2262")
+				return time.Time{}, UsageError(fmt.Errorf("%s %q is out of range", what, s), "use a time between 1970 and April 2262")
 			}
 			return t, nil
 		}
@@ -83,7 +83,7 @@ func ParseTime(what, s string, now time.Time) (time.Time, error) {
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
-	return time.Time{}, UsageError(fmt.Errorf("%s %q is no time", what, s), "2026-11-25T08:00:00Z, 2026-11-25, or how long ago: 90m")
+	return time.Time{}, UsageError(fmt.Errorf("%s %q is not a valid time", what, s), "use 2026-11-25T08:00:00Z, 2026-11-25, or a duration before now such as 90m")
 }
 
 // TimeRange parses --from and --to; an empty one is open.
@@ -101,7 +101,7 @@ func TimeRange(from, to string) (f, t int64, err error) {
 			return 0, 0, err
 		}
 		if *e.ns = at.UnixNano(); *e.ns <= 0 {
-			return 0, 0, UsageError(fmt.Errorf("%s lies before 1970", e.name))
+			return 0, 0, UsageError(fmt.Errorf("%s is before 1970", e.name))
 		}
 	}
 	if t != 0 && f >= t {

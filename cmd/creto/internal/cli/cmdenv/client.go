@@ -26,11 +26,11 @@ func (env *Env) dial(ctx context.Context) (*creto.Client, error) {
 func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*creto.Client, error) {
 	s := &env.Settings
 	if len(addrs) == 0 {
-		return nil, UsageError(errors.New("no address"), "give --addr HOST:PORT, set CRETO_ADDR, or name a ready file with --ready",
+		return nil, UsageError(errors.New("no address"), "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR",
 			"`creto dev` starts a cluster on this machine")
 	}
 	if s.CA == "" {
-		return nil, UsageError(errors.New("no trust bundle"), "give --ca FILE or set CRETO_CA: whom to believe is not asked of the server")
+		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
 	token := s.token
 	if s.tokenFile != "" && (token == "" || s.From["token_file"] == "--token-file") {
@@ -42,7 +42,7 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	}
 	c, err := creto.Dial(ctx, creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Token: token, Attempts: attempts})
 	if errors.Is(err, creto.ErrTokenText) {
-		return nil, UsageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take what `creto token create` writes, not a key or a certificate")
+		return nil, UsageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take a token from `creto token create`, not a key or certificate")
 	}
 	if err != nil {
 		return nil, LocalError(err)
@@ -81,7 +81,7 @@ func (env *Env) Tenant() (nhi.ID, error) {
 		if source := env.Settings.From["tenant"]; source != "" {
 			return nhi.ID{}, UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
 		}
-		return nhi.ID{}, UsageError(errors.New("no tenant"), "give --tenant ID or set CRETO_TENANT")
+		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT")
 	}
 	return env.Settings.Tenant, nil
 }
@@ -120,7 +120,7 @@ func (env *Env) SayRead(r *cretov1.ReadInfo) {
 	if r.GetLinearizable() {
 		how = "linearizable"
 	}
-	env.Infof("%s, as of size %d of the log and %s (%s)", how, r.GetTreeSize(), InstantNs(r.GetTimeNs()), r.GetTimeQuality())
+	env.Infof("%s read at log size %d, %s (%s)", how, r.GetTreeSize(), InstantNs(r.GetTimeNs()), r.GetTimeQuality())
 }
 
 func Consistency(stale bool) cretov1.Consistency {
@@ -155,7 +155,7 @@ func (env *Env) RetryStream(ctx context.Context, at func() uint64, stream func()
 			alone, said = time.Now(), false
 		case !said && time.Since(alone) > quietOutage:
 			said = true
-			env.Infof("no node answers since %s, trying again until one does; Ctrl-C ends it", Instant(alone.Truncate(time.Second)))
+			env.Infof("no node has responded since %s; retrying until you press Ctrl-C", Instant(alone.Truncate(time.Second)))
 		}
 		select { // a node went away: another one goes on from the next index
 		case <-ctx.Done():

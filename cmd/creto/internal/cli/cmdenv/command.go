@@ -23,7 +23,7 @@ func NoArgs(c *cobra.Command, args []string) error {
 		return nil
 	}
 	if !c.HasSubCommands() {
-		return UsageError(fmt.Errorf("%q is too much: the command takes no arguments, only flags", args[0]))
+		return UsageError(fmt.Errorf("unexpected argument %q: the command takes only flags", args[0]))
 	}
 	err := fmt.Errorf("unknown command %q", args[0])
 	c.SuggestionsMinimumDistance = 2
@@ -40,7 +40,7 @@ func ExactArgs(names ...string) cobra.PositionalArgs {
 			return UsageError(fmt.Errorf("missing argument: %s", strings.Join(names[len(args):], " ")))
 		}
 		if len(args) > len(names) {
-			return UsageError(fmt.Errorf("one argument too many: %q", args[len(names)]))
+			return UsageError(fmt.Errorf("unexpected argument %q", args[len(names)]))
 		}
 		return nil
 	}
@@ -57,17 +57,17 @@ func MinOneArg(name string) cobra.PositionalArgs {
 }
 
 func StaleFlag(c *cobra.Command, stale *bool) {
-	c.Flags().BoolVar(stale, "stale", false, "answer from what the node has, without asking the leader")
+	c.Flags().BoolVar(stale, "stale", false, "read from the node's local state, which may be out of date")
 }
 
 func OptionalArg(_ *cobra.Command, args []string) error {
 	if len(args) > 1 {
-		return UsageError(fmt.Errorf("one argument too many: %q", args[1]))
+		return UsageError(fmt.Errorf("unexpected argument %q", args[1]))
 	}
 	return nil
 }
 
 // ReasonFlag lets a command say why a limit changes.
 func ReasonFlag(c *cobra.Command, reason *string) {
-	c.Flags().StringVar(reason, "reason", "", "why, for whoever reads the log: a ticket, for example; no names of people")
+	c.Flags().StringVar(reason, "reason", "", "reason for the permanent log, such as a ticket number; no personal data")
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
-	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -48,18 +47,18 @@ var exitCodes = []struct {
 	meaning string
 	next    string
 }{
-	{ExitOK, "ok", "It worked.", ""},
-	{ExitLocal, "local", "The command line, the configuration or a local file is wrong; nothing was sent.", "Correct it; `--help` shows examples."},
-	{ExitRefused, "refused", "The server or the ledger refused, for a reason that stays.", "Read the reason; the same request will be refused again."},
-	{ExitNotFound, "not-found", "There is no such thing, or none that the caller may see.", "Check the id, and that token or certificate belong to this tenant."},
-	{ExitQuota, "quota", "A quota has too little left; the message names the level.", "Wait for the period to end, ask for less, or raise the limit."},
+	{ExitOK, "ok", "Success.", ""},
+	{ExitLocal, "local", "Invalid argument, name, configuration or local file.", "Correct it; `--help` shows examples."},
+	{ExitRefused, "refused", "The request was permanently refused.", "Fix the reported cause; retrying unchanged will not help."},
+	{ExitNotFound, "not-found", "The object does not exist, or the caller may not see it.", "Check the id, and that token or certificate belong to this tenant."},
+	{ExitQuota, "quota", "A quota is exhausted; the message names its account or delegation.", "Wait for the period to end, ask for less, or raise the limit."},
 	{exitApproval, "approval", "An approval was denied, has expired, was cancelled or is already used.", "Ask again with a new request."},
-	{ExitUnavailable, "unavailable", "No leader, no connection, the cluster pushes back, or --timeout has passed.", "Try again; an event with the same id cannot take effect twice."},
-	{ExitNotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Do it."},
-	{ExitSignature, "signature", "A signature, the payload or the identity in a proof does not hold.", "Keep the file: if it is undamaged, it is evidence."},
-	{ExitInclusion, "inclusion", "An inclusion proof, or the count of a completeness file, does not hold.", "Keep the file: if it is undamaged, it is evidence."},
-	{ExitConsistency, "consistency", "Two heads of one log contradict one another (a split view), or a receipt contradicts the log.", "Keep both files and stop relying on the cluster."},
-	{ExitUntrusted, "untrusted", "The trust file does not know the keys, or too few of them have signed.", "Get the current trust file over a channel you trust, and compare its twelve words."},
+	{ExitUnavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
+	{ExitNotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
+	{ExitSignature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
+	{ExitInclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
+	{ExitConsistency, "consistency", "Two checkpoints conflict (a split view), or a receipt conflicts with the log.", "Keep both files and stop relying on the cluster."},
+	{ExitUntrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
 	{ExitMalformed, "malformed", "A file cannot be read, or was changed after it was written.", "Fetch it again."},
 }
 
@@ -70,44 +69,6 @@ func ExitSummary() string {
 		parts = append(parts, fmt.Sprintf("%d %s", e.code, e.name))
 	}
 	return strings.Join(parts, ", ") + "."
-}
-
-// exitTable is the table as docs/reference/exit-codes.md has it.
-func exitTable() string {
-	var b strings.Builder
-	b.WriteString("# Exit codes of `creto`\n\nWritten from the table in `cmd/creto/exit.go`; a test keeps the two equal.\n\n")
-	b.WriteString("| code | name | meaning | what next |\n|---|---|---|---|\n")
-	for _, e := range exitCodes {
-		fmt.Fprintf(&b, "| %d | %s | %s | %s |\n", e.code, e.name, e.meaning, e.next)
-	}
-	b.WriteString(`
-Codes 10 to 13 name the step at which verification ended, not the cause. A damaged file ends there too: the report says whether the
-file is damaged, the trust file out of date, or the file evidence (` + "`class`" + ` in ` + "`-o json`" + `).
-
-## Errors for programs
-
-With ` + "`-o json` or `-o jsonl`" + ` the last line of stderr is the error as one JSON object; stdout has none of it. Only a command line that cannot be read is answered in prose.
-
-| field | meaning |
-|---|---|
-| exit_code, name | as above |
-| message, hints | what people are told |
-| kind, state, outcome, index | of an event that was refused; index is its leaf |
-| retry_after_ms | when the server says to try again |
-| details | why, where the ledger says it: account or link_id (the level), meter, period, limit, remaining, wanted and resets_at of a quota; policies and chains; or the rule |
-
-## Servers and outcomes
-`)
-	b.WriteString("\n`creto server` also ends with these, for its supervisor:\n\n| code | meaning | restart |\n|---|---|---|\n")
-	fmt.Fprintf(&b, "| %d | The disk of the log, its metadata or the state failed, or did not answer. | yes, on a healthy disk |\n", consensus.ExitStorage)
-	fmt.Fprintf(&b, "| %d | The state machine returned an error: the log holds the evidence. | yes |\n", consensus.ExitStateMachine)
-	fmt.Fprintf(&b, "| %d | The node is no longer a member of the cluster. | no |\n", consensus.ExitRemoved)
-	fmt.Fprintf(&b, "| %d | The node's state is not the quorum's. It does not start again: replace it. | no |\n", consensus.ExitDiverged)
-	b.WriteString("\nOutcomes of events (docs/formats.md) end a command like this; for the `approval` commands, expired and closed are 5, and a request that no policy wants is 7:\n\n| outcome | code |\n|---|---|\n")
-	for c := verify.OutcomeCode(0); !strings.HasPrefix(c.String(), "outcome-"); c++ {
-		fmt.Fprintf(&b, "| %s | %d |\n", c, exitOfOutcome(c))
-	}
-	return b.String()
 }
 
 // Failure is an error with the code it ends the program with.
@@ -275,7 +236,7 @@ func hintOfFile(err error) string {
 		}
 		return "check the path"
 	case errors.Is(err, fs.ErrExist):
-		return "nothing is ever overwritten: choose another path, or remove the file yourself"
+		return "existing files are never overwritten: choose another path or remove the file"
 	case errors.Is(err, fs.ErrPermission):
 		return "check who owns the file, and its mode"
 	}
@@ -296,11 +257,11 @@ func ofEndedDev(path string) bool {
 func hintOfCode(c codes.Code) string {
 	switch c {
 	case codes.NotFound:
-		return "what the caller may not see is answered like what does not exist: check tenant, token and id"
+		return "check the tenant, token and id; objects that you may not read are also reported as not found"
 	case codes.Unavailable, codes.DeadlineExceeded:
 		return "is a node listening at --addr, and is that its gRPC port (7401 by default)? `creto dev` starts a cluster on this machine"
 	case codes.Unauthenticated, codes.PermissionDenied:
-		return "give the read token (--token-file, CRETO_TOKEN) or an SVID (--cert, --key)"
+		return "pass a token (--token-file, CRETO_TOKEN) or a client certificate (--cert, --key)"
 	}
 	return ""
 }

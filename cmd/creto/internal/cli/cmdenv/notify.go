@@ -46,7 +46,7 @@ func (s *Supervisor) Tell(state string) {
 	}
 	c, err := net.DialUnix("unixgram", nil, s.addr)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "supervisor was not told:", err)
+		fmt.Fprintln(os.Stderr, "notify systemd:", err)
 		return
 	}
 	defer c.Close()
@@ -54,7 +54,7 @@ func (s *Supervisor) Tell(state string) {
 		_, err = c.Write([]byte(state))
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "supervisor was not told:", err)
+		fmt.Fprintln(os.Stderr, "notify systemd:", err)
 	}
 }
 

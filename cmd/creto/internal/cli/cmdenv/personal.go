@@ -1,19 +1,14 @@
 package cmdenv
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -31,22 +26,6 @@ func PersonalOf(ctx context.Context, cl *creto.Client, tenant []byte, index uint
 		return Personal{}, nil
 	}
 	return p, err
-}
-
-// RefuseToDrop is for a caller who changes a customer and may not read addenda. The new leaf replaces the one at index, so it refuses
-// unless it can see that nothing stands beside that.
-func RefuseToDrop(ctx context.Context, cl *creto.Client, tenant []byte, index uint64, customer string) error {
-	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index})
-	switch code := status.Code(err); {
-	case code == codes.NotFound, code == codes.OutOfRange, err == nil && r.GetEvent().GetAddendaState() != "present":
-		return nil
-	case err != nil && code != codes.PermissionDenied:
-		return err
-	}
-	return &Failure{
-		Code: ExitRefused, Err: fmt.Errorf("changing customer %s would drop its name, addresses and tax id, which you may not read", customer),
-		Hints: []string{"use a read token whose role has event.addenda; `creto role show` lists the roles"},
-	}
 }
 
 // FetchPersonal is names.Fetch.
@@ -86,13 +65,4 @@ func WithPersonal[T Identified](ctx context.Context, env *Env, cl *creto.Client,
 		return err
 	}
 	return nil
-}
-
-// ExternalDigests returns what the ledger knows external ids by, in order, beside those it has already.
-func ExternalDigests(tenant nhi.ID, texts []string, known ...nhi.Digest) []nhi.Digest {
-	for _, t := range texts {
-		known = append(known, kind.External(tenant, kind.ExternalCustomer, t))
-	}
-	slices.SortFunc(known, func(a, b nhi.Digest) int { return bytes.Compare(a[:], b[:]) })
-	return slices.Compact(known)
 }

@@ -56,7 +56,7 @@ type Setting struct {
 	Name   string // in the configuration file, and with dashes as flag
 	Env    string
 	short  string
-	usage  string
+	Usage  string
 	def    string
 	noFlag bool // environment and file only
 	Secret bool // environment only, and never shown
@@ -65,7 +65,7 @@ type Setting struct {
 
 // SettingTable is the one list of client settings: flags, environment, configuration file and `creto config print` follow it.
 var SettingTable = []Setting{
-	{Name: "addr", Env: "CRETO_ADDR", usage: "gRPC addresses of the nodes, host:port, separated by commas", set: func(s *Settings, v string) error {
+	{Name: "addr", Env: "CRETO_ADDR", Usage: "gRPC addresses of the nodes, host:port, separated by commas", set: func(s *Settings, v string) error {
 		s.Addrs = nil
 		for a := range strings.SplitSeq(v, ",") {
 			if a = strings.TrimSpace(a); a == "" {
@@ -78,36 +78,36 @@ var SettingTable = []Setting{
 		}
 		return nil
 	}},
-	{Name: "ca", Env: "CRETO_CA", usage: "file with the cluster's trust bundle, PEM", set: func(s *Settings, v string) error { s.CA = v; return nil }},
-	{Name: "cert", Env: "CRETO_CERT", usage: "file with the caller's SVID, PEM (operators)", set: func(s *Settings, v string) error { s.Cert = v; return nil }},
-	{Name: "key", Env: "CRETO_KEY", usage: "file with the SVID's private key, PEM", set: func(s *Settings, v string) error { s.key = v; return nil }},
-	{Name: "token", Env: "CRETO_TOKEN", noFlag: true, Secret: true, usage: "the tenant's read token (environment only)", set: func(s *Settings, v string) error { s.token = v; return nil }},
-	{Name: "token_file", Env: "CRETO_TOKEN_FILE", usage: "file with the tenant's read token", set: func(s *Settings, v string) error { s.tokenFile = v; return nil }},
-	{Name: "tenant", Env: "CRETO_TENANT", usage: "tenant id", set: func(s *Settings, v string) (err error) { s.Tenant, err = nhi.ParseID(v); return err }},
-	{Name: "trust", Env: "CRETO_TRUST", usage: "trust file that proofs are checked against", set: func(s *Settings, v string) error { s.Trust = v; return nil }},
-	{Name: "as", Env: "CRETO_AS", usage: "key file of the identity that signs, whatever the command", set: func(s *Settings, v string) error { s.as = v; return nil }},
-	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, usage: "key file of the tenant's authority, which signs its commands unless as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
-	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, usage: "key file of an admin, who signs an admin's commands unless as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
-	{Name: "owner", Env: "CRETO_OWNER", noFlag: true, usage: "key file or name of the human who owns new agents, unless --as is set", set: func(s *Settings, v string) error { s.owner = v; return nil }},
-	{Name: "key_dir", Env: "CRETO_KEY_DIR", noFlag: true, usage: "directory for the credentials of named agents and humans (default creto/keys in the user's configuration directory)", set: func(s *Settings, v string) error { s.keyDir = v; return nil }},
-	{Name: "link", Env: "CRETO_LINK", usage: "delegation chain to act under, by its last link's id", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
-	{Name: "account", Env: "CRETO_ACCOUNT", usage: "account to charge: name, path or id", set: func(s *Settings, v string) error {
+	{Name: "ca", Env: "CRETO_CA", Usage: "file with the cluster's trust bundle, PEM", set: func(s *Settings, v string) error { s.CA = v; return nil }},
+	{Name: "cert", Env: "CRETO_CERT", Usage: "client certificate (SVID) file, PEM", set: func(s *Settings, v string) error { s.Cert = v; return nil }},
+	{Name: "key", Env: "CRETO_KEY", Usage: "private key file of the client certificate, PEM", set: func(s *Settings, v string) error { s.key = v; return nil }},
+	{Name: "token", Env: "CRETO_TOKEN", noFlag: true, Secret: true, Usage: "API token (environment only)", set: func(s *Settings, v string) error { s.token = v; return nil }},
+	{Name: "token_file", Env: "CRETO_TOKEN_FILE", Usage: "file containing the API token", set: func(s *Settings, v string) error { s.tokenFile = v; return nil }},
+	{Name: "tenant", Env: "CRETO_TENANT", Usage: "tenant id", set: func(s *Settings, v string) (err error) { s.Tenant, err = nhi.ParseID(v); return err }},
+	{Name: "trust", Env: "CRETO_TRUST", Usage: "trust file that proofs are checked against", set: func(s *Settings, v string) error { s.Trust = v; return nil }},
+	{Name: "as", Env: "CRETO_AS", Usage: "sign as this identity: a key file, or a name in the key directory", set: func(s *Settings, v string) error { s.as = v; return nil }},
+	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, Usage: "key file of the tenant's authority; signs tenant administration unless --as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
+	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, Usage: "key file of an admin; signs cluster administration unless --as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
+	{Name: "owner", Env: "CRETO_OWNER", noFlag: true, Usage: "key file or name of the human who owns new agents, unless --as is set", set: func(s *Settings, v string) error { s.owner = v; return nil }},
+	{Name: "key_dir", Env: "CRETO_KEY_DIR", noFlag: true, Usage: "directory for the credentials of named agents and humans (default creto/keys in the user's configuration directory)", set: func(s *Settings, v string) error { s.keyDir = v; return nil }},
+	{Name: "link", Env: "CRETO_LINK", Usage: "id of the delegation to act under", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
+	{Name: "account", Env: "CRETO_ACCOUNT", Usage: "account to charge: name, path or id", set: func(s *Settings, v string) error {
 		s.Account, _ = nhi.ParseID(v) // Prepare resolves a name
 		return nil
 	}},
-	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
-	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, usage: "folder where the newest head of each cluster is remembered between commands, or off (default creto/heads in the user's configuration folder)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
-	{Name: "output", Env: "CRETO_OUTPUT", short: "o", usage: "form of the output: " + strings.Join(formats, ", "), def: "table", set: func(s *Settings, v string) error {
+	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", Usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
+	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, Usage: "directory that stores each cluster's last checkpoint to detect rollbacks, or off (default creto/heads in the user's configuration directory)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
+	{Name: "output", Env: "CRETO_OUTPUT", short: "o", Usage: "output format: " + strings.Join(formats, ", "), def: "table", set: func(s *Settings, v string) error {
 		if !slices.Contains(formats, v) {
 			return fmt.Errorf("%q is not one of %s", v, strings.Join(formats, ", "))
 		}
 		s.Output = v
 		return nil
 	}},
-	{Name: "timeout", Env: "CRETO_TIMEOUT", usage: "how long to go on trying", def: "30s", set: func(s *Settings, v string) (err error) {
+	{Name: "timeout", Env: "CRETO_TIMEOUT", Usage: "time limit, including retries", def: "30s", set: func(s *Settings, v string) (err error) {
 		s.Timeout, err = time.ParseDuration(v)
 		if err == nil && s.Timeout <= 0 {
-			err = errors.New("is not positive")
+			err = errors.New("must be positive")
 		}
 		return err
 	}},
@@ -128,13 +128,13 @@ func (s *Settings) Flags(root *cobra.Command) {
 			continue
 		}
 		// Values are read in resolve, where environment and file are known too.
-		f.StringP(t.flag(), t.short, "", t.usage+" ["+t.Env+"]"+defaultOf(t))
+		f.StringP(t.flag(), t.short, "", t.Usage+" ["+t.Env+"]"+defaultOf(t))
 	}
 	OneOf(root, "output", formats...)
 	f.String("agent", "", "act as this agent: use its key, delegation and account")
 	f.BoolVarP(&s.Quiet, "quiet", "q", false, "print ids only")
 	f.StringVar(&s.ConfigFile, "config", "", "configuration file [CRETO_CONFIG] (default creto/config.yaml in the user's configuration folder)")
-	f.StringVar(&s.ReadyFile, "ready", "", "ready file of a development cluster, which has addresses, token and certificates [CRETO_READY]")
+	f.StringVar(&s.ReadyFile, "ready", "", "ready file with the connection settings of a development cluster [CRETO_READY]")
 }
 
 func defaultOf(t Setting) string {
@@ -280,7 +280,7 @@ func parseClientConfig(b []byte) (map[string]string, error) {
 func ReadReady(path string) (*node.ReadyFile, error) {
 	b, err := ReadBounded(path, MaxConfig)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, LocalError(fmt.Errorf("read ready file: %w", err), "a cluster writes it once it is ready, and removes it when it ends: is `creto dev --ready "+ShellQuote(path)+"` running?")
+		return nil, LocalError(fmt.Errorf("read ready file: %w", err), "the file exists only while the cluster runs: is `creto dev --ready "+ShellQuote(path)+"` running?")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read ready file: %w", err)
@@ -290,7 +290,7 @@ func ReadReady(path string) (*node.ReadyFile, error) {
 		return nil, fmt.Errorf("read ready file %s: %w", path, err)
 	}
 	if len(r.GRPC) == 0 {
-		return nil, fmt.Errorf("read ready file %s: it names no node", path)
+		return nil, fmt.Errorf("read ready file %s: no gRPC address", path)
 	}
 	return r, nil
 }

@@ -64,7 +64,7 @@ func (s *Settings) signerFile(by Role) (path, setting string) {
 func (env *Env) Signer(ctx context.Context, by Role) (keyfile.Key, *nhi.PrivateKey, error) {
 	path, setting := env.Settings.signerFile(by)
 	if path == "" {
-		return keyfile.Key{}, nil, UsageError(errors.New("nobody to sign"), "give --as KEYFILE or set CRETO_"+strings.ToUpper(setting))
+		return keyfile.Key{}, nil, UsageError(errors.New("no signing key"), "pass --agent NAME or --as KEYFILE, or set CRETO_"+strings.ToUpper(setting))
 	}
 	return env.ReadKey(ctx, path)
 }
@@ -75,7 +75,7 @@ func (s *Settings) hintOfSigner(by Role, err error) string {
 	if _, refused := errors.AsType[*creto.RefusedError](err); !refused || usual == "" || usual == s.as || s.as == "" || strings.HasPrefix(s.From["as"], "--") {
 		return ""
 	}
-	return fmt.Sprintf("signed with %s, as %s says; --as %s signs as whoever usually does this", s.as, s.From["as"], ShellQuote(usual))
+	return fmt.Sprintf("signed with %s from %s; pass --as %s to use this command's default signer", s.as, s.From["as"], ShellQuote(usual))
 }
 
 // ReadKey reads a key file, asking for its passphrase if it has one.
@@ -124,14 +124,14 @@ func (env *Env) Passphrase(ctx context.Context, what string, twice bool) (string
 	}
 	in, ok := env.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return "", &Failure{Code: ExitLocal, Err: fmt.Errorf("%s is needed, and there is no terminal to ask at", what),
-			Hints: []string{"put it into a file and name that with --passphrase-file or CRETO_PASSPHRASE_FILE"}}
+		return "", &Failure{Code: ExitLocal, Err: fmt.Errorf("%s is required, but stdin is not a terminal", what),
+			Hints: []string{"pass it in a file with --passphrase-file or CRETO_PASSPHRASE_FILE"}}
 	}
 	p, err := env.Ask(ctx, in, what+": ", true)
 	if err != nil || !twice {
 		return p, err
 	}
-	again, err := env.Ask(ctx, in, "again: ", true)
+	again, err := env.Ask(ctx, in, "confirm passphrase: ", true)
 	if err == nil && again != p {
 		err = errors.New("the two passphrases differ")
 	}
@@ -175,11 +175,11 @@ func (env *Env) ActAs(ctx context.Context, c *creto.Client, k keyfile.Key, signe
 	// A key that --as names says which tenant is meant, unless --tenant does; one from the environment does not outweigh CRETO_TENANT.
 	source := env.Settings.From["tenant"]
 	if !tenant.IsZero() && !env.Settings.Tenant.IsZero() && env.Settings.Tenant != tenant && (source == "--tenant" || env.Settings.From["as"] != "--as") {
-		return nil, UsageError(fmt.Errorf("the key belongs to tenant %s, not to %s, which %s names", tenant, env.Settings.Tenant, source),
-			"name a key of that tenant with --as, or its authority's with CRETO_AUTHORITY")
+		return nil, UsageError(fmt.Errorf("the key belongs to tenant %s, not to %s (from %s)", tenant, env.Settings.Tenant, source),
+			"pass a key of that tenant with --as or CRETO_AUTHORITY")
 	}
 	if k.Role == "agent" && env.Settings.Link.IsZero() {
-		return nil, UsageError(errors.New("an agent acts only under a delegation chain"), "name its last link with --link or CRETO_LINK; `creto delegation create` makes one")
+		return nil, UsageError(errors.New("an agent acts only under a delegation chain"), "pass --agent NAME, or --link with an id from `creto delegation create`")
 	}
 	link := env.Settings.Link
 	if k.Role == "admin" || k.Role == "authority" {
@@ -191,7 +191,7 @@ func (env *Env) ActAs(ctx context.Context, c *creto.Client, k keyfile.Key, signe
 	})
 	if status.Code(err) == codes.NotFound && !k.Tenant.IsZero() && k.Tenant != env.Settings.Tenant {
 		return nil, &Failure{Code: ExitNotFound, Err: fmt.Errorf("this key belongs to another ledger: its tenant %s is not known here", k.Tenant),
-			Hints: []string{"make a new key with `creto identity create`; if the tenant is of this ledger, the read token is another tenant's"}}
+			Hints: []string{"check that the token belongs to the key's tenant, or create a key with `creto identity create`"}}
 	}
 	if err != nil {
 		return nil, err

@@ -41,52 +41,51 @@ type linkOptions struct {
 }
 
 func NewDelegationCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("delegation", "Who acts for whom, and within which bounds",
-		`A delegation link lets its subject act for its issuer. Links form chains that begin with a human or a declared service and
-are narrower at each hop; an agent names the last link of its chain in everything it does.`,
+	return cmdenv.Group("delegation", "Manage delegations",
+		`A delegation (link) lets its subject act for its issuer. Delegations form a chain that starts at a
+human or service and can only narrow. Every event of an agent cites the last link of its chain.`,
 		newDelegationCreateCmd(env), newDelegationShowCmd(env), newDelegationRevokeCmd(env))
 }
 
 func newDelegationCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var o linkOptions
 	c := &cobra.Command{
-		Use: "create", Short: "Let somebody act for the identity of --as",
-		Long: `Let somebody act for the identity of --as, within bounds.
+		Use: "create", Short: "Create a delegation",
+		Long: `Delegate from the signer (--as) to another identity.
 
-Without --parent it is the root of a chain: issued by a human or a service, and countersigned by the tenant's authority
-(--authority). With --parent it passes on what its issuer was given under that link; what the flags do not narrow is passed on
-as it is.
+Without --parent, a human or service starts a chain, and the tenant's authority countersigns it.
+With --parent, the new delegation inherits every limit that the flags do not narrow.
 
---scope ACTION[,ACTION…]:RESOURCE[:METER=MAX…]  what may be done. An action is a kind of event ("usage", "quota.*") or the name
-of an operation; a resource is "*", "account:ID" (that account and all below it), or the exact name of something. Repeat it.
---budget METER:LIMIT:WINDOW  what all of it together may use; WINDOW is hour, day, week, month or total. Repeat it.
+--scope grants actions on a resource. An action is an event kind ("usage", "approval.*") or an
+operation name. A resource is "*", "account:ACCOUNT" (including its descendants) or an exact name.
+METER=MAX caps a single event. With an account scope, each command must pass --account.
+Requesting an approval needs both "approval.*" and the operation.
 
-Whoever acts under a scope of "account:ID" names that account, or one below it, with --account in each command; otherwise the act is
-outside of the scope. Asking for an approval takes both "approval.*" and the operation itself.`,
-		Example: `  creto delegation create --as ada.key --authority acme/authority.key --to AGENT --scope 'usage,quota.*:account:ID' --ttl 8h
-  creto delegation create --as ada.key --to AGENT --scope 'pay,approval.*:account:ID'
-  creto delegation create --as agent.key --parent LINK --to OTHER --scope 'usage:account:ID:tokens=5000' --budget tokens:100000:day`,
+--budget caps total usage per hour, day, week, month or total.`,
+		Example: `  creto delegation create --as team-lead --to bot --scope 'usage:account:research' --ttl 8h
+  creto delegation create --as team-lead --to bot --scope 'pay,approval.*:account:finance'
+  creto delegation create --as bot.key --parent LINK --to reviewer --budget tokens:100000:day`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return delegationCreate(env, c, o) },
 	}
 	f := c.Flags()
-	f.StringVar(&o.to, "to", "", "who may act: an identity's id")
-	f.StringVar(&o.parent, "parent", "", "link to pass on")
+	f.StringVar(&o.to, "to", "", "identity to delegate to: name or id")
+	f.StringVar(&o.parent, "parent", "", "id of the parent delegation")
 	f.StringVar(&o.authority, "authority", "", "key file of the tenant's authority, which countersigns a root link [CRETO_AUTHORITY]")
-	f.StringArrayVar(&o.scopes, "scope", nil, "ACTION[,ACTION…]:RESOURCE[:METER=MAX…]; repeat it")
-	f.StringArrayVar(&o.budgets, "budget", nil, "METER:LIMIT:WINDOW; repeat it")
-	f.StringArrayVar(&o.oversight, "oversight", nil, "oversight chain that is always asked; repeat it")
-	f.StringVar(&o.guard, "guard", "", "file with forbid-only Cedar policies for whatever is done under the link")
+	f.StringArrayVar(&o.scopes, "scope", nil, "ACTION[,ACTION…]:RESOURCE[:METER=MAX…]; repeatable")
+	f.StringArrayVar(&o.budgets, "budget", nil, "METER:LIMIT:WINDOW; repeatable")
+	f.StringArrayVar(&o.oversight, "oversight", nil, "approval chain that every action requires; repeatable")
+	f.StringVar(&o.guard, "guard", "", "file of forbid-only Cedar policies that apply under this delegation")
 	f.StringVar(&o.purpose, "purpose", "", "label of up to 64 plain characters, never personal data")
-	f.DurationVar(&o.ttl, "ttl", 24*time.Hour, "how long it is valid")
-	f.Uint64Var(&o.maxDepth, "max-depth", 0, "the deepest a link below it may be, the root being 0 (default: 7 with --redelegate)")
-	f.BoolVar(&o.redelegate, "redelegate", false, "let the subject pass it on")
+	f.DurationVar(&o.ttl, "ttl", 24*time.Hour, "lifetime of the delegation")
+	f.Uint64Var(&o.maxDepth, "max-depth", 0, "maximum depth of sub-delegations, counting the root as 0 (default: 7 with --redelegate)")
+	f.BoolVar(&o.redelegate, "redelegate", false, "allow the subject to delegate further")
 	return c
 }
 
 func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	if o.to == "" {
-		return cmdenv.UsageError(errors.New("nobody to delegate to"), "name an identity with --to ID")
+		return cmdenv.UsageError(errors.New("no identity to delegate to"), "pass --to IDENTITY")
 	}
 	to, err := env.ResolveIdentity(c.Context(), o.to)
 	if err != nil {
@@ -160,10 +159,10 @@ func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o
 	rpc := cretov1.NewIdentityServiceClient(w.Client)
 	r, err := rpc.GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: to[:]})
 	if err != nil {
-		return nil, fmt.Errorf("ask for %s: %w", to, err)
+		return nil, fmt.Errorf("get identity %s: %w", to, err)
 	}
 	if len(r.GetIdentity().GetKeyId()) != len(nhi.KeyID{}) {
-		return nil, errors.New("read answer: key id of the wrong length")
+		return nil, errors.New("read response: key id of the wrong length")
 	}
 	subjectKey := nhi.KeyID(r.GetIdentity().GetKeyId())
 	nonce, err := cmdenv.Random16()
@@ -183,10 +182,10 @@ func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o
 		}
 		chain, err := rpc.GetChain(ctx, &cretov1.GetChainRequest{Tenant: tenant[:], LinkId: id[:]})
 		if err != nil {
-			return nil, fmt.Errorf("ask for the parent: %w", err)
+			return nil, fmt.Errorf("get parent delegation: %w", err)
 		}
 		if len(chain.GetLinks()) == 0 {
-			return nil, errors.New("read answer: a chain without links")
+			return nil, errors.New("read response: a chain without links")
 		}
 		parent, err := registry.DecodeLink(chain.GetLinks()[len(chain.GetLinks())-1].GetBody())
 		if err != nil {
@@ -200,7 +199,7 @@ func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o
 		l.Scopes = scopes
 	}
 	if len(l.Scopes) == 0 {
-		return nil, cmdenv.UsageError(errors.New("nothing to delegate"), "say what may be done with --scope 'ACTION,ACTION:RESOURCE'")
+		return nil, cmdenv.UsageError(errors.New("nothing to delegate"), "pass --scope 'ACTION,ACTION:RESOURCE'")
 	}
 	for _, b := range budgets { // a budget of the parent stays; one that is named anew is narrowed
 		i := slices.IndexFunc(l.Budgets, func(p registry.Budget) bool { return p.Meter == b.Meter && p.Window == b.Window })
@@ -229,7 +228,7 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 			authority = env.Settings.Authority
 		}
 		if authority == "" {
-			return cmdenv.UsageError(errors.New("a root link is countersigned by the tenant's authority"), "name its key file with --authority, or pass a link on with --parent")
+			return cmdenv.UsageError(errors.New("a root delegation needs the signature of the tenant's authority"), "pass --authority KEYFILE, or --parent LINK for a sub-delegation")
 		}
 		_, key, err := env.ReadKey(ctx, authority)
 		if err != nil {
@@ -277,7 +276,7 @@ func parseBudgets(texts []string) ([]registry.Budget, error) {
 func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {
 	var asOf uint64
 	c := &cobra.Command{
-		Use: "show LINK", SuggestFor: []string{"list", "get"}, Short: "Show a chain, root first, and whether it holds",
+		Use: "show LINK", SuggestFor: []string{"list", "get"}, Short: "Show a delegation chain and whether it is valid",
 		Example: "  creto delegation show LINK\n  creto delegation show LINK --as-of 120 -o json",
 		Args:    cmdenv.ExactArgs("LINK"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -308,9 +307,9 @@ func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {
 						return err
 					}
 					if v.Live {
-						env.Infof("the chain holds")
+						env.Infof("the chain is valid")
 					} else {
-						env.Infof("the chain does not hold: %s", v.Reason)
+						env.Infof("the chain is not valid: %s", v.Reason)
 					}
 					return nil
 				}
@@ -318,7 +317,7 @@ func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint64Var(&asOf, "as-of", 0, "as of this index of the tenant's log")
+	c.Flags().Uint64Var(&asOf, "as-of", 0, "show the state at this log index")
 	return c
 }
 
@@ -334,11 +333,11 @@ func (c chainView) QuietID() string { return c.Link }
 
 func newDelegationRevokeCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke LINK", Short: "Revoke a link and every chain through it",
-		Long: `Revoke a link. It and every chain that passes through it end at the index of this event.
+		Use: "revoke LINK", Short: "Revoke a delegation and its sub-delegations",
+		Long: `Revoke a delegation and every delegation below it, effective immediately.
 
-Signed by the link's issuer, by the issuer of a link above it, or by the tenant's authority (--as).`,
-		Example: "  creto delegation revoke LINK --as ada.key",
+Signed (--as) by its issuer, an issuer higher in the chain or the tenant's authority.`,
+		Example: "  creto delegation revoke LINK --as team-lead",
 		Args:    cmdenv.ExactArgs("LINK"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := cmdenv.ParseLink(args[0])

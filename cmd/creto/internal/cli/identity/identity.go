@@ -60,12 +60,13 @@ func registeredAs(v *identityView) (cmdenv.Count, *string) { return v.Registered
 
 func NewIdentityCmd(env *cmdenv.Env) *cobra.Command {
 	ids := func(c *cobra.Command) *cobra.Command { return env.CompleteFirst(c, cmdenv.CompleteIdentities) }
-	return cmdenv.Group("identity", "Humans, agents, services and their keys",
-		`Identities are random ids with keys. What somebody is called stands beside the log and can be erased.`,
+	return cmdenv.Group("identity", "Manage identities and their keys",
+		`An identity is a human, agent or service with a random id, a signing key and an optional,
+erasable name. To set up an agent in one step, use "creto agent create".`,
 		newIdentityCreateCmd(env), newIdentityRegisterCmd(env), ids(newIdentityRotateCmd(env)),
 		ids(newIdentityStatusCmd(env, "suspend", registry.KindSuspend, "Suspend an identity until it is resumed")),
-		ids(newIdentityStatusCmd(env, "resume", registry.KindResume, "Let a suspended identity act again")),
-		ids(newIdentityStatusCmd(env, "revoke", registry.KindRevoke, "Revoke an identity for ever")),
+		ids(newIdentityStatusCmd(env, "resume", registry.KindResume, "Resume a suspended identity")),
+		ids(newIdentityStatusCmd(env, "revoke", registry.KindRevoke, "Revoke an identity permanently")),
 		ids(newIdentityShowCmd(env)), newIdentityListCmd(env), ids(newIdentitySVIDCmd(env)), env.IdentityEraseCmd(),
 	)
 }
@@ -85,13 +86,14 @@ func newIdentityCreateCmd(env *cmdenv.Env) *cobra.Command {
 		plain          bool
 	}
 	c := &cobra.Command{
-		Use: "create", Short: "Make a key and register an identity with it",
-		Long: `Make a new id and a composite key (ML-DSA-65 and Ed25519), keep the key in a file under a passphrase, and register both.
+		Use: "create", Short: "Create an identity with a new key",
+		Long: `Generate a hybrid key (ML-DSA-65 and Ed25519) and register an identity with it. The key file is
+encrypted with a passphrase from the terminal or --passphrase-file. Without --out, the key is
+stored in the key directory, where --as NAME finds it.
 
-Signed by the tenant's authority (--as). The passphrase is asked for, or read from --passphrase-file. The name is shown by
-creto event get INDEX --addenda, INDEX being the leaf that this prints, until creto identity erase INDEX.`,
-		Example: `  creto identity create --as acme/authority.key --type human --name 'Ada' --out ada.key
-  creto identity create --as acme/authority.key --type agent --out agent.key --plain`,
+Signed by the tenant's authority.`,
+		Example: `  creto identity create --type human --name team-lead
+  creto identity create --type service --name shop --out shop.key --plain`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			t, err := parseRegistrable(o.typ)
@@ -120,16 +122,16 @@ creto event get INDEX --addenda, INDEX being the leaf that this prints, until cr
 				ctx, cancel := context.WithTimeout(c.Context(), env.Settings.Timeout)
 				defer cancel()
 				return dropRefused(register(ctx, env, w, key, id, t, o.name, o.out), o.out,
-					"whether the key is registered is not known, and its file stays: `creto identity register "+cmdenv.ShellQuote(o.out)+"` finishes it")
+					"the result is unknown and the key file was kept; run `creto identity register "+cmdenv.ShellQuote(o.out)+"` to finish")
 			})
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&o.typ, "type", "agent", "human, agent or service")
 	cmdenv.OneOf(c, "type", "human", "agent", "service")
-	f.StringVar(&o.name, "name", "", "what it is called; kept erasable, beside the log")
+	f.StringVar(&o.name, "name", "", "name, stored as erasable personal data")
 	f.StringVar(&o.out, "out", "", "file to write the key to")
-	f.BoolVar(&o.plain, "plain", false, "leave the key without a passphrase")
+	f.BoolVar(&o.plain, "plain", false, "store the key without a passphrase")
 	return c
 }
 
@@ -190,7 +192,7 @@ func newIdentityRegisterCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Register an identity whose key file exists already, for example because registering it was interrupted.
 
 Signed by the tenant's authority (--as).`,
-		Example: "  creto identity register ada.key --as acme/authority.key",
+		Example: "  creto identity register lead.key --as acme/authority.key",
 		Args:    cmdenv.ExactArgs("KEYFILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			k, key, err := env.ReadKey(c.Context(), args[0])
@@ -209,8 +211,8 @@ Signed by the tenant's authority (--as).`,
 			})
 		},
 	}
-	c.Flags().StringVar(&typ, "type", "", "human, agent or service (default: what the key file says)")
-	c.Flags().StringVar(&name, "name", "", "what it is called; kept erasable, beside the log")
+	c.Flags().StringVar(&typ, "type", "", "human, agent or service (default: the type in the key file)")
+	c.Flags().StringVar(&name, "name", "", "name, stored as erasable personal data")
 	return c
 }
 
@@ -221,19 +223,19 @@ func newIdentityRotateCmd(env *cmdenv.Env) *cobra.Command {
 		plain   bool
 	}
 	c := &cobra.Command{
-		Use: "rotate ID", Short: "Give an identity a new key",
-		Long: `Give an identity a new key. The old one signs until the overlap has passed; without an overlap it ends at once.
+		Use: "rotate IDENTITY", Short: "Rotate an identity's key",
+		Long: `Replace an identity's key. The old key stays valid for --overlap; by default it ends at once.
 
-Signed by the identity's current key, or by the tenant's authority (--as). An agent names its chain as well (--link).`,
-		Example: "  creto identity rotate ID --as ada.key --out ada-2.key --overlap 1h",
-		Args:    cmdenv.ExactArgs("ID"),
+Signed by the identity's current key or by the tenant's authority. An agent also needs --link.`,
+		Example: "  creto identity rotate team-lead --as team-lead --out new.key --overlap 1h",
+		Args:    cmdenv.ExactArgs("IDENTITY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file for the new key"), "name it with --out FILE")
+				return cmdenv.UsageError(errors.New("no file for the new key"), "pass --out FILE")
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				tenant := w.Tenant()
@@ -243,7 +245,7 @@ Signed by the identity's current key, or by the tenant's authority (--as). An ag
 				}
 				t, ok := registry.ParseType(r.GetIdentity().GetType())
 				if !ok {
-					return fmt.Errorf("read answer: unknown type %q", r.GetIdentity().GetType())
+					return fmt.Errorf("read response: unknown type %q", r.GetIdentity().GetType())
 				}
 				key, err := nhi.GenerateKey(rand.Reader)
 				if err != nil {
@@ -270,7 +272,7 @@ Signed by the identity's current key, or by the tenant's authority (--as). An ag
 				}
 				res, err := w.Do(ctx, registry.KindRotate, body)
 				if err != nil {
-					return dropRefused(err, o.out, "whether the new key is in force is not known, and its file stays: see `creto identity show "+id.String()+"`")
+					return dropRefused(err, o.out, "the result is unknown and the key file was kept; check `creto identity show "+id.String()+"`")
 				}
 				return env.PrintObject(identityCreated{ID: id.String(), Type: t.String(), KeyID: key.Public().ID().String(), KeyFile: o.out, Index: cmdenv.Count(res.Index)})
 			})
@@ -278,18 +280,18 @@ Signed by the identity's current key, or by the tenant's authority (--as). An ag
 	}
 	f := c.Flags()
 	f.StringVar(&o.out, "out", "", "file to write the new key to")
-	f.DurationVar(&o.overlap, "overlap", 0, "how long the old key still signs")
-	f.BoolVar(&o.plain, "plain", false, "leave the key without a passphrase")
+	f.DurationVar(&o.overlap, "overlap", 0, "how long the old key stays valid")
+	f.BoolVar(&o.plain, "plain", false, "store the key without a passphrase")
 	return c
 }
 
 func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Command {
 	var reason, since, key string
 	c := &cobra.Command{
-		Use: verb + " ID", Short: short,
-		Long:    short + ".\n\nSigned by the tenant's authority, or by the identity itself (--as). An agent names its chain as well (--link).",
-		Example: "  creto identity " + verb + " ID --as acme/authority.key --reason left",
-		Args:    cmdenv.ExactArgs("ID"),
+		Use: verb + " IDENTITY", Short: short,
+		Long:    short + ".\n\nSigned by the tenant's authority or by the identity itself. An agent also needs --link.",
+		Example: "  creto identity " + verb + " team-lead --reason left",
+		Args:    cmdenv.ExactArgs("IDENTITY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
@@ -317,9 +319,9 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 			return env.Do(c.Context(), cmdenv.ByAuthority, kind, body)
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "unspecified", "why, in up to 32 plain characters; never personal data")
+	c.Flags().StringVar(&reason, "reason", "unspecified", "reason for the permanent log, up to 32 characters; no personal data")
 	if verb != "resume" {
-		c.Flags().StringVar(&since, "compromised-since", "", "from when on nothing signed is to be believed (RFC 3339, or how long ago)")
+		c.Flags().StringVar(&since, "compromised-since", "", "distrust signatures from this time (RFC 3339, or a duration before now)")
 	}
 	if verb == "revoke" {
 		c.Flags().StringVar(&key, "key-id", "", "revoke only this key of the identity")
@@ -331,9 +333,9 @@ func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
 	var asOf uint64
 	var stale bool
 	c := &cobra.Command{
-		Use: "show ID", Short: "Show an identity, now or as of a leaf",
-		Example: "  creto identity show ID\n  creto identity show ID --as-of 120 -o json",
-		Args:    cmdenv.ExactArgs("ID"),
+		Use: "show IDENTITY", Short: "Show an identity",
+		Example: "  creto identity show bot\n  creto identity show bot --as-of 120 -o json",
+		Args:    cmdenv.ExactArgs("IDENTITY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := env.ResolveIdentity(c.Context(), args[0])
 			if err != nil {
@@ -358,7 +360,7 @@ func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint64Var(&asOf, "as-of", 0, "as of this index of the tenant's log")
+	c.Flags().Uint64Var(&asOf, "as-of", 0, "show the state at this log index")
 	cmdenv.StaleFlag(c, &stale)
 	return c
 }
@@ -383,8 +385,8 @@ func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&typ, "type", "", "only human, agent, service or authority")
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most this many (default: all)")
+	c.Flags().StringVar(&typ, "type", "", "filter by type: human, agent, service or authority")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c
 }
 

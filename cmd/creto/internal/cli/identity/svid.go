@@ -33,14 +33,14 @@ func newIdentitySVIDCmd(env *cmdenv.Env) *cobra.Command {
 	var ca, out string
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "svid ID", Short: "Issue a certificate with which an identity connects",
-		Long: `Issue an SVID, a TLS certificate that names a registered identity by its SPIFFE ID, with a new key, into a directory.
+		Use: "svid IDENTITY", Short: "Issue a client certificate (SVID) to an identity",
+		Long: `Issue an SVID: a TLS client certificate with the identity's SPIFFE ID and a new key. This requires
+the cluster's CA directory.
 
-Whoever connects with it may see the tenant, as with a read token, for as long as the certificate lasts and the identity is active.
-It signs no events: that takes the identity's own key. It is for the holder of the certificate authority (--ca-dir); the cluster is
-asked what the identity is.`,
-		Example: `  creto identity svid ID --ca-dir cluster/ca --out ada-svid --ttl 24h
-  creto event list --cert ada-svid/cert.pem --key ada-svid/key.pem --ca ada-svid/bundle.pem`,
+A connection with the SVID has the identity's roles while the identity is active. Signing events
+still requires the identity's own key.`,
+		Example: `  creto identity svid bot --ca-dir cluster/ca --out svid --ttl 24h
+  creto event list --cert svid/cert.pem --key svid/key.pem --ca svid/bundle.pem`,
 		Args: cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := env.ResolveIdentity(c.Context(), args[0])
@@ -49,9 +49,9 @@ asked what the identity is.`,
 			}
 			switch {
 			case ca == "":
-				return cmdenv.UsageError(errors.New("no certificate authority"), "name its directory with --ca-dir")
+				return cmdenv.UsageError(errors.New("no certificate authority"), "pass --ca-dir DIR")
 			case out == "":
-				return cmdenv.UsageError(errors.New("no directory for the certificate"), "name a new one with --out")
+				return cmdenv.UsageError(errors.New("no directory for the certificate"), "pass --out with a new directory")
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				p, err := svidPrincipal(ctx, cl, nhi.ID(tenant), id)
@@ -72,7 +72,7 @@ asked what the identity is.`,
 	}
 	c.Flags().StringVar(&ca, "ca-dir", "", "directory of the certificate authority")
 	c.Flags().StringVar(&out, "out", "", "new directory for certificate, key and trust bundle")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "life of the certificate (default 24 hours, at most 30 days)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "certificate lifetime (default 24 hours, at most 30 days)")
 	return c
 }
 
@@ -93,7 +93,7 @@ func svidPrincipal(ctx context.Context, cl *creto.Client, tenant, id nhi.ID) (sp
 	typ, _ := registry.ParseType(r.GetIdentity().GetType())
 	role := node.SVIDRole(typ)
 	if role == "" {
-		return spiffe.Principal{}, cmdenv.LocalError(fmt.Errorf("%s is of type %q", id, r.GetIdentity().GetType()), "humans, agents and services get certificates here")
+		return spiffe.Principal{}, cmdenv.LocalError(fmt.Errorf("%s is of type %q", id, r.GetIdentity().GetType()), "only humans, agents and services can get an SVID with this command")
 	}
 	return spiffe.Principal{TrustDomain: t.GetTrustDomain(), Tenant: tenant, Role: role, ID: id}, nil
 }
