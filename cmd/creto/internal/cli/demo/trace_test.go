@@ -1,7 +1,6 @@
 package demo
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 	"strings"

@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"cmp"
 	"strings"
 	"testing"
 
