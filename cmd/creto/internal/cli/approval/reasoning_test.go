@@ -55,7 +55,7 @@ func TestReasonsAreQuoted(t *testing.T) {
 			marked++
 		}
 	}
-	if states != 1 || marked != maxShownReasonLines || !strings.Contains(text, "there is more") {
+	if states != 1 || marked != maxShownReasonLines || !strings.Contains(text, "truncated") {
 		t.Errorf("got %d lines with a state and %d quoted, want 1 and %d, and a word about the rest:\n%s", states, marked, maxShownReasonLines, text)
 	}
 	if got := strings.Join(quoted(strings.Repeat("é", maxShownReasons)), "\n"); len(got) > maxShownReasons+100 || strings.Contains(got, "\ufffd") {
