@@ -32,7 +32,7 @@ var varying = []struct {
 	{regexp.MustCompile(`"(time_ns|until_ns)":"\d+"`), `"$1":"N"`},
 	{regexp.MustCompile(`"time_quality":"[A-Z]+ TEST"`), `"time_quality":"Q"`},
 	{regexp.MustCompile(`"node_id":"[a-z2-7]+"`), `"node_id":"NODE"`},
-	{regexp.MustCompile(`whose digest is [0-9a-f]{64}`), "whose digest is HASH"},
+	{regexp.MustCompile(`intent digest [0-9a-f]{64}`), "intent digest HASH"},
 	{regexp.MustCompile(`"(receipt|leaf_hash)":"[A-Za-z0-9+/=]+"`), `"$1":"BYTES"`},
 	{regexp.MustCompile(`"detail":"[A-Za-z0-9+/=]{40,}"`), `"detail":"BYTES"`},
 	{regexp.MustCompile(`"receipt_signatures":\["[^"]+"\]`), `"receipt_signatures":["BYTES"]`},
