@@ -3,6 +3,7 @@ package approval
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -28,14 +29,26 @@ type chainFile struct {
 }
 
 type stepFile struct {
-	Eligible []nhi.ID      `yaml:"eligible"`
+	Eligible []string      `yaml:"eligible"`
 	Approve  uint32        `yaml:"approve"`
 	Deny     uint32        `yaml:"deny"`
 	Timeout  time.Duration `yaml:"timeout"`
 }
 
+// resolver returns the identity that an approver's name or ID refers to.
+type resolver func(text string) (nhi.ID, error)
+
+// placeholderID gives each name a distinct ID, so that chains can be validated without a cluster.
+func placeholderID(text string) (nhi.ID, error) {
+	if id, err := nhi.ParseID(text); err == nil {
+		return id, nil
+	}
+	sum := sha256.Sum256([]byte(text))
+	return nhi.ID(sum[:]), nil
+}
+
 // parseChains parses a file of oversight chains strictly.
-func parseChains(b []byte) ([]kind.Chain, error) {
+func parseChains(b []byte, resolve resolver) ([]kind.Chain, error) {
 	var files []chainFile
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	d.KnownFields(true)
@@ -49,7 +62,15 @@ func parseChains(b []byte) ([]kind.Chain, error) {
 			if s.Deny == 0 {
 				s.Deny = 1
 			}
-			c.Steps = append(c.Steps, kind.Step{Eligible: s.Eligible, Approve: s.Approve, Deny: s.Deny, Timeout: int64(s.Timeout)})
+			var eligible []nhi.ID
+			for _, text := range s.Eligible {
+				id, err := resolve(text)
+				if err != nil {
+					return nil, fmt.Errorf("chain %q: %w", f.Name, err)
+				}
+				eligible = append(eligible, id)
+			}
+			c.Steps = append(c.Steps, kind.Step{Eligible: eligible, Approve: s.Approve, Deny: s.Deny, Timeout: int64(s.Timeout)})
 		}
 		out = append(out, c)
 	}
@@ -76,7 +97,7 @@ Approval chains are written in YAML:
   - name: payments
     hold: 0s                   # delay between the approval and the earliest claim
     steps:
-      - eligible: [ID, ID]     # identity IDs of the approvers
+      - eligible: [NAME, ID]   # names or IDs of the approvers
         approve: 1             # votes needed to approve
         deny: 1                # votes needed to deny
         timeout: 1h            # after this, the next step's approvers can also vote
@@ -84,7 +105,7 @@ Approval chains are written in YAML:
 See docs/guides/policies.md for actions, context fields and examples.`
 
 // read reads and checks the files.
-func (p *policyFiles) read(env *cmdenv.Env) (*kind.PublishBody, error) {
+func (p *policyFiles) read(env *cmdenv.Env, resolve resolver) (*kind.PublishBody, error) {
 	b := &kind.PublishBody{Hard: authz.DefaultHard}
 	for _, f := range []struct {
 		path string
@@ -104,9 +125,9 @@ func (p *policyFiles) read(env *cmdenv.Env) (*kind.PublishBody, error) {
 		if err != nil {
 			return nil, cmdenv.LocalError(fmt.Errorf("read chains: %w", err))
 		}
-		chains, err := parseChains(text)
+		chains, err := parseChains(text, resolve)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read chains %s: %w", p.chains, err))
+			return nil, fmt.Errorf("read chains %s: %w", p.chains, err)
 		}
 		if b.Chains, err = kind.EncodeChains(chains); err != nil {
 			return nil, cmdenv.LocalError(fmt.Errorf("check chains: %w", err))
@@ -147,7 +168,7 @@ type policyView struct {
 func (p policyView) QuietID() string { return p.Epoch.String() }
 
 type chainStep struct {
-	Eligible []string `json:"eligible"`
+	Eligible []string `json:"eligible" table:"identity"`
 	Approve  uint32   `json:"approve"`
 	Deny     uint32   `json:"deny"`
 	Timeout  string   `json:"timeout"`
@@ -172,7 +193,7 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
   forbid (principal is Agent, action == Action::"pay", resource) when { context.amount > 50000 };`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			b, err := pub.read(env)
+			b, err := pub.read(env, func(text string) (nhi.ID, error) { return env.ResolveIdentity(c.Context(), text) })
 			if err != nil {
 				return err
 			}
@@ -203,7 +224,12 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
-			if _, err := chk.read(env); err != nil {
+			if _, err := chk.read(env, func(text string) (nhi.ID, error) {
+				if _, err := nhi.ParseID(text); err != nil {
+					env.Infof("warning: approver %q is not an id; names are checked only by `creto policy publish`", text)
+				}
+				return placeholderID(text)
+			}); err != nil {
 				return err
 			}
 			env.Infof("the policy is valid")

@@ -29,7 +29,7 @@ func TestPolicyPage(t *testing.T) {
 			continue // its chains follow
 		}
 		p := &policyFiles{hard: args["cedar hard"], soft: args["cedar soft"], chains: args["yaml"]}
-		if _, err := p.read(new(cmdenv.Env)); err != nil {
+		if _, err := p.read(new(cmdenv.Env), placeholderID); err != nil {
 			t.Errorf("%s\n%v %q", f[2], err, cmdenv.Explain(err).Hints)
 		}
 	}
@@ -41,7 +41,7 @@ func TestPolicyPage(t *testing.T) {
 func FuzzParseChains(f *testing.F) {
 	f.Add([]byte("- name: payments\n  hold: 1m\n  steps:\n  - {approve: 2, timeout: 1h}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		chains, _ := parseChains(b)
+		chains, _ := parseChains(b, placeholderID)
 		for _, c := range chains {
 			for _, s := range c.Steps {
 				if s.Deny == 0 {
