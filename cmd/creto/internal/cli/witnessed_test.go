@@ -141,7 +141,7 @@ func TestTrustWitnessedAndAudited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	module, err := filepath.Abs(filepath.Join("..", "..", "sdk", "python"))
+	module, err := filepath.Abs(filepath.Join("..", "..", "..", "..", "sdk", "python"))
 	if err != nil {
 		t.Fatal(err)
 	}
