@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -37,7 +38,7 @@ type customerView struct {
 
 func (v customerView) QuietID() string { return v.ID }
 
-func (v *customerView) setPersonal(p cmdenv.Personal) {
+func (v *customerView) setPersonal(p names.Personal) {
 	v.Name, v.Email, v.Address, v.TaxID, v.ExternalIDs = p.Name, p.Email, p.Address, p.TaxID, p.ExternalIDs
 }
 
@@ -67,7 +68,7 @@ until you assign it.`,
 }
 
 // personalFlags are those of what is kept beside the log.
-func personalFlags(c *cobra.Command, p *cmdenv.Personal) {
+func personalFlags(c *cobra.Command, p *names.Personal) {
 	f := c.Flags()
 	f.StringVar(&p.Name, "name", "", "customer name (erasable)")
 	f.StringVar(&p.Email, "email", "", "billing email address (erasable)")
@@ -78,7 +79,7 @@ func personalFlags(c *cobra.Command, p *cmdenv.Personal) {
 
 func newCustomerCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.CustomerBody
-	var p cmdenv.Personal
+	var p names.Personal
 	c := &cobra.Command{
 		Use: "create ACCOUNT", Short: "Create a customer for an account",
 		Long: `Create a customer who pays for an account and its descendants. Personal data is stored outside the
@@ -110,7 +111,7 @@ account.`,
 }
 
 // setCustomer signs a customer with the external ids that it has and those that are new.
-func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *cmdenv.Personal, known []nhi.Digest) error {
+func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
 	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
 	body, err := b.Encode()
 	if err != nil {
@@ -127,7 +128,7 @@ func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.
 }
 
 func newCustomerUpdateCmd(env *cmdenv.Env) *cobra.Command {
-	var p cmdenv.Personal
+	var p names.Personal
 	var zone string
 	var drop []string
 	c := &cobra.Command{
@@ -157,7 +158,7 @@ External IDs remain until you drop them. The account and currency cannot change.
 				if zone != "" {
 					b.Zone = zone
 				}
-				was, err := cmdenv.FetchPersonal(ctx, w.Client, tenant[:], old.GetSinceIndex(), nil)
+				was, err := names.Fetch(ctx, w.Client, tenant[:], old.GetSinceIndex(), nil)
 				switch status.Code(err) {
 				case codes.PermissionDenied:
 					err = cmdenv.CustomerError(invoicing.CheckNoPersonalData(ctx, w.Client, tenant[:], old.GetSinceIndex(), id.String()))
@@ -206,7 +207,7 @@ func newCustomerListCmd(env *cmdenv.Env) *cobra.Command {
 						return nil, "", err
 					}
 					rows := cmdenv.Map(r.GetCustomers(), customerOf)
-					return rows, r.GetNextCursor(), cmdenv.WithPersonal(ctx, env, cl, tenant, rows, func(v *customerView) (cmdenv.Count, func(cmdenv.Personal)) { return v.Since, v.setPersonal })
+					return rows, r.GetNextCursor(), cmdenv.WithPersonal(ctx, env, cl, tenant, rows, func(v *customerView) (cmdenv.Count, func(names.Personal)) { return v.Since, v.setPersonal })
 				})
 			})
 		},

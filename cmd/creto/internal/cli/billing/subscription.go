@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -330,7 +331,7 @@ root account.`,
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				p := cmdenv.Personal{}
+				p := names.Personal{}
 				if external != "" {
 					b.External, p.ExternalIDs = kind.External(w.Tenant(), kind.ExternalSubscription, external), []string{external}
 				}

@@ -3,6 +3,7 @@ package cmdenv
 import (
 	"testing"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/test/clitest"
 )
 
@@ -12,7 +13,7 @@ func TestJSONFields(t *testing.T) {
 		exportView{},
 		errorView{},
 		errorDetails{},
-		Personal{},
+		names.Personal{},
 		OpenedView{},
 		ReadView{},
 		submitted{},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -36,7 +37,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 		if err != nil {
 			return cmdenv.UsageError(err)
 		}
-		p := cmdenv.Personal{ExternalIDs: []string{text}}
+		p := names.Personal{ExternalIDs: []string{text}}
 		r, err := w.Do(ctx, kind.ExternalUsage, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
 		if err != nil {
 			return err
