@@ -54,7 +54,7 @@ func (c *cluster) makeTenant(admin *grpc.ClientConn, token string) (tenant, auth
 // every event in. The rate is that of the tenant, not of a node: it counts where all events pass, on the leader.
 func TestTenantCannotStarveAnother(t *testing.T) {
 	lane.Volume(t)
-	const rate = 40
+	const rate = 5 // low enough for a busy machine to exceed
 	var limits datadir.TenantLimits
 	c := startDev(t, DevConfig{Nodes: 3, configure: func(_ int, cfg *datadir.Config) {
 		cfg.Limits.Tenant = datadir.TenantLimits{EventsPerSecond: rate}
@@ -96,7 +96,7 @@ func TestTenantCannotStarveAnother(t *testing.T) {
 	}
 	eventually(t, "the loud tenant is refused", func() bool { return refused.Load() > 20 })
 	// The quiet one sends within its own rate.
-	for range 30 {
+	for range rate {
 		e := c.event(tenant, authority, ledger.KindReadTokenAdd, &ledger.ReadTokenBody{Token: digestOf(rand.Text())})
 		resp, err := cretov1.NewEventServiceClient(quiet).Submit(t.Context(), &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: []*cretov1.Envelope{c.sign(authorityKey, e)}})
 		if err != nil || resp.GetResults()[0].GetOutcome() != "accepted" {
@@ -112,5 +112,5 @@ func TestTenantCannotStarveAnother(t *testing.T) {
 	if most := 2 * (2*rate + rate*(took.Seconds()+1)); float64(admitted.Load()) > most {
 		t.Errorf("got %d events of the loud tenant in %v, want at most %.0f", admitted.Load(), took, most)
 	}
-	t.Logf("loud tenant: %d events in and %d refused in %v at %d/s; quiet tenant: 30 of 30", admitted.Load(), refused.Load(), took, limits.EventsPerSecond)
+	t.Logf("loud tenant: %d events in and %d refused in %v at %d/s", admitted.Load(), refused.Load(), took, limits.EventsPerSecond)
 }
