@@ -57,6 +57,17 @@ func LookupAccount(v ledger.View, id nhi.ID) (Account, bool) {
 	return readAccount(v, id, value), true
 }
 
+// aboutAccount gives an erasure the event that created an account, which holds the account's name.
+// That event is charged to the parent, so the index by account does not find it.
+func aboutAccount(v ledger.View, id nhi.ID, from uint64, fn func(index uint64) bool) {
+	if v.Active() < level.AccountErasure || id == v.Tenant().ID {
+		return
+	}
+	if a, ok := LookupAccount(v, id); ok && a.Created >= from {
+		fn(a.Created)
+	}
+}
+
 // readAccount reads a row. Its depth is where the account stands now: an account above it may have moved since it was written.
 func readAccount(v ledger.View, id nhi.ID, value []byte) Account {
 	r, second := readEither(value)

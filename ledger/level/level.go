@@ -44,6 +44,7 @@ const (
 
 // Features of level 3.
 const (
-	AgentRole     = V3 // the agent role can be granted
-	StrictTenants = V3 // tenants can default to least privilege
+	AccountErasure = V3 // erasing an account also erases its name
+	AgentRole      = V3 // the agent role can be granted
+	StrictTenants  = V3 // tenants can default to least privilege
 )
