@@ -33,11 +33,16 @@ func (m *Manager) Renew(ctx context.Context, name string, r Renewal) (*Profile, 
 	if err != nil {
 		return nil, err
 	}
-	issuer, err := m.issuer(ctx, p.Parent, r.Owner)
+	old, _, err := m.link(ctx, p.Link)
 	if err != nil {
 		return nil, err
 	}
-	old, _, err := m.link(ctx, p.Link)
+	issuer, err := m.issuer(ctx, p.Parent, r.Owner)
+	if errors.Is(err, ErrNoProfile) {
+		if parent, _ := m.identity(ctx, old.Issuer); parent.GetIdentity().GetStatus() == registry.Revoked.String() {
+			err = fmt.Errorf("parent agent %q is revoked; create it again, then renew %q", p.Parent, p.Name)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

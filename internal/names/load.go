@@ -54,7 +54,7 @@ func Load(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	return newDirectory(kind, tenant, entries), nil
+	return NewDirectory(kind, tenant, entries), nil
 }
 
 // FetchName returns the name that the event at index gave to id, or "" if it was erased or pruned.

@@ -74,7 +74,8 @@ type Directory struct {
 	byName map[string][]Entry // by name, and accounts by each trailing part of their path
 }
 
-func newDirectory(kind Kind, tenant nhi.ID, entries []Entry) *Directory {
+// NewDirectory returns a directory of the given entries.
+func NewDirectory(kind Kind, tenant nhi.ID, entries []Entry) *Directory {
 	d := &Directory{kind: kind, byID: make(map[nhi.ID]Entry), byName: make(map[string][]Entry)}
 	if kind == Account && !slices.ContainsFunc(entries, func(e Entry) bool { return e.ID == tenant }) {
 		entries = append(entries, Entry{ID: tenant})
@@ -162,7 +163,7 @@ func (d *Directory) Resolve(name string) (nhi.ID, error) {
 
 // Label returns the first of name, path and ID that Resolve maps back to id.
 func (d *Directory) Label(id nhi.ID) string {
-	if e := d.byID[id]; e.Name != "" {
+	if e := d.byID[id]; e.Name != "" || e.Path == "/" {
 		for _, label := range []string{e.Name, e.Path} {
 			if got, err := d.Resolve(label); err == nil && got == id && !strings.ContainsAny(label, "\t\r\n") {
 				return label

@@ -10,7 +10,7 @@ import (
 
 func TestResolveAccount(t *testing.T) {
 	root := nhi.ID{100}
-	d := newDirectory(Account, root, []Entry{
+	d := NewDirectory(Account, root, []Entry{
 		{ID: nhi.ID{1}, Name: "eng", Parent: root},
 		{ID: nhi.ID{2}, Name: "bot", Parent: nhi.ID{1}},
 		{ID: nhi.ID{3}, Name: "bot", Parent: root},
@@ -53,7 +53,7 @@ func TestLabelsResolveToTheirOwner(t *testing.T) {
 			})
 		}
 		for _, kind := range []Kind{Account, Identity} {
-			d := newDirectory(kind, nhi.ID{1}, entries)
+			d := NewDirectory(kind, nhi.ID{1}, entries)
 			for _, e := range entries {
 				if got, err := d.Resolve(d.Label(e.ID)); err != nil || got != e.ID {
 					t.Fatalf("%s label %q: got %s, %v, want %s", kind, d.Label(e.ID), got, err, e.ID)

@@ -175,7 +175,7 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 			return fmt.Errorf("the token can charge only account %s", t.Account)
 		}
 	case n != 0:
-		return fmt.Errorf("account has %d bytes, want 16", n)
+		return fmt.Errorf("account must be an ID, not a name: got %d bytes, want 16", n)
 	}
 	if e.Account.IsZero() { // the ledger would refuse it for good
 		return errors.New("an account is required, in the usage event or in the token")

@@ -287,7 +287,7 @@ func (k *Keeper) consider(ctx context.Context, voters, dissenters []nhi.ID, read
 	switch {
 	case len(voters) < 2:
 	case 2*len(dissenters) > len(voters):
-		k.handOver(ctx, "a majority of the voters dissents from its stamps")
+		k.handOver(ctx, "a majority of voters disagree with the leader's clock")
 	case k.cfg.Test: // its stamps have no ceiling: nothing is lost while a busy machine answers too slowly for certificates
 	case time.Since(k.agreed) > handOverAfter && (len(readings) <= 1 || usable(others(readings, k.cfg.Node)) > 0):
 		k.handOver(ctx, "no certificate agrees with its clock")

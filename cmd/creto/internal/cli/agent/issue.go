@@ -103,11 +103,12 @@ func readSigner(ctx context.Context, env *cmdenv.Env, path string, types ...stri
 
 func withHint(err error) error {
 	if e, ok := errors.AsType[*agents.RenewError](err); ok {
-		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`")
+		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`; add --scope or --as to change the scope or owner")
 	}
 	switch {
 	case errors.Is(err, agents.ErrNoOwner):
-		return cmdenv.UsageError(err, "pass --as HUMAN; `creto identity create --type human --name NAME` creates one")
+		return cmdenv.UsageError(err, "pass the owner's name or key file with --as, or set CRETO_OWNER",
+			"`creto agent list` shows current owners; `creto identity create --type human --name NAME` adds a human")
 	case errors.Is(err, agents.ErrOtherOwner):
 		return cmdenv.LocalError(err, "pass the current or the new owner with --as")
 	}

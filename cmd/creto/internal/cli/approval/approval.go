@@ -305,7 +305,7 @@ func approvalText(v approvalView, label labeler) string {
 	line("policies", "%s", strings.Join(v.Policies, ", "))
 	line("chains", "%s", strings.Join(v.Chains, ", "))
 	if v.State == kind.StatePending.String() {
-		line("needs", "%d to approve, %d to deny, of %d humans", v.ApproveNeeded, v.DenyNeeded, len(v.Eligible))
+		line("needs", "%d to approve, %d to deny, of %d eligible", v.ApproveNeeded, v.DenyNeeded, len(v.Eligible))
 	}
 	for _, e := range v.Eligible {
 		line("approver", "%s", label.withName(names.Identity, e))

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -51,8 +53,11 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 		return err
 	}
 	hint := ""
-	if w.last.rule == registry.CodeDenied.String() {
+	switch w.last.rule {
+	case registry.CodeDenied.String():
 		hint = scopeHint(ctx, w)
+	case registry.CodeExpired.String(), registry.CodeLinkRevoked.String():
+		hint = env.renewalHint(ctx, w)
 	}
 	if w.last.flag != nil {
 		env.Infof("creto: the event was recorded because it reports past activity, but it is flagged: %s", FlagText(w.last.flag))
@@ -66,6 +71,35 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 	}
 	f := Explain(err)
 	return &Failure{Code: f.Code, Err: err, Hints: append(f.Hints, hint)}
+}
+
+// renewalHint names the first delegation of the event's chain that has ended, and how to replace it.
+func (env *Env) renewalHint(ctx context.Context, w *Actor) string {
+	tenant, link := w.Tenant(), w.last.event.Link
+	r, err := cretov1.NewIdentityServiceClient(w.Client).GetChain(ctx, &cretov1.GetChainRequest{Tenant: tenant[:], LinkId: link[:]})
+	if err != nil {
+		return ""
+	}
+	fix := "create a new one with `creto delegation create`"
+	if env.agent != nil {
+		fix = "run `creto agent renew " + env.agent.Name + "`"
+	}
+	var path []string
+	for _, l := range r.GetLinks() {
+		if len(path) == 0 {
+			path = append(path, IDOf(l.GetIssuer()))
+		}
+		path = append(path, IDOf(l.GetSubject()))
+		expires := time.UnixMilli(l.GetExpiresMs()).UTC()
+		ended := "expired at " + expires.Format(time.RFC3339)
+		if l.GetRevokedIndex() != 0 {
+			ended = "was revoked"
+		} else if expires.UnixNano() > r.GetRead().GetTimeNs() {
+			continue
+		}
+		return fmt.Sprintf("delegation %q %s; %s", env.Label(names.Identity, strings.Join(path, " > ")), ended, fix)
+	}
+	return ""
 }
 
 // scopeHint holds what an event is about against what the chain allows; "" if that cannot be found out.

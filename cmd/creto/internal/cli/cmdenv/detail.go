@@ -141,7 +141,7 @@ func describeDetail(r *creto.RefusedError) []string {
 	if canon.Unmarshal(d, why) == nil && why.Name != "" {
 		s := "rule: " + strings.ReplaceAll(why.Name, "_", " ")
 		if why.Hop != nil {
-			s += fmt.Sprintf(" (at delegation %d of the chain, counting from 0)", *why.Hop)
+			s += fmt.Sprintf(" (at delegation depth %d)", *why.Hop)
 		}
 		return []string{s}
 	}
@@ -190,7 +190,7 @@ func describeQuota(q *meter.Refusal) []string {
 		out = append(out, what+time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339))
 	}
 	if q.Hint != "" {
-		out = append(out, q.Hint)
+		out = append(out, storedHints.Replace(q.Hint))
 	}
 	return out
 }
@@ -212,3 +212,9 @@ func describeOversight(o *oversight.Refusal) []string {
 	}
 	return out
 }
+
+// storedHints rewords hints that are part of the replicated state and so cannot change at the source.
+var storedHints = strings.NewReplacer(
+	"ask who administers the account for a higher limit (quota.set)", "an administrator can raise the limit with `creto quota set`",
+	"ask the link's issuer for a link with a larger budget", "the issuer can create a delegation with a larger budget",
+)

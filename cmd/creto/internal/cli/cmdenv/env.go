@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 )
 
@@ -25,7 +26,8 @@ type Env struct {
 	headChecked bool
 	NoHelp      error // help was asked for about a command that does not exist
 
-	connected atomic.Bool // the command has dialed the cluster
+	connected atomic.Bool     // the command has dialed the cluster
+	agent     *agents.Profile // selected by --agent
 	names     nameCache
 	labels    func(names.Kind) *names.Directory
 }

@@ -51,6 +51,14 @@ func (env *Env) directory(ctx context.Context, kind names.Kind, limit int, retry
 		env.names.loaded = make(map[names.Kind]*names.Directory)
 	}
 	env.names.loaded[kind], err = names.Load(ctx, client, tenant, kind, limit)
+	if p := env.agent; p != nil && kind != names.Customer && status.Code(err) == codes.PermissionDenied {
+		// An agent in a strict tenant cannot list names, but its profile has its own.
+		own := names.Entry{ID: p.ID, Name: p.Name}
+		if kind == names.Account {
+			own.ID = p.Account
+		}
+		env.names.loaded[kind], err = names.NewDirectory(kind, tenant, []names.Entry{own}), nil
+	}
 	return env.names.loaded[kind], err
 }
 
@@ -94,7 +102,7 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 	if err != nil {
 		err = fmt.Errorf("%s %q is not an id, and looking it up by name failed: %w", kind, text, err)
 		if status.Code(err) == codes.PermissionDenied {
-			return nhi.ID{}, LocalError(err, "use the id, or a token that may list names (permission event.addenda)")
+			return nhi.ID{}, LocalError(err, "use the id, or credentials that may both list objects and read their names (event.addenda)")
 		}
 		return nhi.ID{}, err
 	}

@@ -24,6 +24,9 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 		if err := env.useAgent(f.Value.String()); err != nil {
 			return err
 		}
+	} else if f := c.Flags().Lookup("agent"); f != nil && f.Changed {
+		// The command has its own --agent, such as a filter. That agent need not be stored here.
+		_, _ = env.loadAgent(f.Value.String())
 	}
 	if c.Annotations[ShowsBad] != "" || c.Annotations[LocalOnly] != "" && s.From["account"] != "--account" {
 		return nil
@@ -72,24 +75,33 @@ func (env *Env) keyFile(text string) string {
 	return text
 }
 
+// loadAgent reads an agent's profile, and connects with its token if no other credential is set.
+func (env *Env) loadAgent(name string) (agents.Store, error) {
+	store, err := env.KeyStore()
+	if err != nil {
+		return store, err
+	}
+	if env.agent, err = store.Load(name); err != nil {
+		return store, err
+	}
+	if s := &env.Settings; s.token == "" && s.tokenFile == "" && s.Cert == "" {
+		s.tokenFile = store.TokenFile(env.agent.Name)
+	}
+	return store, nil
+}
+
 // useAgent applies --agent. It overrides the environment, but not --link or --account.
 func (env *Env) useAgent(name string) error {
 	s := &env.Settings
 	if s.From["as"] == "--as" {
 		return UsageError(errors.New("--agent and --as both select the signer; use one of them"))
 	}
-	store, err := env.KeyStore()
+	store, err := env.loadAgent(name)
 	if err != nil {
 		return err
 	}
-	p, err := store.Load(name)
-	if err != nil {
-		return err
-	}
+	p := env.agent
 	values := map[string]string{"as": store.KeyFile(p.Name), "link": p.Link.String(), "account": p.Account.String()}
-	if s.token == "" && s.tokenFile == "" && s.Cert == "" {
-		values["token_file"] = store.TokenFile(p.Name)
-	}
 	for _, t := range SettingTable {
 		if value, ok := values[t.Name]; ok && s.From[t.Name] != "--"+t.flag() {
 			if err := t.set(s, value); err != nil {

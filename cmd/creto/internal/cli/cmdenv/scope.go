@@ -18,11 +18,11 @@ func (env *Env) ResolveScopes(ctx context.Context, texts []string) ([]registry.S
 	return scopes, err
 }
 
-// FormatScope writes a scope in the form that --scope accepts.
+// FormatScope writes a scope for people.
 func FormatScope(s registry.Scope) string {
-	text := strings.Join(s.Actions, ",") + ":" + s.Resource
+	text := strings.Join(s.Actions, ",") + " on " + s.Resource
 	for _, meter := range SortedKeys(s.Caps) {
-		text += fmt.Sprintf(":%s=%d", meter, s.Caps[meter])
+		text += fmt.Sprintf(" ≤%d %s", s.Caps[meter], meter)
 	}
 	return text
 }

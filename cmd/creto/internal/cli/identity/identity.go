@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -424,11 +423,7 @@ func linkOf(p *cretov1.Link) (linkView, error) {
 		return v, fmt.Errorf("read link: its body is not that of link %s", v.ID)
 	}
 	for _, s := range l.Scopes {
-		text := strings.Join(s.Actions, ",") + " on " + s.Resource
-		for _, m := range cmdenv.SortedKeys(s.Caps) {
-			text += fmt.Sprintf(" ≤%d %s", s.Caps[m], m)
-		}
-		v.Scopes = append(v.Scopes, text)
+		v.Scopes = append(v.Scopes, cmdenv.FormatScope(s))
 	}
 	for _, b := range l.Budgets {
 		v.Budgets = append(v.Budgets, fmt.Sprintf("%d %s per %s", b.Limit, b.Meter, windowName(b.Window)))
