@@ -15,7 +15,7 @@ import (
 func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 	disk := invoice.Unknown{Meter: "disk", Of: map[string]string{"region": "eu", "class": "cold"}, Units: "3", Events: 1}
 	back := invoice.Unknown{Meter: "disk", Units: "-3", Events: 1}
-	const refusal, said = "no later invoice would have it: 3 of disk (class=cold, region=eu)\n", "not billed, because the price book does not cover it: 3 of disk"
+	const refusal, said = "no later invoice would bill it: 3 of disk (class=cold, region=eu)\n", "usage without a price is not billed: 3 of disk"
 	for _, tt := range []struct {
 		name     string
 		unpriced []invoice.Unknown
@@ -26,7 +26,12 @@ func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 		{"left out on purpose", []invoice.Unknown{disk}, []string{"--leave-unpriced"}, said},
 		{"taken back", []invoice.Unknown{back}, nil, ""},
 	} {
-		b, err := json.Marshal(&invoice.Invoice{Version: invoice.Version, Unpriced: tt.unpriced})
+		var inv invoice.Invoice
+		if err := json.Unmarshal([]byte(emptyInvoice()), &inv); err != nil {
+			t.Fatal(err)
+		}
+		inv.Unpriced = tt.unpriced
+		b, err := json.Marshal(&inv)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -125,9 +125,7 @@ func TestStoppedCluster(t *testing.T) {
 	if err := os.WriteFile("wanted/ledger.yaml", []byte("meters:\n  tokens: {unit: token}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	invoice := fmt.Sprintf(`{"version": 1, "tenant": %q, "from": "2026-01-01T00:00:00Z", "to": "2026-02-01T00:00:00Z", "log": {"first": "0", "end": "1", "leaves": "1"},
-		"book": {"id": "a", "sha256": %q}, "currency": "EUR", "terms": {"customer": %q, "usage": []}, "items": [], "net": "0.00", "total": "0.00"}`, id, link, id)
-	if err := os.WriteFile("invoice.json", []byte(invoice), 0o600); err != nil {
+	if err := os.WriteFile("invoice.json", []byte(emptyInvoice()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	asks := []string{
@@ -193,4 +191,11 @@ func TestStoppedCluster(t *testing.T) {
 			t.Errorf("%s is not tried", path)
 		}
 	}
+}
+
+// emptyInvoice returns a valid invoice file without items.
+func emptyInvoice() string {
+	id, book := strings.Repeat("a", 25)+"y", strings.Repeat("0a", 32)
+	return fmt.Sprintf(`{"version": 1, "tenant": %q, "from": "2026-01-01T00:00:00Z", "to": "2026-02-01T00:00:00Z", "log": {"first": "0", "end": "1", "leaves": "1"},
+		"book": {"id": "a", "sha256": %q}, "currency": "EUR", "terms": {"customer": %q, "usage": []}, "items": [], "net": "0.00", "total": "0.00"}`, id, book, id)
 }
