@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/google/renameio/v2/maybe"
 	"github.com/rogpeppe/go-internal/lockedfile"
@@ -19,11 +20,11 @@ import (
 // ErrNoProfile reports that a key directory does not hold the named agent.
 var ErrNoProfile = errors.New("no local credentials")
 
-var namePattern = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._-]{0,59}$`)
+var namePattern = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._-]*$`)
 
 // CheckName returns an error unless name is safe as a file name and as part of an account path.
 func CheckName(name string) error {
-	if !namePattern.MatchString(name) {
+	if !namePattern.MatchString(name) || utf8.RuneCountInString(name) > 60 {
 		return fmt.Errorf("invalid name %q: use up to 60 letters, digits, '.', '_' or '-', starting with a letter or digit", name)
 	}
 	if _, err := nhi.ParseID(name); err == nil {
