@@ -185,7 +185,7 @@ class Differential(unittest.TestCase):
         for command in (ours, theirs):
             page = self.report(command, ".html", names[:4])
             page = re.sub(r"<h3>Steps</h3>.*?</table>", "", page, flags=re.DOTALL)
-            page = re.sub(r'<title>.*?</title>|<tr><th scope="row">Made</th>.*?</tr>|<style>.*?</style>', "", page, flags=re.DOTALL)
+            page = re.sub(r'<title>.*?</title>|<tr><th scope="row">Created</th>.*?</tr>|<style>.*?</style>', "", page, flags=re.DOTALL)
             pages.append(" ".join(html.unescape(re.sub(r"<[^>]*>", " ", page)).split()))
         self.assertEqual(*pages)
 

@@ -88,7 +88,7 @@ draws it down, and the remainder expires.
 	f.StringVar(&o.price, "price", "", "with --prepaid: price of the commitment (default: AMOUNT)")
 	f.StringVar(&o.start, "start", "", "start time (default: now)")
 	f.StringVar(&o.end, "end", "", "end time")
-	f.StringArrayVar(&o.overage, "overage", nil, "price multiplier for usage above the commitment, as [UP_TO=]FACTOR (repeat for tiers; default 1)")
+	f.StringArrayVar(&o.overage, "overage", nil, "price multiplier for usage above the commitment, as [UP_TO=]FACTOR; repeat for tiers (default 1)")
 	return c
 }
 

@@ -208,7 +208,7 @@ Sign as the tenant authority (--as), or use a delegation that allows quota.set o
 	f.StringVar(&o.carry, "carry", "", "maximum unused amount to carry over to the next period")
 	f.StringVar(&o.carryLeast, "carry-least", "", "minimum amount to carry over to the next period")
 	cmdenv.ReasonFlag(c, &o.reason)
-	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default 0)")
+	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default: none)")
 	return c
 }
 
