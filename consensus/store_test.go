@@ -380,8 +380,11 @@ func TestMalformedEntryIsNotStored(t *testing.T) {
 			if f := c.fatal(l); f.code != ExitStorage {
 				t.Errorf("fatal: got %d, want %d", f.code, ExitStorage)
 			}
-			if got, err := l.node.wal.LastIndex(); err != nil || got != before {
-				t.Errorf("last index: got %d, %v, want %d", got, err, before)
+			// The leader may have appended an entry of its own at this index in the meantime.
+			var stored raft.Log
+			err := l.node.wal.GetLog(entry.Index, &stored)
+			if !errors.Is(err, raft.ErrLogNotFound) && (err != nil || stored.Type == entry.Type) {
+				t.Errorf("entry %d: got type %d, %v, want no malformed entry", entry.Index, stored.Type, err)
 			}
 			c.stop(l.id)
 			<-done
