@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // office is a ledger with a price book in force, and its billing service without a network.
@@ -121,6 +122,7 @@ func randomFund(r *rand.Rand, who nhi.ID) kind.FundBody {
 // Whatever the funds are, and wherever a time is cut into invoices: the ledger accepts what each computes, together they come to what one invoice
 // does and leave the same balances, and made void they leave what there was.
 func TestFundsOverSeveralInvoices(t *testing.T) {
+	lane.Volume(t)
 	o := newOffice(t)
 	for seed := range uint64(40) {
 		r, who, daily := rand.New(rand.NewPCG(seed, 0)), ledgertest.ID(fmt.Sprint("customer ", seed)), make([]uint64, 120)

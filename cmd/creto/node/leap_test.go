@@ -28,7 +28,7 @@ func TestMixedLeapModes(t *testing.T) {
 	}
 	eventually(t, "the third node is not ready", func() bool {
 		code, text := ready(2)
-		return code == http.StatusServiceUnavailable && strings.Contains(text, "time.leap is step here")
+		return code == http.StatusServiceUnavailable && strings.Contains(text, "time.leap is step on this node")
 	})
 	for i := range 2 {
 		eventually(t, "the others are ready", func() bool { code, _ := ready(i); return code == http.StatusOK })

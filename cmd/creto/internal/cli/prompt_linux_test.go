@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/test/clitest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // prompted closes asked once a prompt was written.
@@ -74,6 +75,7 @@ func TestAskInterrupted(t *testing.T) {
 
 // TestPassphraseInterrupted runs a whole command into a prompt and interrupts it there.
 func TestPassphraseInterrupted(t *testing.T) {
+	lane.Volume(t)
 	key := filepath.Join(t.TempDir(), "h.key")
 	signer, err := nhi.GenerateKey(rand.Reader)
 	if err != nil {

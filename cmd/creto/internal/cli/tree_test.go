@@ -91,7 +91,7 @@ func TestEveryCommand(t *testing.T) {
 
 // Against a cluster that has ended, every command that asks it says so: exit code 6, and what to do.
 func TestStoppedCluster(t *testing.T) {
-	lane.Integration(t)
+	lane.Volume(t)
 	dir := t.TempDir()
 	d, err := node.StartDev(t.Context(), node.DevConfig{Dir: filepath.Join(dir, "data"), Nodes: 1, Version: "test"})
 	if err != nil {
