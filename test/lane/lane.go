@@ -63,7 +63,7 @@ func Long(t testing.TB) {
 	enter(t, "long")
 }
 
-// Race, called after [E2E] or [System], makes the gate run the test under the race detector.
+// Race makes the gate run the test under the race detector. Call it after [E2E] or [System].
 // The gate reads the call from the source; it does nothing at run time.
 func Race(testing.TB) {}
 

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A supervisor is told what a node does: systemd's protocol of sd_notify(3), datagrams on the socket that NOTIFY_SOCKET names.
+// A Supervisor is told what a node does: systemd's protocol of sd_notify(3), datagrams on the socket that NOTIFY_SOCKET names.
 type Supervisor struct {
 	addr     *net.UnixAddr // nil: nobody wants to know
 	watchdog time.Duration // within which a sign of life is wanted; 0 = none is
