@@ -32,7 +32,7 @@ var defaultActions = []string{
 }
 
 // ErrNoOwner reports that a top-level agent has nobody to delegate to it.
-var ErrNoOwner = errors.New("an agent needs a human owner or a parent agent")
+var ErrNoOwner = errors.New("the key of the agent's human owner is required")
 
 // RenewError reports a problem that renewing the agent fixes.
 type RenewError struct{ Agent, Cause string }

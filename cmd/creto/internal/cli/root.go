@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 		return cmdenv.ExitOK
 	}
 	f := cmdenv.Explain(err)
-	if h := env.Settings.HintOfLink(err); h != "" {
+	if h := cmp.Or(env.Settings.HintOfLink(err), env.AgentTokenHint(err)); h != "" {
 		f.Hints = append(f.Hints, h)
 	}
 	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" && strings.HasPrefix(env.Command, "creto cluster") {

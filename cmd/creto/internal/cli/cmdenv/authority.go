@@ -58,6 +58,8 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 		hint = scopeHint(ctx, w)
 	case registry.CodeExpired.String(), registry.CodeLinkRevoked.String():
 		hint = env.renewalHint(ctx, w)
+	case registry.CodeRevoked.String(), registry.CodeSuspended.String():
+		hint = "the signer, a parent agent or the owner is not active; see `creto identity list`"
 	}
 	if w.last.flag != nil {
 		env.Infof("creto: the event was recorded because it reports past activity, but it is flagged: %s", FlagText(w.last.flag))
@@ -82,7 +84,7 @@ func (env *Env) renewalHint(ctx context.Context, w *Actor) string {
 	}
 	fix := "create a new one with `creto delegation create`"
 	if env.agent != nil {
-		fix = "run `creto agent renew " + env.agent.Name + "`"
+		fix = "run `creto agent renew " + env.agent.Name + "` as its owner, and update any copies of its files"
 	}
 	var path []string
 	for _, l := range r.GetLinks() {

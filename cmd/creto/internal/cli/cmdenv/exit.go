@@ -301,6 +301,9 @@ func explainRefusal(f *Failure, r *creto.RefusedError) {
 		}
 	}
 	details := describeDetail(r)
+	if r.Result.Outcome == verify.OutcomeTimeQuality {
+		details = append(details, "the cluster's time is not certified: synchronize the nodes' clocks or set time.max_error in node.yaml; see `creto cluster status`")
+	}
 	f.Hints = append(f.Hints, details...)
 	if h := r.Hint(); h != "" && len(details) == 0 {
 		f.Hints = append(f.Hints, h)

@@ -84,13 +84,18 @@ func (env *Env) ResolveCustomer(ctx context.Context, text string) (nhi.ID, error
 	return env.resolve(ctx, names.Customer, text)
 }
 
-// ResolveResource turns "account:NAME" into "account:ID". Other resources are returned unchanged.
+// ResolveResource turns "account:NAME" into "account:ID". Other resources are returned unchanged,
+// including unknown names: "account:4711" can be an account in another system.
 func (env *Env) ResolveResource(ctx context.Context, resource string) (string, error) {
 	name, ok := strings.CutPrefix(resource, "account:")
 	if !ok {
 		return resource, nil
 	}
 	id, err := env.ResolveAccount(ctx, name)
+	if _, unknown := errors.AsType[*names.NotFoundError](err); unknown || errors.Is(err, names.ErrTooMany) || status.Code(err) == codes.PermissionDenied {
+		env.Infof("warning: no readable ledger account is named %q; treating %q as an external resource", name, resource)
+		return resource, nil
+	}
 	return "account:" + id.String(), err
 }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/agents"
 )
@@ -88,6 +90,17 @@ func (env *Env) loadAgent(name string) (agents.Store, error) {
 		s.tokenFile = store.TokenFile(env.agent.Name)
 	}
 	return store, nil
+}
+
+// AgentTokenHint explains an access error on a connection that uses an agent's stored token. The
+// server does not say why it rejects a token.
+func (env *Env) AgentTokenHint(err error) string {
+	usesStoredToken := env.agent != nil && env.Settings.tokenFile != "" && env.Settings.From["token_file"] == ""
+	if c := status.Code(err); !usesStoredToken || c != codes.NotFound && c != codes.Unauthenticated && c != codes.PermissionDenied {
+		return ""
+	}
+	return fmt.Sprintf("connected with the token of agent %q, which needs a strict tenant and a valid delegation; "+
+		"if it has expired or was replaced, copy the files that `creto agent renew` writes", env.agent.Name)
 }
 
 // useAgent applies --agent. It overrides the environment, but not --link or --account.
