@@ -110,7 +110,7 @@ func TestBoundsOfAudits(t *testing.T) {
 		}
 	}
 	r := newRun(KindCompleteness, &Trust{}, Options{Audits: make([][]byte, MaxAudits+1)})
-	if err := r.checkAudits(0, 1, Checkpoint{}); err == nil || !strings.Contains(err.Error(), "more than 64") {
+	if err := r.checkAudits(0, 1, Checkpoint{}); err == nil || !strings.Contains(err.Error(), "maximum 64") {
 		t.Errorf("65 audit statements: got %v", err)
 	}
 }
