@@ -70,7 +70,7 @@ def _write(text: str) -> None:
 
 class _Parser(argparse.ArgumentParser):
     def error(self, message: str):
-        """Usage errors have the code of a wrong command line (docs/exit-codes.md)."""
+        """Usage errors have the code of a wrong command line (docs/reference/exit-codes.md)."""
         self.print_usage(sys.stderr)
         self.exit(EXIT_LOCAL, f"creto_verify: {message}\n")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-# Exit codes (docs/exit-codes.md).
+# Exit codes (docs/reference/exit-codes.md).
 EXIT_OK = 0
 EXIT_LOCAL = 1
 EXIT_SIGNATURE = 10
