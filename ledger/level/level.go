@@ -53,5 +53,6 @@ const (
 	UnlimitedUnits = V3 // a plan can include all units of a meter
 	ImportedUsage  = V3 // usage history can be imported into its own periods
 	StripeMappings = V3 // only sums and counts can be mapped to Stripe, and mapped meters keep their value
+	Inference      = V3 // gateways reserve and settle model calls for tokens
 	StripeResend   = V3 // lines that Stripe rejects later become problems and can be resent
 )

@@ -14,5 +14,6 @@ const (
 	MessagingTables  = 0x78 // reserved
 	ImportTables     = 0x80
 	InvoicingTables  = 0x84 // billing's second range
-	UnassignedTables = 0x88
+	InferenceTables  = 0x88
+	UnassignedTables = 0x8c
 )

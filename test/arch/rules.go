@@ -75,6 +75,7 @@ var Rooms = []Room{
 		Path: "meter/price", Own: []string{}, External: []string{"github.com/cockroachdb/apd/v3"},
 		Denied: []string{"net", "net/http", "os", "os/exec", "math/rand", "math/rand/v2"},
 	},
+	{Path: "meter/money", Own: []string{"ledger/verify", "meter/kind", "meter/price"}, Denied: []string{"net", "net/http", "os", "os/exec"}},
 	// An invoice is a function of leaves and book: whoever has both computes it.
 	{
 		Path: "meter/invoice", Own: []string{"nhi", "ledger/verify", "meter/kind", "meter/aggregate", "meter/price"},

@@ -110,6 +110,9 @@ http:
       get: /v1/tenants/{tenant}/books/{sha256}/text
 
     # Billing through Stripe
+    - selector: creto.v1.InferenceService.ListCalls
+      get: /v1/tenants/{tenant}/inference/calls
+
     - selector: creto.v1.StripeService.GetStripe
       get: /v1/tenants/{tenant}/stripe
     - selector: creto.v1.StripeService.ListStripeCustomers

@@ -1,0 +1,195 @@
+package kind
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+)
+
+// The kinds of leaves about model calls. A call's ID is the index of its reservation.
+const (
+	CallReserve  = "inference.reserve"         // signed by a gateway for a token
+	CallSettle   = "inference.settle"          // signed by the same gateway for the same token
+	CallResolve  = "inference.resolve"         // signed by an administrator of the call's account
+	CallResolved = "system.inference.resolved" // the usage of a resolved call, attributed to its agent
+)
+
+// MaxCallTimeout is the longest time that a gateway can give a provider for one call.
+const MaxCallTimeout = 24 * time.Hour
+
+// MoneyScale is the number of decimal places of a money meter.
+const MoneyScale = 9
+
+// MoneyMeterPrefix begins the name of every money meter.
+const MoneyMeterPrefix = "cost_"
+
+// MoneyMeter returns the meter that counts spending in an ISO 4217 currency, such as cost_usd.
+func MoneyMeter(currency string) string { return MoneyMeterPrefix + strings.ToLower(currency) }
+
+// MoneyCurrency returns the currency of a name that has the form of a money meter.
+func MoneyCurrency(meter string) (code string, ok bool) {
+	lower, ok := strings.CutPrefix(meter, MoneyMeterPrefix)
+	if code = strings.ToUpper(lower); !ok || !currency(code) || MoneyMeter(code) != meter {
+		return "", false
+	}
+	return code, true
+}
+
+// CallReserveBody is the body of `inference.reserve`: one attempt to call one deployment.
+type CallReserveBody struct {
+	Deployment string `cbor:"1,keyasint"`
+	// Revision identifies the deployment's configuration. An overrun disables one model of one
+	// revision.
+	Revision  [8]byte    `cbor:"2,keyasint"`
+	Provider  string     `cbor:"3,keyasint,omitempty"`
+	Model     string     `cbor:"4,keyasint"` // as the price book names it
+	Region    string     `cbor:"5,keyasint,omitempty"`
+	Local     bool       `cbor:"6,keyasint,omitempty"` // the organization runs the model itself
+	DataClass DataClass  `cbor:"7,keyasint"`
+	Book      nhi.Digest `cbor:"8,keyasint"`
+	Currency  string     `cbor:"9,keyasint"`
+	MaxCost   uint64     `cbor:"10,keyasint,omitempty"` // at MoneyScale
+	// Bounds has the largest possible quantity of each meter.
+	Bounds map[string]uint64 `cbor:"11,keyasint,omitempty"`
+	// Estimated means that MaxCost includes an allowance or a provider's count, which a call can
+	// exceed. Such a call is outside the budget guarantee.
+	Estimated bool    `cbor:"12,keyasint,omitempty"`
+	Timeout   int64   `cbor:"13,keyasint"` // ns; an open call counts as unresolved after it
+	Replica   [8]byte `cbor:"14,keyasint"` // the gateway's data directory
+}
+
+// Encode returns the canonical body.
+func (b CallReserveBody) Encode() ([]byte, error) { return encode(b, b.Check) }
+
+// DecodeCallReserveBody parses and checks the body of `inference.reserve`.
+func DecodeCallReserveBody(body []byte) (*CallReserveBody, error) {
+	var b CallReserveBody
+	return &b, decode(body, &b, b.Check, "call reservation")
+}
+
+// Check validates the body. Its error does not depend on map order.
+func (b *CallReserveBody) Check() error {
+	switch {
+	case b.Deployment == "" || b.Model == "":
+		return invalid("deployment or model", "is empty")
+	case slices.ContainsFunc([]string{b.Deployment, b.Provider, b.Model, b.Region}, func(s string) bool { return !text(s, MaxDimSize) }):
+		return invalid("deployment, provider, model or region", "is not one line of at most 128 bytes")
+	case !b.DataClass.valid():
+		return invalid("data class", "is unknown")
+	case b.Book == nhi.Digest{} || !currency(b.Currency):
+		return invalid("price book or currency", "is missing")
+	case b.Timeout <= 0 || b.Timeout > int64(MaxCallTimeout):
+		return invalid("timeout", "is not between 0 and 24 hours")
+	}
+	return checkCallUsage(b.Bounds, nil, b.MaxCost)
+}
+
+// CallSettleBody is the body of `inference.settle`, `inference.resolve` and
+// `system.inference.resolved`: what a call used. Without quantities, the call was not billed.
+type CallSettleBody struct {
+	Call       uint64            `cbor:"1,keyasint"`
+	Quantities map[string]uint64 `cbor:"2,keyasint,omitempty"` // without the money meter
+	Dims       map[string]string `cbor:"3,keyasint,omitempty"`
+	// Cost is the price of the quantities in the reservation's book, rounded up to MoneyScale.
+	Cost      uint64 `cbor:"4,keyasint,omitempty"`
+	RequestID string `cbor:"5,keyasint,omitempty"` // the provider's
+	// Prompt and Response are SHA-256(salt ‖ body). Only the caller gets the salt.
+	Prompt   nhi.Digest `cbor:"6,keyasint,omitzero"`
+	Response nhi.Digest `cbor:"7,keyasint,omitzero"`
+	// Unresolved means that the gateway does not know the usage. The call stays open and held.
+	Unresolved bool `cbor:"8,keyasint,omitempty"`
+	// Reason says why the call is unresolved, was not billed or was resolved by hand.
+	Reason string `cbor:"9,keyasint,omitempty"`
+}
+
+// MaxCallReason is the most bytes of a CallSettleBody's Reason.
+const MaxCallReason = 256
+
+// Encode returns the canonical body.
+func (b CallSettleBody) Encode() ([]byte, error) { return encode(b, b.Check) }
+
+// DecodeCallSettleBody parses and checks the body of a leaf that settles or resolves a call.
+func DecodeCallSettleBody(body []byte) (*CallSettleBody, error) {
+	var b CallSettleBody
+	return &b, decode(body, &b, b.Check, "call settlement")
+}
+
+// Check validates the body. Its error does not depend on map order.
+func (b *CallSettleBody) Check() error {
+	switch {
+	case b.Call == 0:
+		return invalid("call", "is zero")
+	case !text(b.RequestID, MaxDimSize):
+		return invalid("request ID", "is not one line of at most 128 bytes")
+	case !text(b.Reason, MaxCallReason):
+		return invalid("reason", "is not one line of at most 256 bytes")
+	case b.Unresolved && (b.Cost > 0 || len(b.Quantities) > 0):
+		return invalid("usage", "is not allowed for an unresolved call")
+	case b.Cost > 0 && len(b.Quantities) == 0:
+		return invalid("cost", "requires quantities")
+	}
+	return checkCallUsage(b.Quantities, b.Dims, b.Cost)
+}
+
+func checkCallUsage(quantities map[string]uint64, dims map[string]string, cost uint64) error {
+	if cost > MaxAmount || len(quantities) >= MaxQuantities {
+		return invalid("usage", "is out of range")
+	}
+	for _, meter := range slices.Sorted(maps.Keys(quantities)) {
+		if strings.HasPrefix(meter, MoneyMeterPrefix) {
+			return invalid("quantities", "must not include money")
+		}
+	}
+	if len(quantities) == 0 {
+		quantities = map[string]uint64{TokensInput: 0} // checkUsage requires one
+	}
+	return checkUsage(quantities, dims)
+}
+
+// CallQuantities returns the quantities and the cost of a call as a leaf has them: ascending by
+// meter and without zeros.
+func CallQuantities(quantities map[string]uint64, currency string, cost uint64) []verify.Quantity {
+	out := append((&ExternalUsageBody{Quantities: quantities}).Sorted(), verify.Quantity{Meter: MoneyMeter(currency), N: cost})
+	slices.SortFunc(out, func(a, b verify.Quantity) int { return strings.Compare(a.Meter, b.Meter) })
+	return slices.DeleteFunc(out, func(q verify.Quantity) bool { return q.N == 0 })
+}
+
+// IsCallUsage reports whether leaves of a kind have the quantities of a model call.
+func IsCallUsage(kind string) bool { return kind == CallSettle || kind == CallResolved }
+
+// ReadCallUsage returns the body in the payload of a leaf for which [IsCallUsage] is true.
+func ReadCallUsage(leaf *verify.Leaf, payload []byte) (*CallSettleBody, error) {
+	if leaf.Kind == CallSettle {
+		ev, err := nhi.DecodeEvent(payload)
+		if err != nil {
+			return nil, fmt.Errorf("read event %d: %w", leaf.Index, err)
+		}
+		payload = ev.Body
+	}
+	b, err := DecodeCallSettleBody(payload)
+	if err != nil {
+		return nil, fmt.Errorf("read event %d: %w", leaf.Index, err)
+	}
+	return b, nil
+}
+
+// CallOverrun is the detail of an accepted `inference.settle` that exceeds its reservation.
+type CallOverrun struct {
+	MaxCost  uint64 `cbor:"1,keyasint"`
+	Disabled bool   `cbor:"2,keyasint,omitempty"` // the deployment no longer serves the model
+}
+
+// DecodeCallOverrun parses the detail of an accepted `inference.settle`.
+func DecodeCallOverrun(detail []byte) (*CallOverrun, error) {
+	var o CallOverrun
+	if err := canon.UnmarshalMax(detail, &o, maxDetail); err != nil {
+		return nil, err
+	}
+	return &o, nil
+}
