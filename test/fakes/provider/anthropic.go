@@ -1,0 +1,73 @@
+package provider
+
+import "net/http"
+
+// withUsage adds the usage of a message with the given tokens to body, unless the script omits it.
+func (x *exchange) withUsage(body object, t Tokens) object {
+	switch x.script.Usage {
+	case "missing":
+		return body
+	case "inconsistent":
+		t.Input = -1
+	}
+	body["usage"] = object{
+		"input_tokens": t.Input, "cache_read_input_tokens": t.CacheRead, "cache_creation_input_tokens": t.CacheWrite,
+		"cache_creation": object{"ephemeral_5m_input_tokens": t.CacheWrite, "ephemeral_1h_input_tokens": 0},
+		"output_tokens":  t.Output, "service_tier": "standard",
+	}
+	return body
+}
+
+func (x *exchange) messages() {
+	tokens, stop := x.call.Tokens, "end_turn"
+	if x.truncated {
+		stop = "max_tokens"
+	}
+	message := object{
+		"id": x.id("msg_"), "type": "message", "role": "assistant", "model": x.req.Model,
+		"content": []any{}, "stop_reason": nil, "stop_sequence": nil,
+	}
+	if !x.req.Stream {
+		message["content"], message["stop_reason"] = []object{{"type": "text", "text": x.text()}}, stop
+		writeJSON(x.w, http.StatusOK, x.withUsage(message, tokens))
+		return
+	}
+
+	send := func(name string, fields object) {
+		fields["type"] = name
+		x.event(name, encode(fields))
+	}
+	sendDelta := func(stop any, output int64) {
+		fields, usage := object{"delta": object{"stop_reason": stop, "stop_sequence": nil}}, object{"output_tokens": output}
+		if x.script.Usage == "cumulative" || x.script.Usage == "final" {
+			usage["input_tokens"], usage["cache_read_input_tokens"], usage["cache_creation_input_tokens"] = tokens.Input, tokens.CacheRead, tokens.CacheWrite
+		}
+		if x.script.Usage != "missing" {
+			fields["usage"] = usage
+		}
+		send("message_delta", fields)
+	}
+	first := tokens
+	first.Output = 1
+	if x.withUsage(message, first); x.script.Usage == "final" {
+		message["usage"] = object{"input_tokens": 0, "output_tokens": 0}
+	}
+	send("message_start", object{"message": message})
+	send("content_block_start", object{"index": 0, "content_block": object{"type": "text", "text": ""}})
+	send("ping", object{})
+	data := encode(object{"type": "content_block_delta", "index": 0, "delta": object{"type": "text_delta", "text": Word}})
+	if !x.streamText(func(piece int64) {
+		x.event("content_block_delta", data)
+		if x.script.Usage == "cumulative" {
+			sendDelta(nil, max(1, x.outputAfter(piece)))
+		}
+	}) {
+		send("error", x.errorBody(529, "scripted error"))
+		return
+	}
+	send("content_block_stop", object{"index": 0})
+	sendDelta(stop, tokens.Output)
+	send("message_stop", object{})
+}
+
+func (x *exchange) countTokens() { writeJSON(x.w, http.StatusOK, object{"input_tokens": x.input}) }

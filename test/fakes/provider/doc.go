@@ -1,0 +1,20 @@
+// Package provider is a fake model provider that keeps its own bill. It serves OpenAI Chat
+// Completions, Responses and embeddings, and Anthropic Messages and token counting, with and
+// without streaming.
+//
+// The package imports no Creto code and has its own prices, so its bill is an independent check of
+// Creto's charges. It bills a request in full on arrival, even if the client disconnects later.
+//
+// By default a request uses one input token per four bytes of prompt text and gets 16 output
+// tokens, or fewer if its limit is lower. A [Script] changes that for a whole server, or for one
+// request when it is part of the prompt:
+//
+//	Say hello. [[fake output=200 cache_read=50 pause=first]]
+//
+// These paths need no key:
+//
+//	GET  /bill          the [Bill] as JSON; add ?calls=false for the totals only
+//	GET  /prices        the prices as a LiteLLM price list
+//	POST /script        sets the server's script to the body, such as "status=503"
+//	POST /release/NAME  continues the requests that have pause=NAME
+package provider
