@@ -87,8 +87,8 @@ func (c *Call) promptAbove() string {
 	return strconv.FormatUint(promptThresholds[i-1], 10)
 }
 
-// option normalizes a provider's name for a service tier, speed or region. Defaults become empty.
-func option(name string) string {
+// Option normalizes a provider's name for a service tier, speed or region. Defaults become empty.
+func Option(name string) string {
 	switch name = strings.TrimPrefix(strings.ToLower(name), "on_demand_"); name {
 	case "default", "standard", "auto", "on_demand", "unspecified", "traffic_type_unspecified", "global", "not_available", "medium":
 		return ""

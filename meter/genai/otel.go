@@ -61,7 +61,7 @@ func FromAttributes(attributes map[string]any) (*Call, error) {
 	text := func(name string) string { return f.dimension(name, attributes[name]) }
 	c.Provider = cmp.Or(text("gen_ai.provider.name"), text("gen_ai.system"))
 	c.Model = cmp.Or(text("gen_ai.response.model"), text("gen_ai.request.model"))
-	c.ServiceTier = option(cmp.Or(
+	c.ServiceTier = Option(cmp.Or(
 		text("openai.response.service_tier"), text("gen_ai.openai.response.service_tier"), text("gen_ai.response.service_tier"), f.text("service_tier"),
 		text("openai.request.service_tier"), text("gen_ai.openai.request.service_tier"), text("gen_ai.request.service_tier")))
 	if err := f.finish(); err != nil {

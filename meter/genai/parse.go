@@ -59,9 +59,9 @@ func parseUsage(usage []byte) (*Call, error) {
 	default:
 		return nil, fmt.Errorf("parse usage: %w", unknownShape(f))
 	}
-	c.ServiceTier = option(f.text("service_tier", "trafficType"))
-	c.Speed, c.InferenceGeo = option(f.text("speed")), option(f.text("inference_geo"))
-	c.SearchContext = option(f.text("search_context_size"))
+	c.ServiceTier = Option(f.text("service_tier", "trafficType"))
+	c.Speed, c.InferenceGeo = Option(f.text("speed")), Option(f.text("inference_geo"))
+	c.SearchContext = Option(f.text("search_context_size"))
 	c.WebSearches += f.count("server_tool_use.web_search_requests", "prompt_tokens_details.web_search_requests",
 		"server_side_tool_usage_details.web_search_calls", "num_search_queries")
 	// LiteLLM reports Gemini's searches in the prompt details.

@@ -56,7 +56,7 @@ func readResponse(r object, usage []byte, batch bool) (*Call, error) {
 	if bedrock := decode[object](tier); bedrock != nil {
 		tier = bedrock.first("type")
 	}
-	c.ServiceTier = cmp.Or(c.ServiceTier, option(f.dimension("service_tier", decode[any](tier))))
+	c.ServiceTier = cmp.Or(c.ServiceTier, Option(f.dimension("service_tier", decode[any](tier))))
 	if batch {
 		c.ServiceTier = "batch"
 	}

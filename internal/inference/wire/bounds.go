@@ -1,0 +1,148 @@
+package wire
+
+import (
+	"cmp"
+	"math"
+	"math/bits"
+	"slices"
+
+	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// Limits are what an operator declares about a deployment.
+type Limits struct {
+	ContextWindow    uint64 // the most tokens in one prompt; 0 if unknown
+	DefaultOutput    uint64 // the output limit of a request that states none
+	TemplateOverhead uint64 // tokens that the server adds to each prompt
+	ImageTokens      uint64 // the most tokens of one image; 0 means the context window
+	// LimitField is the Chat field that the server honors as the output limit. If it is empty, the
+	// client's field is kept, and the default is sent as max_completion_tokens.
+	LimitField string
+	// AllowFields lists entries of Bounds.Unbounded that cannot raise the cost on this deployment.
+	AllowFields []string
+}
+
+// Bounds are the most tokens that a request can use, and the prices that can apply to them. In
+// each list, the first entry is what the request asks for. The others apply only where the provider
+// offers them.
+type Bounds struct {
+	Input, Output uint64 // totals over all inputs and choices
+	Prompt        uint64 // the longest single prompt, which selects the long-context price
+
+	InputMeters, OutputMeters []string
+
+	// These are dimension values as package genai records them; "" is the default.
+	ServiceTiers        []string
+	Speed, InferenceGeo string
+	// InferenceGeos starts with InferenceGeo. If a request names no region, a setting of the
+	// provider account chooses it.
+	InferenceGeos []string
+
+	// Unbounded lists, in order, what has no bound on its cost: top-level fields by name, and
+	// types with a prefix, as in tools.web_search, content.video_url or input.compaction_trigger.
+	Unbounded []string
+}
+
+// Bounds returns the bounds of the request as [Request.Encode] sends it with the same limits.
+func (r *Request) Bounds(l Limits) Bounds {
+	if r.API == CountTokens {
+		return Bounds{}
+	}
+	b := Bounds{
+		InputMeters: r.inputMeters(), ServiceTiers: r.serviceTiers(),
+		Speed: genai.Option(r.speed), InferenceGeo: genai.Option(r.geo),
+	}
+	b.InferenceGeos = []string{b.InferenceGeo}
+	if r.API == Messages && r.geo == "" {
+		b.InferenceGeos = append(b.InferenceGeos, "us")
+	}
+	for _, name := range r.unbounded {
+		if !slices.Contains(l.AllowFields, name) {
+			b.Unbounded = append(b.Unbounded, name)
+		}
+	}
+	window := cmp.Or(l.ContextWindow, math.MaxUint64)
+	if r.API == Embeddings {
+		for _, size := range r.inputs {
+			prompt := min(window, add(r.size+size, l.TemplateOverhead))
+			b.Input, b.Prompt = add(b.Input, prompt), max(b.Prompt, prompt)
+		}
+		return b
+	}
+	b.Prompt = min(window, add(add(r.size, l.TemplateOverhead), multiply(r.images, l.ImageTokens)))
+	if r.has(fillsWindow) || r.images > 0 && l.ImageTokens == 0 {
+		if b.Prompt = cmp.Or(l.ContextWindow, b.Prompt); l.ContextWindow == 0 {
+			b.Unbounded = append(b.Unbounded, "context_window")
+		}
+	}
+	b.Input = b.Prompt
+
+	limit := cmp.Or(r.limit, l.DefaultOutput)
+	if limit == 0 {
+		b.Unbounded = append(b.Unbounded, r.limitField(l))
+	}
+	// Predicted tokens that the model rejects are billed as output.
+	b.Output = multiply(add(limit, r.prediction), r.choices)
+	b.OutputMeters = []string{kind.TokensOutput, kind.TokensReasoning}
+	if r.has(audioOutput) {
+		b.OutputMeters = append(b.OutputMeters, kind.TokensAudioOutput)
+	}
+	slices.Sort(b.Unbounded)
+	return b
+}
+
+func (r *Request) inputMeters() []string {
+	meters := []string{kind.TokensInput}
+	if r.API == Embeddings {
+		return meters
+	}
+	meters = append(meters, kind.TokensCacheRead)
+	// OpenAI writes to its cache without being asked.
+	if r.has(cacheWrite) || !r.API.Anthropic() {
+		meters = append(meters, kind.TokensCacheWrite)
+	}
+	if r.has(cacheWriteHour) {
+		meters = append(meters, kind.TokensCacheWriteHour)
+	}
+	if r.has(cacheWrite12Hours) {
+		meters = append(meters, kind.TokensCacheWrite12Hours)
+	}
+	// Anthropic counts images as plain input.
+	if r.has(imageInput) && !r.API.Anthropic() {
+		meters = append(meters, kind.TokensImageInput, kind.TokensCacheReadImage)
+	}
+	if r.has(audioInput) && !r.API.Anthropic() {
+		meters = append(meters, kind.TokensAudioInput, kind.TokensCacheReadAudio)
+	}
+	return meters
+}
+
+// serviceTiers returns the tiers that the provider can choose. Without a stated tier, a setting of
+// the provider account can select priority processing. The gateway reserves for that and does not
+// pin the tier, because compatible servers reject the field or name their default differently.
+func (r *Request) serviceTiers() []string {
+	switch tier := genai.Option(r.tier); {
+	case r.API == Embeddings:
+		return []string{""}
+	case r.tier == "" || r.tier == "auto":
+		return []string{"", "priority"}
+	case tier == "" || tier == "standard_only":
+		return []string{""}
+	case tier == "fast": // OpenAI reports it as priority
+		return []string{"priority", "fast", ""}
+	default: // a server can ignore or downgrade the tier
+		return []string{tier, ""}
+	}
+}
+
+// add returns a+b, or the largest uint64 on overflow.
+func add(a, b uint64) uint64 { return a + min(b, math.MaxUint64-a) }
+
+// multiply returns a*b, or the largest uint64 on overflow.
+func multiply(a, b uint64) uint64 {
+	if high, low := bits.Mul64(a, b); high == 0 {
+		return low
+	}
+	return math.MaxUint64
+}

@@ -1,0 +1,268 @@
+package wire
+
+// Tokens that a chat template can add around each element, beyond the element's own bytes.
+const (
+	messageOverhead = 16
+	partOverhead    = 4
+	toolOverhead    = 16
+)
+
+// input reads the input of an Embeddings request, or the input or instructions of a Responses request.
+func (p *parser) input(v value) {
+	switch {
+	case p.API == Embeddings:
+		p.embeddingInputs(v)
+	case v.kind() == '"':
+		p.size += messageOverhead + textSize(v)
+	default:
+		for item := range p.array(v).elements {
+			p.item(item)
+		}
+	}
+}
+
+func (p *parser) embeddingInputs(v value) {
+	if v.kind() == '[' && !v.empty() && !isToken(v[v.next(1):]) {
+		for input := range v.elements {
+			p.embeddingInput(input)
+		}
+		return
+	}
+	p.embeddingInput(v)
+}
+
+func isToken(v value) bool { return '0' <= v.kind() && v.kind() <= '9' }
+
+// embeddingInput reads one string or one array of tokens.
+func (p *parser) embeddingInput(v value) {
+	size, valid := textSize(v), v.kind() == '"' || v.kind() == '[' && !v.empty()
+	for token := range v.elements {
+		size, valid = size+1, valid && isToken(token)
+	}
+	switch {
+	case !valid:
+		p.fail("must be a string, an array of tokens, or an array of either")
+	case len(p.inputs) == maxInputs:
+		p.fail("has more than %d elements", maxInputs)
+	default:
+		p.inputs = append(p.inputs, size)
+	}
+}
+
+// message reads a message of the Chat or Messages API.
+func (p *parser) message(v value) {
+	p.size += messageOverhead
+	p.members(p.object(v), textPart)
+}
+
+// item reads an input item of the Responses API.
+func (p *parser) item(v value) {
+	p.size += messageOverhead
+	name := p.object(v).get("type").text()
+	if name == "" {
+		if name = "message"; v.get("role").null() {
+			name = "item_reference"
+		}
+	}
+	rule, id := itemRules[name], v.get("id")
+	if name == "reasoning" && !id.null() && v.get("encrypted_content").empty() && v.get("content").empty() {
+		rule = storedItem
+	}
+	switch {
+	case rule == storedItem && (name == "item_reference" || !id.null()):
+		p.reference(id)
+	case name == "local_shell_call_output": // its ID is that of the call
+	default:
+		p.optionalReference(v, "id")
+	}
+	if approval := v.get("approval_request_id"); !approval.null() {
+		p.reference(approval)
+	}
+	if rule == 0 {
+		p.addUnbounded("input.", name)
+	}
+	if name == "shell_call_output" {
+		p.features |= fillsWindow // its output is not content
+		return
+	}
+	p.members(v, rule)
+}
+
+// content reads a string, a content part or an array of parts.
+func (p *parser) content(v value) {
+	switch v.kind() {
+	case 'n':
+	case '"':
+		p.size += textSize(v)
+	case '[':
+		for part := range v.elements {
+			p.part(part)
+		}
+	default:
+		p.part(v)
+	}
+}
+
+func (p *parser) part(v value) {
+	p.size += partOverhead
+	if v.kind() == '"' {
+		p.size += textSize(v)
+		return
+	}
+	name := p.object(v).get("type").text()
+	rule := partRules[p.API][name]
+	if rule == 0 {
+		p.addUnbounded("content.", name)
+	}
+	p.members(v, rule)
+}
+
+// members counts a message, an item or a part. A member with an unknown name counts as JSON,
+// because a template can print it.
+func (p *parser) members(v value, rule partRule) {
+	defer p.leave()
+	if !p.enter() {
+		return
+	}
+	switch rule {
+	case textPart:
+	case imagePart:
+		p.images++
+		p.features |= imageInput
+	case audioPart:
+		p.features |= fillsWindow | audioInput
+	case filePart, opaquePart, storedItem:
+		p.features |= fillsWindow | imageInput
+	default:
+		p.features |= fillsWindow | imageInput | audioInput
+	}
+	for key, member := range v.pairs {
+		if member.null() {
+			continue
+		}
+		switch name := key.unquote(); string(name) {
+		case "type":
+		case "text":
+			if member.kind() == '"' {
+				p.size += textSize(member)
+			} else {
+				p.size += jsonSize(member)
+			}
+		case "content", "output", "summary":
+			// The results of server tools have types of their own, and fill the window anyway.
+			if rule != opaquePart && rule != storedItem {
+				p.content(member)
+			}
+		case "cache_control", "prompt_cache_breakpoint":
+			p.cache(member)
+		case "signature", "encrypted_content":
+			if !member.empty() {
+				p.features |= fillsWindow
+			}
+		case "file_id":
+			p.addUnbounded("", "file_id")
+		case "audio": // an earlier audio response, by its ID
+			p.features |= fillsWindow | audioInput
+			p.addUnbounded("messages.", "audio")
+		case "image_url", "input_audio", "file", "source":
+			p.media(member, rule)
+		case "tools":
+			p.tools(member)
+		case "tool":
+			p.toolChange(member)
+		case "tool_changes":
+			p.content(member)
+		default:
+			p.size += uint64(len(name)) + jsonSize(member)
+		}
+	}
+}
+
+// media reads the payload of an image, audio clip or file, whose bytes are not tokens.
+func (p *parser) media(v value, rule partRule) {
+	if rule == textPart {
+		// Some servers go by the payload and ignore the type.
+		p.features |= fillsWindow | imageInput | audioInput
+	}
+	if v.kind() != '{' {
+		return
+	}
+	if !p.object(v).get("file_id").null() {
+		p.addUnbounded("", "file_id")
+	}
+	p.content(v.get("content"))
+}
+
+// cache reads a cache marker. An unknown lifetime can be billed as any.
+func (p *parser) cache(v value) {
+	p.features |= cacheWrite
+	switch p.object(v).get("ttl").text() {
+	case "", "5m", "30m":
+	case "1h":
+		p.features |= cacheWriteHour
+	case "12h":
+		p.features |= cacheWrite12Hours
+	default:
+		p.features |= cacheWriteHour | cacheWrite12Hours
+	}
+}
+
+func (p *parser) tools(list value) {
+	defer p.leave()
+	if !p.enter() {
+		return
+	}
+	if p.depth == 1 || p.field != "tools" {
+		p.size += jsonSize(list)
+	}
+	for tool := range p.array(list).elements {
+		p.tool(tool)
+	}
+}
+
+// toolChange reads a tool that an Anthropic system message adds or removes.
+func (p *parser) toolChange(v value) {
+	p.features |= fillsWindow
+	if definition := p.object(v).get("definition"); !definition.null() {
+		p.tool(definition)
+	}
+}
+
+func (p *parser) tool(v value) {
+	p.size += toolOverhead
+	name := p.object(v).get("type").text()
+	if name == "" && p.API.Anthropic() {
+		name = "custom"
+	}
+	rule := toolRules[p.API][unversioned(name)]
+	// These two run at the provider unless the request says otherwise.
+	if name == "shell" && (v.get("environment").null() || p.object(v.get("environment")).get("type").text() != "local") ||
+		name == "tool_search" && v.get("execution").text() != "client" {
+		rule = 0
+	}
+	switch rule {
+	case customTool:
+	case builtinTool:
+		p.features |= fillsWindow
+	default:
+		p.addUnbounded("tools.", name)
+		p.searchOptions(v)
+	}
+	if marker := v.get("cache_control"); !marker.null() {
+		p.cache(marker)
+	}
+	if name == "namespace" {
+		p.tools(v.get("tools"))
+	}
+}
+
+// enter counts one level of nesting, and reports whether to go on. Each level scans its content
+// again, so the limit also bounds the time.
+func (p *parser) enter() bool {
+	if p.depth++; p.depth > maxPartDepth {
+		p.fail("has parts or tools nested more than %d levels deep", maxPartDepth)
+	}
+	return p.err == nil
+}
+
+func (p *parser) leave() { p.depth-- }

@@ -1,0 +1,400 @@
+package wire
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/creto-systems/creto/meter/genai"
+)
+
+// Limits on a request. The caller limits its size.
+const (
+	maxDepth     = 128           // levels of JSON
+	maxPartDepth = 8             // levels of content parts or tools inside one another
+	maxChoices   = 128           // n
+	maxOutput    = math.MaxInt32 // larger limits wrap around in some servers
+	maxInputs    = 1 << 16       // embedding inputs, and items with an ID
+	maxUnbounded = 64            // distinct unknown fields and types
+	maxNameSize  = 256           // bytes of a model name, tier or ID
+)
+
+// Request is a valid request. It refers to the body that was passed to [Parse], and its methods do
+// not change it, so one Request serves several attempts.
+type Request struct {
+	API    API
+	Model  string
+	Stream bool
+
+	body       []byte
+	limit      uint64 // the stated output limit, or 0
+	choices    uint64
+	wantsUsage bool // the client set include_usage
+
+	size       uint64   // bytes of the prompt
+	inputs     []uint64 // bytes or tokens of each embedding input
+	prediction uint64   // bytes
+	images     uint64
+	features   feature
+
+	tier, speed, geo, searchContext string
+
+	unbounded  []string
+	references []reference
+}
+
+// A feature is a property of a request that affects its bounds or its response.
+type feature uint16
+
+const (
+	fillsWindow feature = 1 << iota // the size of the prompt is unknown
+	imageInput
+	audioInput
+	audioOutput
+	cacheWrite
+	cacheWriteHour
+	cacheWrite12Hours
+	alwaysSearches // a Chat request with web_search_options
+	sealsMessageID // a later request can refer to the response of this Messages request
+)
+
+func (r *Request) has(f feature) bool { return r.features&f != 0 }
+
+// A reference is a string in the request that names state stored at the provider.
+type reference struct {
+	id     value
+	param  string
+	parent value // if set, the request works without this object's member named param
+}
+
+// Parse validates a request body. Its error is an *[Error] that never quotes the prompt.
+//
+// It refuses JSON that a provider could read differently: duplicate keys, invalid UTF-8, and keys
+// that differ only in case from one that matters.
+func Parse(api API, body []byte) (*Request, error) {
+	if !jsontext.Value(body).IsValid() {
+		return nil, syntaxError(body)
+	}
+	root := trim(body)
+	if root.kind() != '{' {
+		return nil, invalid("", "the request body must be a JSON object")
+	}
+	if _, depth := root.skip(0); depth > maxDepth {
+		return nil, invalid("", "the request body is nested more than %d levels deep", maxDepth)
+	}
+	p := parser{Request: &Request{API: api, body: body, choices: 1}}
+	p.parse(root)
+	if p.err != nil {
+		return nil, p.err
+	}
+	slices.Sort(p.unbounded)
+	return p.Request, nil
+}
+
+// syntaxError reports only a position, because jsontext's messages quote the input.
+func syntaxError(body []byte) *Error {
+	if !utf8.Valid(body) {
+		return invalid("", "the request body is not valid UTF-8")
+	}
+	_, err := jsontext.NewDecoder(bytes.NewBuffer(body)).ReadValue()
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
+	switch {
+	case !ok:
+		return invalid("", "the request body must be exactly one JSON object")
+	case errors.Is(err, jsontext.ErrDuplicateName):
+		return invalid("", "the request body has a duplicate key at byte %d", syntax.ByteOffset)
+	}
+	return invalid("", "the request body is not valid JSON at byte %d", syntax.ByteOffset)
+}
+
+// A parser fills in a Request and keeps the first error.
+type parser struct {
+	*Request
+	field string // the top-level field that is being read
+	depth int
+	err   *Error
+}
+
+// fail records an error about the current top-level field.
+func (p *parser) fail(format string, args ...any) {
+	if p.err == nil {
+		p.err = invalid(p.field, p.field+" "+format, args...)
+	}
+}
+
+func (p *parser) parse(root value) {
+	rules, hasPrompt := fieldRules[p.API], false
+	promptField := "messages"
+	if p.API == Responses || p.API == Embeddings {
+		promptField = "input"
+	}
+	for key, v := range root.pairs {
+		name := key.unquote()
+		if known := caseVariant(name, rules); known != "" {
+			p.field = known
+			p.fail("must be written in lower case")
+		}
+		if p.err != nil {
+			return
+		}
+		if v.null() {
+			continue
+		}
+		switch rules[string(name)] {
+		case harmless:
+		case inPrompt:
+			p.size += jsonSize(v)
+		case inspected:
+			p.field = string(name)
+			hasPrompt = hasPrompt || p.field == promptField
+			p.inspect(v)
+		default:
+			// If the deployment allows the field, a template can still print it.
+			p.size += jsonSize(v)
+			p.addUnbounded("", string(name))
+		}
+	}
+	if p.field = "model"; p.Model == "" {
+		p.fail("is required")
+	}
+	if p.field = promptField; !hasPrompt && p.API != Responses {
+		p.fail("is required")
+	}
+}
+
+// inspect reads a top-level field that is not null.
+func (p *parser) inspect(v value) {
+	switch p.field {
+	case "model":
+		p.Model = p.name(v)
+	case "stream":
+		p.Stream = p.boolean(v) && p.API != CountTokens
+	case "stream_options":
+		p.wantsUsage = p.boolean(p.object(v).get("include_usage"))
+	case "max_tokens", "max_completion_tokens", "max_output_tokens":
+		p.limit = max(p.limit, p.count(v, maxOutput))
+	case "n":
+		p.choices = p.count(v, maxChoices)
+	case "service_tier":
+		p.tier = strings.ToLower(p.name(v))
+	case "speed":
+		p.speed = p.name(v)
+	case "inference_geo":
+		p.geo = p.name(v)
+	case "messages":
+		for message := range p.array(v).elements {
+			p.message(message)
+		}
+	case "input", "instructions":
+		p.input(v)
+	case "system":
+		p.size += messageOverhead
+		p.content(v)
+	case "tools":
+		p.tools(v)
+	case "prediction":
+		before := p.size
+		p.content(p.object(v).get("content"))
+		p.prediction = p.size - before
+	case "audio":
+		p.features |= audioOutput
+	case "modalities":
+		for modality := range p.array(v).elements {
+			if name := modality.text(); name == "audio" {
+				p.features |= audioOutput
+			} else if name != "text" {
+				p.addUnbounded("modalities.", name)
+			}
+		}
+	case "cache_control":
+		p.cache(v)
+	case "prompt_cache_options":
+		p.cache(v)
+		p.optionalReference(v, "comparison_response_id")
+	case "diagnostics":
+		p.features |= sealsMessageID
+		p.optionalReference(p.object(v), "previous_message_id")
+	case "thread":
+		p.features |= sealsMessageID | cacheWrite
+		if id := p.object(v).get("previous_message_id"); !id.null() {
+			p.features |= cacheWriteHour
+			p.reference(id)
+		}
+	case "conversation":
+		if v.kind() == '{' {
+			v = p.object(v).get("id")
+		}
+		p.reference(v)
+	case "previous_response_id":
+		p.reference(v)
+	case "prompt":
+		p.features |= fillsWindow | imageInput
+		p.addUnbounded("", "prompt")
+	case "reasoning":
+		p.reasoning(p.object(v))
+	case "context_management":
+		p.contextManagement(v)
+	case "background":
+		if p.boolean(v) {
+			p.addUnbounded("", "background")
+		}
+	case "web_search_options":
+		p.features |= alwaysSearches
+		p.searchOptions(p.object(v))
+		p.addUnbounded("", "web_search_options")
+	}
+}
+
+// reasoning flags the modes that can run the model several times.
+func (p *parser) reasoning(options value) {
+	p.size += jsonSize(options)
+	if mode := options.get("mode"); !mode.null() && mode.text() != "standard" {
+		p.addUnbounded("reasoning.", "mode")
+	}
+	if !options.get("experimental").empty() {
+		p.addUnbounded("reasoning.", "experimental")
+	}
+}
+
+// contextManagement admits the edits that only clear content. Compaction runs the model again.
+func (p *parser) contextManagement(edits value) {
+	if p.API.Anthropic() {
+		edits = p.object(edits).get("edits")
+	}
+	for edit := range p.array(edits).elements {
+		if name := p.object(edit).get("type").text(); unversioned(name) != "clear_thinking" && unversioned(name) != "clear_tool_uses" {
+			p.addUnbounded("context_management.", name)
+		}
+	}
+}
+
+func (p *parser) searchOptions(options value) {
+	if size := options.get("search_context_size"); size != nil {
+		p.searchContext = genai.Option(word(size))
+	}
+}
+
+// unversioned removes the date from a type such as bash_20250124.
+func unversioned(name string) string {
+	if base := strings.TrimRight(name, "0123456789"); len(name)-len(base) == len("20060102") {
+		return strings.TrimSuffix(base, "_")
+	}
+	return name
+}
+
+// addUnbounded records a field or type without a bound. The name appears in errors and logs, so
+// it is kept only if it looks like an identifier.
+func (p *parser) addUnbounded(prefix, name string) {
+	if !isWord(name) {
+		name = "(unnamed)"
+	}
+	switch name = prefix + name; {
+	case slices.Contains(p.unbounded, name):
+	case len(p.unbounded) < maxUnbounded:
+		p.unbounded = append(p.unbounded, name)
+	case p.err == nil:
+		p.err = invalid("", "the request has more than %d unknown fields and types", maxUnbounded)
+	}
+}
+
+func isWord(s string) bool {
+	return s != "" && len(s) <= 64 && !strings.ContainsFunc(s, func(c rune) bool {
+		return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-' || c == '.')
+	})
+}
+
+// word returns a string if it looks like an identifier, and otherwise "".
+func word(v value) string {
+	if s := v.text(); isWord(s) {
+		return s
+	}
+	return ""
+}
+
+// reference records an ID whose content the provider adds to the prompt.
+func (p *parser) reference(id value) {
+	p.features |= fillsWindow | imageInput
+	if p.API == Responses {
+		p.features |= audioInput
+	}
+	p.name(id)
+	p.addReference(reference{id: id, param: p.field})
+}
+
+// optionalReference records an ID that the request can do without.
+func (p *parser) optionalReference(parent value, name string) {
+	if id := parent.get(name); !id.null() {
+		p.addReference(reference{id: id, param: name, parent: parent})
+	}
+}
+
+func (p *parser) addReference(ref reference) {
+	if len(p.references) == maxInputs {
+		p.fail("has more than %d IDs", maxInputs)
+		return
+	}
+	p.references = append(p.references, ref)
+}
+
+// caseVariant returns the known name that differs from name only in case. Servers written in Go
+// treat the two as one field.
+func caseVariant[Rule any](name []byte, known map[string]Rule) string {
+	if slices.ContainsFunc(name, func(c byte) bool { return 'A' <= c && c <= 'Z' || c >= utf8.RuneSelf }) {
+		folded := strings.ToLower(strings.ToUpper(string(name)))
+		if _, ok := known[folded]; ok {
+			return folded
+		}
+	}
+	return ""
+}
+
+// object checks the type and the keys of a nested object.
+func (p *parser) object(v value) value {
+	if v.kind() != '{' {
+		p.fail("has a value of the wrong type: expected an object")
+	}
+	for key := range v.pairs {
+		if known := caseVariant(key.unquote(), nestedNames); known != "" {
+			p.fail("has a key %q that must be written in lower case", known)
+		}
+	}
+	return v
+}
+
+func (p *parser) array(v value) value {
+	if v.kind() != '[' && !v.null() {
+		p.fail("has a value of the wrong type: expected an array")
+	}
+	return v
+}
+
+func (p *parser) boolean(v value) bool {
+	if v.kind() != 't' && v.kind() != 'f' && !v.null() {
+		p.fail("has a value of the wrong type: expected true or false")
+	}
+	return v.kind() == 't'
+}
+
+func (p *parser) name(v value) string {
+	text := v.unquote()
+	if len(text) == 0 || len(text) > maxNameSize {
+		p.fail("has an invalid name or ID: expected a string of 1 to %d bytes", maxNameSize)
+		return ""
+	}
+	return string(text)
+}
+
+// count refuses zero and negative numbers, which some servers read as "no limit".
+func (p *parser) count(v value, limit uint64) uint64 {
+	n, err := strconv.ParseUint(string(v), 10, 64)
+	if err != nil || n == 0 || n > limit {
+		p.fail("must be a whole number from 1 to %d", limit)
+	}
+	return n
+}

@@ -1,0 +1,400 @@
+package wire
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// Result is what a response says about a call.
+type Result struct {
+	Call          *genai.Call // nil if the usage is unknown, and for CountTokens
+	ID            string      // the provider's, not sealed
+	FinishReasons []string
+	// Complete means that the response reached its proper end or the provider's own error event.
+	Complete bool
+	// Problem says why the usage is unknown. It is one of a few fixed phrases.
+	Problem string
+}
+
+// The values of Result.Problem.
+const (
+	problemMalformed    = "malformed response"
+	problemTruncated    = "truncated stream"
+	problemTooLarge     = "stream event too large"
+	problemFailed       = "provider error"
+	problemMissing      = "missing usage"
+	problemInconsistent = "inconsistent usage"
+	problemUnknownCount = "unknown usage count"
+	problemOneChoice    = "usage of only one choice"
+	problemUnmetered    = "server tool without a meter"
+)
+
+// ReadResponse reads the body of a successful response that is not a stream. It returns the body
+// for the client, which has sealed IDs.
+func (r *Request) ReadResponse(body []byte, ids IDs) (out []byte, res Result) {
+	root := trim(body)
+	if root.kind() != '{' || !wellFormed(root) {
+		return body, Result{Problem: problemMalformed}
+	}
+	o := observer{request: r, ids: ids, patch: patch{doc: body}}
+	switch r.API {
+	case Chat, Embeddings:
+		o.chat(root)
+	case Responses:
+		o.response(root, true)
+	case Messages:
+		o.message(root)
+	case CountTokens:
+		return body, Result{Complete: true}
+	}
+	o.ended = true
+	return o.patch.result(), o.result()
+}
+
+// wellFormed accepts invalid UTF-8, since a model can stop in the middle of a character.
+func wellFormed(v value) bool { return jsontext.Value(v).IsValid(jsontext.AllowInvalidUTF8(true)) }
+
+// An observer collects the usage from a response or from the events of a stream, and seals IDs.
+// It copies what it keeps, because a stream reuses its buffer.
+type observer struct {
+	request *Request
+	ids     IDs
+	patch   patch // of the current body or event
+
+	id, model, tier string
+	finishReasons   []string
+	usage           value
+	searches        []string // web_search_call items
+	slotTokens      string   // llama.cpp's timings.predicted_n
+
+	ended   bool   // the final event arrived
+	failed  bool   // the provider reported an error
+	partial bool   // more output followed the usage, or can follow it
+	problem string // the usage cannot be trusted
+
+	lastID, lastSealed string
+}
+
+// describe reads a member that all APIs have in common.
+func (o *observer) describe(name []byte, v value) {
+	keep := func(field *string) {
+		text := v.unquote()
+		if len(text) > 0 && len(text) <= kind.MaxDimSize && string(text) != *field &&
+			!slices.ContainsFunc(text, func(c byte) bool { return c < ' ' || c > '~' }) {
+			*field = string(text)
+		}
+	}
+	switch string(name) {
+	case "id":
+		keep(&o.id)
+	case "model":
+		keep(&o.model)
+	case "service_tier":
+		keep(&o.tier)
+	}
+}
+
+func (o *observer) finish(reason value) {
+	if !reason.empty() && len(o.finishReasons) < maxChoices {
+		o.finishReasons = append(o.finishReasons, cmp.Or(word(reason), "other"))
+	}
+}
+
+func (o *observer) setUsage(v value) {
+	if len(v) > genai.MaxUsage || !wellFormed(v) {
+		o.problem = problemInconsistent
+		return
+	}
+	o.usage, o.partial = append(o.usage[:0], v...), false
+}
+
+// seal replaces an ID. Consecutive events usually repeat the same one.
+func (o *observer) seal(id value) {
+	text := id.unquote()
+	if len(text) == 0 {
+		return
+	}
+	if string(text) != o.lastID {
+		o.lastID = string(text)
+		o.lastSealed = quote(o.ids.Seal(o.lastID))
+	}
+	o.patch.replace(id, o.lastSealed)
+}
+
+// chat reads a Chat response or chunk, or an Embeddings response. It reports whether the object
+// has usage and nothing else for the client.
+func (o *observer) chat(v value) (onlyUsage bool) {
+	var usage, choices value
+	annotated := false
+	for key, member := range v.pairs {
+		if member.null() {
+			continue
+		}
+		switch name := key.unquote(); string(name) {
+		case "usage":
+			usage = member
+		case "choices":
+			choices = member
+		case "error":
+			annotated, o.failed = true, o.failed || !member.empty()
+		case "prompt_filter_results", "moderation":
+			annotated = true
+		case "timings":
+			o.slotTokens = string(member.get("predicted_n"))
+		default:
+			o.describe(name, member)
+		}
+	}
+	for choice := range choices.elements {
+		o.finish(choice.get("finish_reason"))
+		if o.usage != nil && hasOutput(choice.get("delta")) {
+			o.partial = true
+		}
+	}
+	if usage.empty() {
+		return false
+	}
+	o.setUsage(usage)
+	return choices.empty() && !annotated
+}
+
+func hasOutput(delta value) bool {
+	for key, member := range delta.pairs {
+		if string(key) != `"role"` && !member.empty() {
+			return true
+		}
+	}
+	return false
+}
+
+// responseEvent reads an event of a Responses stream.
+func (o *observer) responseEvent(v value) {
+	var name []byte
+	var response value
+	for key, member := range v.pairs {
+		switch string(key.unquote()) {
+		case "type":
+			name = member.unquote()
+		case "response":
+			response = member
+		case "item":
+			o.sealItem(member)
+		case "item_id", "response_id":
+			o.seal(member)
+		case "error":
+			o.failed = o.failed || !member.empty()
+		}
+	}
+	switch string(name) {
+	case "response.completed", "response.incomplete", "response.failed":
+		if !wellFormed(v) {
+			o.problem = problemMalformed
+		}
+		o.response(response, true)
+		o.ended = true
+	case "error":
+		o.failed = true
+	default:
+		o.response(response, false)
+	}
+}
+
+func (o *observer) sealItem(item value) {
+	o.seal(item.get("id"))
+	o.seal(item.get("approval_request_id"))
+}
+
+// response reads a response object of the Responses API. Only the final one has the usage.
+func (o *observer) response(v value, final bool) {
+	var status, reason, usage, output value
+	for key, member := range v.pairs {
+		name := key.unquote()
+		o.describe(name, member)
+		switch string(name) {
+		case "id", "previous_response_id":
+			o.seal(member)
+		case "prompt_cache_options":
+			o.seal(member.get("comparison_response_id"))
+		case "output":
+			output = member
+			for item := range member.elements {
+				o.sealItem(item)
+			}
+		case "status":
+			status = member
+		case "incomplete_details":
+			reason = member.get("reason")
+		case "usage":
+			usage = member
+		}
+	}
+	if !final || status.text() == "queued" || status.text() == "in_progress" {
+		return
+	}
+	if reason.empty() {
+		reason = status
+	}
+	o.finish(reason)
+	o.failed = o.failed || status.text() == "failed"
+	if !usage.empty() {
+		o.setUsage(usage)
+	}
+	o.searches = nil
+	for item := range output.elements {
+		switch item.get("type").text() {
+		case "web_search_call":
+			o.searches = append(o.searches, string(item))
+		case "code_interpreter_call", "file_search_call", "image_generation_call":
+			o.problem = problemUnmetered // billed on top of the usage
+		}
+	}
+}
+
+// message reads a Messages response, or the message in a stream's first event.
+func (o *observer) message(v value) {
+	for key, member := range v.pairs {
+		name := key.unquote()
+		o.describe(name, member)
+		switch string(name) {
+		case "id":
+			if o.request.has(sealsMessageID) {
+				o.seal(member)
+			}
+		case "stop_reason":
+			o.finish(member)
+		case "error":
+			o.failed = o.failed || !member.empty()
+		case "usage":
+			if !member.empty() {
+				o.setUsage(member)
+			}
+		}
+	}
+}
+
+// messageEvent reads an event of a Messages stream.
+func (o *observer) messageEvent(v value) {
+	switch string(v.get("type").unquote()) {
+	case "message_start":
+		if o.usage != nil {
+			o.problem = problemInconsistent
+		}
+		o.message(v.get("message"))
+		o.partial = true
+	case "content_block_start", "content_block_delta":
+		o.partial = true
+	case "message_delta":
+		o.finish(v.get("delta").get("stop_reason"))
+		o.updateUsage(v.get("usage"))
+	case "message_stop":
+		o.ended = true
+	case "error":
+		o.failed = true
+	}
+}
+
+// updateUsage applies the cumulative counts of a message_delta: each one that is present replaces
+// the earlier one.
+func (o *observer) updateUsage(delta value) {
+	output, ok := wholeNumber(delta.get("output_tokens"))
+	if !ok {
+		o.partial = true
+		return
+	}
+	if earlier, _ := wholeNumber(o.usage.get("output_tokens")); output < earlier || len(delta) > genai.MaxUsage {
+		o.problem = problemInconsistent
+		return
+	}
+	var members [][]byte
+	for key, member := range delta.pairs {
+		if !member.null() {
+			members = append(members, slices.Concat(key, value(":"), member))
+		}
+	}
+	for key, member := range o.usage.pairs {
+		if delta.get(key.text()).null() {
+			members = append(members, slices.Concat(key, value(":"), member))
+		}
+	}
+	o.setUsage(slices.Concat([]byte("{"), bytes.Join(members, []byte(",")), []byte("}")))
+}
+
+func wholeNumber(v value) (uint64, bool) {
+	n, err := strconv.ParseUint(string(v), 10, 64)
+	return n, err == nil
+}
+
+func (o *observer) result() Result {
+	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed}
+	// Only the Responses API reports the final usage of a call that failed.
+	billedFailure := o.request.API == Responses && o.ended && o.usage != nil
+	switch {
+	case o.failed && !billedFailure:
+		res.Problem = problemFailed
+	case !o.ended:
+		res.Problem = problemTruncated
+	case o.problem != "":
+		res.Problem = o.problem
+	case o.usage == nil || o.partial:
+		res.Problem = problemMissing
+	default:
+		res.Call, res.Problem = o.call()
+	}
+	return res
+}
+
+// call converts the final usage.
+func (o *observer) call() (*genai.Call, string) {
+	input, output := "input_tokens", "output_tokens"
+	switch o.request.API {
+	case Chat:
+		input, output = "prompt_tokens", "completion_tokens"
+	case Embeddings:
+		input, output = "prompt_tokens", "prompt_tokens"
+	}
+	// Package genai would read an absent count as zero.
+	if o.usage.get(input).null() || o.usage.get(output).null() {
+		return nil, problemMissing
+	}
+	c, err := genai.ParseResponse([]byte(`{"usage":` + string(o.usage) + `,"output":[` + strings.Join(o.searches, ",") + `]}`))
+	if _, unknown := errors.AsType[*genai.UnknownCountError](err); unknown {
+		return nil, problemUnknownCount
+	} else if err != nil {
+		return nil, problemInconsistent
+	}
+	// Every prompt has tokens. Servers that do not count them report zero.
+	t := c.Tokens
+	if t.Sum() == t.Output+t.Reasoning+t.AudioOutput+t.ImageOutput+t.VideoOutput && (t.Sum() > 0 || !o.failed) {
+		return nil, problemInconsistent
+	}
+	if o.countsOneChoice(o.usage.get(output)) {
+		return nil, problemOneChoice
+	}
+	c.Model, c.ServiceTier = o.model, cmp.Or(c.ServiceTier, genai.Option(o.tier))
+	if o.request.has(alwaysSearches) {
+		c.WebSearches = max(c.WebSearches, 1)
+	}
+	if c.WebSearches > 0 {
+		c.SearchContext = cmp.Or(c.SearchContext, o.request.searchContext)
+	}
+	return c, ""
+}
+
+// countsOneChoice detects a server that generated several choices but reports the tokens of one, as
+// llama.cpp does. Then the total equals that of one slot, or the limit that one choice reached.
+func (o *observer) countsOneChoice(output value) bool {
+	if o.request.choices < 2 || len(o.finishReasons) < 2 {
+		return false
+	}
+	n, _ := wholeNumber(output)
+	return string(output) == o.slotTokens || n == o.request.limit && slices.Contains(o.finishReasons, "length")
+}
