@@ -214,6 +214,9 @@ func (b *ReadTokenBody) check() error {
 	if slices.Contains(b.Roles, roles.Agent) {
 		return errors.New("a read token cannot have the agent role because it has no identity; create an agent token instead")
 	}
+	if slices.Contains(b.Roles, roles.Inference) {
+		return errors.New("a read token cannot have the inference role; register a gateway with creto inference register")
+	}
 	if _, err := roles.Check(b.Roles, false); err != nil {
 		return fmt.Errorf("%s: %w", KindReadTokenAdd, err)
 	}

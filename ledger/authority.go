@@ -38,6 +38,7 @@ type Authority struct {
 	Signer *registry.Signer
 	System bool            // the signer stands in slot 0
 	Token  *registry.Token // a node signed for the token's holder; nil = the signer did
+	Relay  nhi.ID          // the service that signed for the token's holder in place of a node, or zero
 	Chain  *registry.Chain // nil when the event names no link, or when Refused is set
 
 	// Refused says why the authority does not hold: a code of nhi/registry, OK if it does.
@@ -62,12 +63,12 @@ func position(v View) registry.Position {
 
 // behind finds who stands behind an event: the owner of the key or, where a node signed for a caller with a token, whom the token
 // speaks for. What the token allows, check says.
-func (au *authority) behind(a *Authority, v View, ev *nhi.Event, key nhi.KeyID, at int64) (err error) {
+func (au *authority) behind(a *Authority, v View, k *Kind, ev *nhi.Event, key nhi.KeyID, at int64) (err error) {
 	if a.Signer, a.System, err = au.signer(v, key); err != nil {
 		return err
 	}
 	if ev.Gateway != nil {
-		err = a.throughGateway(v, ev, at)
+		err = a.throughGateway(v, k, ev, at)
 	}
 	if err == nil && a.Signer.Identity.ID != ev.Agent {
 		err = ErrWrongSigner
@@ -105,7 +106,7 @@ func (au *authority) check(a *Authority, v View, k *Kind, ev *nhi.Event, at int6
 		refuse(err)
 		return
 	}
-	if a.System && !k.Nodes || a.Token != nil && (!k.Tokens || v.Active() < k.TokensSince) || !adminMay(v, a.Signer.Identity, k.Name) {
+	if a.System && !k.Nodes || a.Token != nil && a.Relay.IsZero() && (!k.Tokens || v.Active() < k.TokensSince) || !adminMay(v, a.Signer.Identity, k.Name) {
 		refuse(&registry.Error{Code: registry.CodeUnauthorized, Hop: -1})
 		return
 	}
@@ -179,7 +180,7 @@ func (l *Log) Authorize(v View, ev *nhi.Event, key nhi.KeyID, at int64) (Authori
 		return Authority{}, err
 	}
 	var a Authority
-	if err := l.auth.behind(&a, v, ev, key, at); err != nil {
+	if err := l.auth.behind(&a, v, &k.Kind, ev, key, at); err != nil {
 		return Authority{}, err
 	}
 	sys := v.System()

@@ -227,7 +227,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 		return invalid(err)
 	}
 	if !self {
-		if err := a.auth.behind(&in.auth, v, ev, in.env.KeyID, a.now().Time); err != nil {
+		if err := a.auth.behind(&in.auth, v, &in.kind.Kind, ev, in.env.KeyID, a.now().Time); err != nil {
 			return invalid(err)
 		}
 	}
@@ -258,6 +258,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	}
 	in.ev = Event{
 		Event: ev, Payload: payload, PayloadDigest: digest, Key: in.env.KeyID, SignerSystem: in.auth.System, Verdict: noVerdict,
+		Relay: in.auth.Relay,
 	}
 	if in.auth.Signer != nil {
 		in.ev.Signer = in.auth.Signer.Identity

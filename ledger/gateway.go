@@ -6,21 +6,21 @@ import (
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // ErrUnknownToken says that a node signed under a token that the tenant does not have.
 var ErrUnknownToken = errors.New("token is not one of the tenant")
 
-// throughGateway holds what a node has signed for a caller without a key against the state: the node votes, or is about to, and the
-// token exists. From there on the event is that of whom the token speaks for, in everything but the key.
-func (a *Authority) throughGateway(v View, ev *nhi.Event, at int64) error {
-	if !a.System || v.Active() < level.Tokens {
+// throughGateway checks an event that was signed for the holder of a token: the signer may do that,
+// and the token exists. From there on, the event is the holder's in everything but the key.
+func (a *Authority) throughGateway(v View, k *Kind, ev *nhi.Event, at int64) error {
+	if v.Active() < level.Tokens || !a.maySignForTokens(v, k) || a.Signer.Live(at) != nil {
 		return ErrWrongSigner
 	}
-	node, ok := getRow[memberRow](v.System(), store.TableMembers, a.Signer.Identity.ID[:])
-	if !ok || node.Role != registry.RoleVoter || node.State != MemberVoter && node.State != MemberNonvoter || a.Signer.Live(at) != nil {
-		return ErrWrongSigner
+	if !a.System {
+		a.Relay = a.Signer.Identity.ID
 	}
 	rv := RegistryView(v)
 	token, err := registry.ResolveToken(rv, ev.Gateway.Token, v.NextIndex())
@@ -33,4 +33,15 @@ func (a *Authority) throughGateway(v View, ev *nhi.Event, at int64) error {
 	}
 	a.Signer, a.System, a.Token = &registry.Signer{Key: a.Signer.Key, Identity: agent}, false, token
 	return nil
+}
+
+// maySignForTokens reports whether the signer is a node that votes or is about to, or an inference
+// gateway that signs one of its own kinds.
+func (a *Authority) maySignForTokens(v View, k *Kind) bool {
+	signer := a.Signer.Identity
+	if !a.System {
+		return k.Relayed && signer.Type == registry.Service && RolesOf(v, signer).Has(roles.Inference)
+	}
+	node, ok := getRow[memberRow](v.System(), store.TableMembers, signer.ID[:])
+	return ok && node.Role == registry.RoleVoter && (node.State == MemberVoter || node.State == MemberNonvoter)
 }

@@ -137,6 +137,7 @@ type Event struct {
 	Chain         *registry.Chain    // nil when Link is zero; verified at this index and stamp
 	Flagged       verify.OutcomeCode // a fact whose authority is gone is recorded anyway, and this says why (0 = fine)
 	Verdict       Verdict            // what the edge decided; zero for kinds without Cedar
+	Relay         nhi.ID             // the service that signed for a token, or zero
 }
 
 // VerdictOutcome is the edge's policy decision.
@@ -208,6 +209,8 @@ type Kind struct {
 	Tokens bool
 	// TokensSince is the feature level from which Tokens applies, if that is later than Since.
 	TokensSince uint32
+	// Relayed means that a service with the inference role may sign it for the holder of a token.
+	Relayed bool
 	// Object is the class of what the event carries (a policy, an approval, an attestation): its signer's key must reach the least
 	// suite of that class as well as that of events. 0 = events alone. A node's key must reach that of ClassNode, whatever it signs.
 	Object registry.ObjectClass
@@ -227,7 +230,8 @@ type Kind struct {
 }
 
 // CitedBy says whether the event is a fact that cites what was given to its signer while authority stood. What a node signs for
-// others never does: a token that has ended must not live on in a lease.
+// others never does: a token that has ended must not live on in a lease. A relayed fact can, because
+// the token's holder does not control it.
 func (k *Kind) CitedBy(v View, ev *Event) bool {
-	return k.Class == Fact && k.Cites != nil && ev.Gateway == nil && k.Cites(v, ev)
+	return k.Class == Fact && k.Cites != nil && (ev.Gateway == nil || !ev.Relay.IsZero()) && k.Cites(v, ev)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
@@ -75,9 +74,12 @@ func defaultRoles(t registry.Type, strict bool) roles.Set {
 
 // checkRoleLevel rejects roles that the active level does not have.
 func checkRoleLevel(v View, b *RoleSetBody) error {
-	if slices.Contains(b.Roles, roles.Agent) && v.Active() < level.AgentRole {
-		return fmt.Errorf("the agent role requires feature level %d, but level %d is active; finalize the upgrade first",
-			level.AgentRole, v.Active())
+	for _, role := range b.Roles {
+		need := map[roles.Role]uint32{roles.Agent: level.AgentRole, roles.Inference: level.Inference}[role]
+		if v.Active() < need {
+			return fmt.Errorf("the %s role requires feature level %d, but level %d is active; finalize the upgrade first",
+				role, need, v.Active())
+		}
 	}
 	return nil
 }

@@ -123,11 +123,15 @@ func (l *Lease) row() []byte {
 
 // LookupLease returns a lease of the view's tenant.
 func LookupLease(v ledger.View, id uint64) (*Lease, bool) {
-	key := leaseKey(id)
-	value, ok := v.Get(TableLease, key)
+	value, ok := v.Get(TableLease, leaseKey(id))
 	if !ok {
 		return nil, false
 	}
+	return readLease(id, value), true
+}
+
+func readLease(id uint64, value []byte) *Lease {
+	key := leaseKey(id)
 	r := readRow(value)
 	l := &Lease{ID: id, State: LeaseState(r.byte()), Holder: r.id()}
 	copy(l.Link[:], r.bytes(len(l.Link)))
@@ -151,7 +155,7 @@ func LookupLease(v ledger.View, id uint64) (*Lease, bool) {
 	if l.Settled > l.Granted || l.Taken > min(l.Granted, l.Over) {
 		panic(&CorruptRowError{Table: TableLease, Key: key})
 	}
-	return l, true
+	return l
 }
 
 // citesLease says whether a fact cites a lease of its signer's.

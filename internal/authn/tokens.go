@@ -123,7 +123,7 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 }
 
 // agentTokenRoles returns the roles of a valid agent token. It always records usage. It also has
-// the agent role while its identity is active and has that role. Revoking the delegation leaves
+// the agent or inference role while its identity is active and has it. Revoking the delegation leaves
 // the role, so that an enforcer can learn of the revocation and settle its leases. A token that
 // names invoice.issue has the billing role while its identity and delegation are valid.
 func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Token, now int64) (roles.Set, error) {
@@ -134,8 +134,8 @@ func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Tok
 	held := roles.SetOf(roles.Recorder)
 	err = ledger.Guard(func() error {
 		who, err := registry.ResolveIdentity(ledger.RegistryView(v), token.Agent, v.NextIndex())
-		if err == nil && who.Status == registry.Active && ledger.RolesOf(v, who).Has(roles.Agent) {
-			held |= roles.SetOf(roles.Agent)
+		if err == nil && who.Status == registry.Active {
+			held |= ledger.RolesOf(v, who) & roles.SetOf(roles.Agent, roles.Inference)
 		}
 		if slices.Contains(token.Actions, kind.InvoiceIssue) {
 			if validity, err := ValidityOf(ledger.RegistryView(v), token, v.NextIndex(), now); err == nil && validity.Status == Live {

@@ -99,6 +99,9 @@ func (r *refusals) take(who refuser, n int, now int64) error {
 // refusedAsk says whether Apply will refuse the event as things stand: its authority does not hold, or policy denies it. A fact
 // that cites is recorded whatever its authority.
 func refusedAsk(v ledger.View, k *ledger.Kind, ev *nhi.Event, key nhi.KeyID, by *ledger.Authority, verdict *ledger.Verdict) bool {
+	if !by.Relay.IsZero() {
+		return false // one envelope has the events of many tokens, so the gateway limits their refusals
+	}
 	refused := by.Refused != registry.OK || verdict.Outcome == ledger.VerdictDeny ||
 		verdict.Outcome == ledger.VerdictNeedsOversight && !k.Oversight
 	if !refused || k.Class != ledger.Fact {

@@ -65,6 +65,9 @@ var methods = map[string]rule{
 	cretov1.GatewayService_Record_FullMethodName:     of(roles.UsageRecord),
 	cretov1.GatewayService_ListTokens_FullMethodName: of(roles.IdentityRead),
 
+	cretov1.InferenceService_ListCalls_FullMethodName: of(roles.MeterSplit),
+	cretov1.InferenceService_GetToken_FullMethodName:  of(roles.IdentityRead),
+
 	cretov1.LedgerService_GetHeads_FullMethodName:       {action: roles.LedgerRead, on: onLog},
 	cretov1.LedgerService_GetProof_FullMethodName:       of(roles.LedgerProof),
 	cretov1.LedgerService_GetConsistency_FullMethodName: {action: roles.LedgerRead, on: onLog},

@@ -247,6 +247,8 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "StripeService.ListStripeCustomers", as: token, req: &cretov1.ListStripeCustomersRequest{Tenant: tenant}},
 		{row: "StripeService.ListStripeProblems", as: token, req: &cretov1.ListStripeProblemsRequest{Tenant: tenant}},
 		{row: "CustomerService.ListUnassigned", as: token, req: &cretov1.ListUnassignedRequest{Tenant: tenant}},
+		{row: "InferenceService.ListCalls", as: token, req: &cretov1.ListCallsRequest{Tenant: tenant}},
+		{row: "InferenceService.GetToken", as: token, req: &cretov1.GetTokenRequest{Tenant: tenant, Id: make([]byte, 32)}},
 		{row: "BillingService.ListBooks", as: token, req: &cretov1.ListBooksRequest{Tenant: tenant}},
 		{row: "BillingService.GetBook", as: token, req: &cretov1.GetBookRequest{Tenant: tenant, Sha256: make([]byte, 32)}},
 		{row: "BillingService.ListFees", as: token, req: &cretov1.ListFeesRequest{Tenant: tenant, Subscription: id, ToNs: now}},

@@ -135,6 +135,7 @@ func (s *Server) register() error {
 func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterEventServiceServer(g, &eventService{s: s})
 	cretov1.RegisterGatewayServiceServer(g, &gatewayService{s: s})
+	cretov1.RegisterInferenceServiceServer(g, &inferenceService{reads: s, now: s.now})
 	cretov1.RegisterLedgerServiceServer(g, &ledgerService{s: s, exportTime: maxExport})
 	cretov1.RegisterIdentityServiceServer(g, &identityService{s: s})
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})

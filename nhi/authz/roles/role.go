@@ -33,11 +33,15 @@ const (
 // Agent lets an identity of a tenant submit events and read only its own data.
 const Agent Role = 12
 
-const maxRole = Agent
+// Inference lets a service reserve and settle model calls for the holders of tokens.
+const Inference Role = 13
+
+const maxRole = Inference
 
 var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",
 	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder", Agent: "agent",
+	Inference: "inference",
 }
 
 func (r Role) String() string {
@@ -74,8 +78,8 @@ func All() []Role {
 // OfCluster says whether a role can be granted to an admin, OfTenant whether it can be granted in a tenant.
 func (r Role) OfCluster() bool { return r == Operator || r == Security || r == Auditor }
 
-// OfTenant says whether a role can be granted to an identity or, except for Agent, a read token of a tenant.
-func (r Role) OfTenant() bool { return r >= Security && r <= Auditor || r == Agent }
+// OfTenant says whether a role can be granted to an identity or, except for Agent and Inference, a read token of a tenant.
+func (r Role) OfTenant() bool { return r >= Security && r <= Auditor || r == Agent || r == Inference }
 
 // Set is a set of roles: bit r is role r. The zero value holds none.
 type Set uint32

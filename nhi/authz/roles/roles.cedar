@@ -126,3 +126,8 @@ permit (principal in Role::"recorder", action == Action::"usage.record", resourc
 // Give the agent role no other action: it would apply to the whole tenant.
 @id("agent")
 permit (principal in Role::"agent", action == Action::"own.data", resource is Tenant);
+
+// An inference gateway submits its events, and reads tokens, price books and open calls.
+@id("inference")
+permit (principal in Role::"inference", action, resource is Tenant)
+when { action in [Action::"event.submit", Action::"identity.read", Action::"meter"] };

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/demo"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/identity"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/inference"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/ledger"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/meter"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/sandbox"
@@ -32,7 +33,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		identity.NewDelegationCmd(env), identity.NewTokenCmd(env), identity.NewRoleCmd(env))
 	add("Usage and quotas",
 		meter.NewAccountCmd(env), meter.NewMeterCmd(env), meter.NewQuotaCmd(env), meter.NewUsageCmd(env),
-		meter.NewEnforceCmd(env))
+		meter.NewEnforceCmd(env), inference.NewInferenceCmd(env))
 	add("Billing",
 		billing.NewCustomerCmd(env), billing.NewPlanCmd(env), billing.NewSubscriptionCmd(env),
 		billing.NewPriceCmd(env), billing.NewInvoiceCmd(env), billing.NewWalletCmd(env),

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/inference"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
@@ -75,7 +76,7 @@ func (a *authorizer) Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 
 // remember answers from memory where the event is judged by what it says itself: a batch mostly repeats one question.
 func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error) {
-	if _, ok := a.questions[ev.Kind]; ok {
+	if _, ok := a.questions[ev.Kind]; ok || ev.Kind == meterkind.CallReserve { // reservations rarely repeat
 		return a.authorize(v, ev, by)
 	}
 	key := memoKey{v.Tenant().Slot, v.Epochs(), by.Signer.Identity.ID, ev.Link, ev.Account, ev.Kind, sha256.Sum256(ev.Body)}
@@ -190,6 +191,11 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 		for _, p := range path[1:] {
 			req.Accounts = append(req.Accounts, p.String())
 		}
+	}
+	if ev.Kind == meterkind.CallReserve {
+		var err error
+		req.Context, err = inference.PolicyContext(ev.Body)
+		return req, err
 	}
 	if quantities != nil {
 		req.Context = map[string]authz.Value{"quantities": authz.Record(quantities), "dims": authz.Record(dims)}

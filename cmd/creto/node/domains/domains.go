@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/meter/stripe"
 	"github.com/creto-systems/creto/nhi"
@@ -30,6 +31,7 @@ type Domains struct {
 	Customers *customer.Customers
 	Billing   billing.Billing
 	Stripe    *stripe.Stripe
+	Calls     inference.Calls
 	Oversight *oversight.Oversight
 	Sandbox   *sandbox.Sandbox
 }
@@ -45,6 +47,7 @@ func New() *Domains {
 		Customers: customer.New(m),
 		Billing:   billing.New(m),
 		Stripe:    stripe.New(m),
+		Calls:     inference.New(m),
 		Oversight: oversight.New(oversight.Config{Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors}),
 		Sandbox:   sandbox.New(charger{m}),
 	}
@@ -52,7 +55,7 @@ func New() *Domains {
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.
 func (d *Domains) Kinds() []ledger.Kind {
-	return slices.Concat(d.Meter.Kinds(), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Oversight.Kinds(), d.Sandbox.Kinds())
+	return slices.Concat(d.Meter.Kinds(), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), d.Oversight.Kinds(), d.Sandbox.Kinds())
 }
 
 // Authorizer returns what asks a tenant's published policy about an event.

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/inference"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+type inferenceService struct {
+	cretov1.UnsafeInferenceServiceServer
+	reads meter.Reads
+	now   func() int64
+}
+
+// ListCalls returns one page of open model calls.
+func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCallsRequest) (*cretov1.ListCallsResponse, error) {
+	size := cmp.Or(int(req.GetPageSize()), 100)
+	resp := new(cretov1.ListCallsResponse)
+	err := s.reads.View(ctx, nhi.ID(req.GetTenant()), req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
+		resp.Read = info
+		now := max(info.GetTimeNs(), s.now())
+		inference.EachCall(v, req.GetFromId(), func(id uint64, c *inference.Call) bool {
+			if len(resp.Calls) == size {
+				resp.NextId = id
+				return false
+			}
+			resp.Calls = append(resp.Calls, callMessage(id, c, now))
+			return true
+		})
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+func callMessage(id uint64, c *inference.Call, now int64) *cretov1.OpenCall {
+	r := &c.Reservation
+	m := &cretov1.OpenCall{
+		Id: id, Agent: c.Agent[:], Account: c.Account[:], Token: c.Token[:], Gateway: c.Gateway[:], Replica: r.Replica[:],
+		Deployment: r.Deployment, Provider: r.Provider, Model: r.Model, BookSha256: r.Book[:], Currency: r.Currency,
+		MaxCost: money.Amount(r.MaxCost).String(), Bounds: r.Bounds, ReservedNs: c.Reserved, DeadlineNs: c.Deadline(),
+		Unresolved: c.Unresolved, Reason: c.Reason, RequestId: c.RequestID,
+	}
+	if !c.Link.IsZero() {
+		m.LinkId = c.Link[:]
+	}
+	if !c.Unresolved && now >= c.Deadline() {
+		m.Unresolved, m.Reason = true, "the gateway did not settle the call before its deadline"
+	}
+	return m
+}
+
+// GetToken returns the metadata of one token.
+func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRequest) (*cretov1.GetTokenResponse, error) {
+	resp := new(cretov1.GetTokenResponse)
+	err := s.reads.View(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, info *cretov1.ReadInfo) error {
+		rows := ledger.RegistryView(v)
+		token, err := registry.ResolveToken(rows, nhi.Digest(req.GetId()), v.NextIndex())
+		if err != nil {
+			resp.Read = info
+			return nil
+		}
+		validity, err := authn.ValidityOf(rows, token, v.NextIndex(), max(info.GetTimeNs(), s.now()))
+		resp.Token, resp.Read = tokenMessage(token, validity), info
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}

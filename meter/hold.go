@@ -1,0 +1,195 @@
+package meter
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// A Hold reserves the most that one piece of work can use of several meters. Unlike a lease it has
+// no row, ID or timer: the caller stores it in its own row and passes it to [Meter.Release] once.
+type Hold []HeldMeter
+
+// HeldMeter is one meter of a Hold.
+type HeldMeter struct {
+	Meter string `cbor:"1,keyasint"`
+	Lease []byte `cbor:"2,keyasint,omitempty"` // a lease row; empty if no quota counts the meter
+}
+
+// Hold reserves every bound at every blocking level of the event's account and chain, or nothing.
+// A throttle admits the work while it has any room, and is charged at the release.
+func (m *Meter) Hold(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []verify.Quantity) (Hold, []ledger.Write, *Refusal) {
+	if r := refuseAtQuality(v, at); r != nil {
+		return nil, nil, r
+	}
+	c := m.charges(v, at)
+	defer c.recycle()
+	if r := c.open(ev.Account, ev.Chain, false); r != nil {
+		return nil, nil, r
+	}
+	if r := c.checkCaps(ev, bounds); r != nil {
+		return nil, nil, r
+	}
+	hold := make(Hold, len(bounds))
+	var buf [MaxCounters]int
+	for i, q := range bounds {
+		list, r := c.list(q.Meter, buf[:0])
+		if r == nil {
+			r = c.admit(list, q.N)
+		}
+		if _, money := kind.MoneyCurrency(q.Meter); money && r == nil {
+			r = c.checkCurrency(q.Meter)
+		}
+		if r != nil {
+			return nil, nil, r
+		}
+		if hold[i].Meter = q.Meter; len(list) == 0 {
+			continue
+		}
+		l := Lease{State: LeaseOpen, Account: ev.Account, Meter: q.Meter, Granted: q.N}
+		for _, j := range list {
+			k := &c.counters[j]
+			if k.holds {
+				l.noteDrawn(len(l.charges), k.lend(q.N))
+			}
+			l.charges = append(l.charges, k.counterRef)
+		}
+		hold[i].Lease = l.row()
+	}
+	return hold, c.writes(nil), nil
+}
+
+// admit refuses n units if a counter lacks room. It names the counter that would have the least
+// room if all holds were released, so the caller can tell whether waiting helps.
+func (c *charges) admit(list []int, n uint64) *Refusal {
+	var refused *Refusal
+	least := uint64(math.MaxUint64)
+	for _, i := range list {
+		k := &c.counters[i]
+		need := n
+		if !k.holds {
+			need = 1
+		}
+		if free := addSat(k.room(), k.open); k.refuses() && k.room() < need && free < least {
+			refused, least = k.exhausted(need), free
+		}
+	}
+	return refused
+}
+
+// checkCurrency refuses spending at a level that has a budget only in other currencies. Such a
+// budget would otherwise limit nothing.
+func (c *charges) checkCurrency(meter string) *Refusal {
+	var same, other bool
+	note := func(name string) {
+		_, money := kind.MoneyCurrency(name)
+		same, other = same || name == meter, other || money && name != meter
+	}
+	mismatch := func() bool {
+		bad := other && !same
+		same, other = false, false
+		return bad
+	}
+	const hint = "a budget is in another currency than the price book; set it in the book's currency"
+	for _, id := range c.path {
+		c.key = append(append(c.key[:0], id[:]...), kind.MoneyMeterPrefix...)
+		c.v.Scan(TableQuota, c.key, nil, false, func(key, _ []byte) bool {
+			note(string(key[len(id):]))
+			return !same
+		})
+		if mismatch() {
+			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Account: id, Hint: hint}}
+		}
+	}
+	for _, link := range c.budgets {
+		for _, b := range link.Budgets {
+			note(b.Meter)
+		}
+		if mismatch() {
+			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Link: link.Link, Hint: hint}}
+		}
+	}
+	return nil
+}
+
+// Release ends a hold and charges what was used to the periods in which it was held. It refuses
+// nothing: usage beyond the hold is excess, and overran reports that a blocking level had some.
+// It ignores u.Chain and u.Fact.
+func (m *Meter) Release(v ledger.View, at ledger.Stamp, hold Hold, u Usage) (writes []ledger.Write, leaves []ledger.SystemLeaf, overran bool) {
+	c := m.charges(v, at)
+	defer c.recycle()
+	if c.open(u.Account, nil, true) != nil {
+		panic(&CorruptRowError{Table: TableAccount, Key: u.Account[:]})
+	}
+	rest := slices.Clone(u.Quantities)
+	for _, h := range hold {
+		var used uint64
+		if i := slices.IndexFunc(rest, func(q verify.Quantity) bool { return q.Meter == h.Meter }); i >= 0 {
+			used, rest = rest[i].N, slices.Delete(rest, i, i+1)
+		}
+		if len(h.Lease) > 0 {
+			overran = c.settleHold(readLease(0, h.Lease), used) || overran
+		}
+	}
+	c.chargeUnheld(u, rest)
+	leaves = c.notices()
+	if len(u.Quantities) == 0 {
+		return c.writes(nil), leaves, overran
+	}
+	writes, _ = c.finish(u.Account, u.Agent, u.Link, u.Quantities, true)
+	return writes, leaves, overran
+}
+
+// settleHold charges the counters of one held meter and returns the rest of the hold to them.
+func (c *charges) settleHold(l *Lease, used uint64) (overran bool) {
+	within := min(used, l.Granted)
+	for i := range l.charges {
+		k := &c.counters[c.loadLease(l, i)]
+		k.dirty = true
+		if k.mode == kind.Throttle {
+			k.borrow(used)
+		}
+		if !k.holds {
+			k.excess = addSat(k.excess, used)
+			continue
+		}
+		c.release(k, l.Granted)
+		k.charged += within
+		k.give(l.Granted-within, l.drawn[i])
+		if over := used - within; over > 0 {
+			k.take(over)
+			k.excess, overran = addSat(k.excess, over), true
+		}
+	}
+	return overran
+}
+
+// chargeUnheld charges meters that had no bound to their current counters.
+func (c *charges) chargeUnheld(u Usage, qs []verify.Quantity) {
+	if len(qs) == 0 {
+		return
+	}
+	_ = c.under(u.Link) // the usage counts even if the chain cannot be read any more
+	for _, q := range qs {
+		list, _ := c.list(q.Meter, nil)
+		c.spend(list, q.N, true)
+		for _, i := range list {
+			if k := &c.counters[i]; k.mode == kind.Throttle {
+				k.borrow(q.N)
+			}
+		}
+	}
+}
+
+// borrow charges a throttle even beyond its burst. It then has no room until the debt has drained.
+func (c *counter) borrow(n uint64) {
+	const maxDebt = 366 * 24 * time.Hour
+	if s := c.standing; n > 0 && c.limit > 0 {
+		debt := addSat(uint64(max(s.drained-s.at, 0)), mulDivUp(n, rateLength(c.inst.Period), c.limit))
+		s.drained, s.dirty = s.at+int64(min(debt, uint64(maxDebt))), true
+	}
+}

@@ -1,0 +1,171 @@
+package inference
+
+import (
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// Hints of the refusals that a gateway reacts to.
+const (
+	HintBook     = "the price book is not in force"
+	HintDisabled = "the deployment is disabled for this model because a call exceeded its reservation"
+)
+
+// Calls is the handler of model calls.
+type Calls struct{ meter *meter.Meter }
+
+// New returns the handler.
+func New(m *meter.Meter) Calls { return Calls{m} }
+
+// Kinds returns the kinds of events about model calls.
+func (h Calls) Kinds() []ledger.Kind {
+	checkReserve := func(ev *nhi.Event) error {
+		_, err := kind.DecodeCallReserveBody(ev.Body)
+		return err
+	}
+	checkSettle := func(ev *nhi.Event) error {
+		_, err := kind.DecodeCallSettleBody(ev.Body)
+		return err
+	}
+	return []ledger.Kind{
+		{Name: kind.CallReserve, Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, Relayed: true, Open: isOpen, Check: checkReserve},
+		{Name: kind.CallSettle, Since: level.Inference, Class: ledger.Fact, Handler: h, Relayed: true, Cites: citesCall, Check: checkSettle},
+		{Name: kind.CallResolve, Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: checkSettle},
+	}
+}
+
+// Name implements ledger.Handler.
+func (Calls) Name() string { return "inference" }
+
+// Tables implements ledger.Handler.
+func (Calls) Tables() []ledger.Table { return append(meter.Tables(), TableCall, TableDisabled) }
+
+// Expire implements ledger.Handler. Calls have no timers.
+func (Calls) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{}
+}
+
+// Decide implements ledger.Handler.
+func (h Calls) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	if ev.Kind == kind.CallReserve {
+		return h.reserve(v, ev, at)
+	}
+	b, err := kind.DecodeCallSettleBody(ev.Body)
+	if err != nil {
+		return meter.RefuseBody(err)
+	}
+	call, ok := LookupCall(v, b.Call)
+	switch {
+	case !ok:
+		return meter.Refuse(verify.OutcomeNotFound, "the call does not exist, or is already settled")
+	case ev.Kind == kind.CallResolve:
+		return h.resolve(v, ev, at, call, b)
+	}
+	return h.settle(v, ev, at, call, b)
+}
+
+func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	b, err := kind.DecodeCallReserveBody(ev.Body)
+	if err != nil {
+		return meter.RefuseBody(err)
+	}
+	if ev.Relay.IsZero() {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only a service with the inference role can reserve a call")
+	}
+	token, err := registry.ResolveToken(ledger.RegistryView(v), ev.Gateway.Token, v.NextIndex())
+	if err != nil || b.DataClass < kind.TokenDataClass(token.Actions) {
+		return meter.Refuse(verify.OutcomeUnauthorized, "the data class is less strict than the token's")
+	}
+	book, until, ok := billing.LookupBook(v, b.Book, versions.Latest)
+	if !ok || book.Problem(until, at.Time, at.Time+1) != "" || book.Currency != b.Currency {
+		return meter.Refuse(verify.OutcomeConflict, HintBook)
+	}
+	if _, disabled := v.Get(TableDisabled, disabledKey(b)); disabled {
+		return meter.Refuse(verify.OutcomeClosed, HintDisabled)
+	}
+	hold, writes, refused := h.meter.Hold(v, ev, at, kind.CallQuantities(b.Bounds, b.Currency, b.MaxCost))
+	if refused != nil {
+		return refused.Decision()
+	}
+	call := Call{
+		Reservation: *b, Agent: ev.Agent, Link: ev.Link, Account: ev.Account, Token: token.ID, Gateway: ev.Relay,
+		Reserved: at.Time, Hold: hold,
+	}
+	return ledger.Decision{Writes: append(writes, call.write(v.NextIndex()))}
+}
+
+func (h Calls) settle(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Call, b *kind.CallSettleBody) ledger.Decision {
+	if !call.settledBy(ev) {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only the gateway that reserved a call can settle it, for the same token")
+	}
+	if b.Unresolved {
+		if !call.Unresolved { // the first reason is the more specific one
+			call.Unresolved, call.Reason, call.RequestID = true, b.Reason, b.RequestID
+		}
+		return ledger.Decision{Writes: []ledger.Write{call.write(b.Call)}}
+	}
+	d, overran := h.end(v, at, call, b)
+	if r := &call.Reservation; overran || b.Cost > r.MaxCost {
+		d.Detail = canon.MustMarshal(kind.CallOverrun{MaxCost: r.MaxCost, Disabled: !r.Estimated})
+		if !r.Estimated {
+			d.Writes = append(d.Writes, ledger.Write{Table: TableDisabled, Key: disabledKey(r), Value: callKey(b.Call)})
+		}
+	}
+	return d
+}
+
+// resolve records the usage in a system leaf, because the event's own leaf names the administrator.
+func (h Calls) resolve(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Call, b *kind.CallSettleBody) ledger.Decision {
+	if !meter.MayAdminister(v, ev, kind.CallResolve, call.Account) {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names inference.resolve on the account, can resolve a call")
+	}
+	if b.Unresolved {
+		return meter.Refuse(verify.OutcomeInvalid, "a resolution must state the usage")
+	}
+	d, _ := h.end(v, at, call, b)
+	usage := ledger.SystemLeaf{
+		Kind: kind.CallResolved, Body: canon.MustMarshal(b), Agent: call.Agent, Link: call.Link, Account: call.Account, Quantities: d.Quantities,
+	}
+	d.Quantities, d.Leaves = nil, append([]ledger.SystemLeaf{usage}, d.Leaves...)
+	return d
+}
+
+// end charges a call, releases the rest of its hold and deletes its row.
+func (h Calls) end(v ledger.View, at ledger.Stamp, call *Call, b *kind.CallSettleBody) (d ledger.Decision, overran bool) {
+	if qs := kind.CallQuantities(b.Quantities, call.Reservation.Currency, b.Cost); len(qs) > 0 {
+		d.Quantities = qs
+	}
+	d.Writes, d.Leaves, overran = h.meter.Release(v, at, call.Hold, meter.Usage{
+		Account: call.Account, Agent: call.Agent, Link: call.Link, Quantities: d.Quantities,
+	})
+	d.Writes = append(d.Writes, ledger.Write{Table: TableCall, Key: callKey(b.Call), Delete: true})
+	return d, overran
+}
+
+// settledBy reports whether an event comes from the call's gateway and has the call's attribution.
+func (c *Call) settledBy(ev *ledger.Event) bool {
+	return ev.Relay == c.Gateway && ev.Gateway != nil && ev.Gateway.Token == c.Token && ev.Link == c.Link && ev.Account == c.Account
+}
+
+func citesCall(v ledger.View, ev *ledger.Event) bool {
+	b, err := kind.DecodeCallSettleBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	call, ok := LookupCall(v, b.Call)
+	return ok && call.settledBy(ev)
+}
+
+// isOpen keeps the reservation of an open call from being pruned.
+func isOpen(v ledger.View, leaf *verify.Leaf, _ []byte) bool {
+	_, ok := v.Get(TableCall, callKey(leaf.Index))
+	return ok
+}
