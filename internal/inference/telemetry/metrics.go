@@ -1,0 +1,97 @@
+package telemetry
+
+import (
+	"math"
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+const metricPrefix = "creto_inference_"
+
+// maxModels bounds the values of the model label. A deployment can pass through thousands of models.
+const maxModels = 200
+
+func metricName(name string) string { return metricPrefix + strings.TrimPrefix(name, metricPrefix) }
+
+type metrics struct {
+	registry            *prometheus.Registry
+	calls, tokens, cost *prometheus.CounterVec
+	duration, firstByte *prometheus.HistogramVec
+	reserve             prometheus.Observer
+
+	mu     sync.Mutex
+	models map[string]bool
+}
+
+func newMetrics() *metrics {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
+		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricName(name), Help: help}, labels)
+		registry.MustRegister(v)
+		return v
+	}
+	histogram := func(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
+		v := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: metricName(name), Help: help, Buckets: buckets}, labels)
+		registry.MustRegister(v)
+		return v
+	}
+	callBuckets := prometheus.ExponentialBuckets(0.01, 2, 17) // to 11 minutes
+	return &metrics{
+		registry:  registry,
+		calls:     counter("calls_total", "Upstream attempts and refused requests.", "api", "deployment", "model", "outcome"),
+		tokens:    counter("tokens_total", "Tokens that providers reported.", "deployment", "model", "type"),
+		cost:      counter("cost_total", "Cost of settled calls, in whole units of the currency.", "deployment", "model", "currency"),
+		duration:  histogram("call_seconds", "Duration of upstream attempts.", callBuckets, "api", "deployment"),
+		firstByte: histogram("first_byte_seconds", "Time until the provider began to respond.", callBuckets, "api", "deployment"),
+		reserve: histogram("reserve_seconds", "Time spent waiting for a reservation.",
+			prometheus.ExponentialBuckets(0.0005, 2, 15)).WithLabelValues(), // to 8 seconds
+		models: map[string]bool{},
+	}
+}
+
+func (m *metrics) observe(c *Call) {
+	api := c.API.String()
+	if c.Reserve > 0 {
+		m.reserve.Observe(c.Reserve.Seconds())
+	}
+	if c.Deployment == "" {
+		// The caller chose the model name, and can choose any.
+		m.calls.WithLabelValues(api, "", "", c.Outcome).Inc()
+		return
+	}
+	model := m.modelLabel(c.Model)
+	m.calls.WithLabelValues(api, c.Deployment, model, c.Outcome).Inc()
+	m.duration.WithLabelValues(api, c.Deployment).Observe(c.End.Sub(c.Start).Seconds())
+	if !c.FirstByte.IsZero() {
+		m.firstByte.WithLabelValues(api, c.Deployment).Observe(c.FirstByte.Sub(c.Start).Seconds())
+	}
+	if c.Cost > 0 {
+		m.cost.WithLabelValues(c.Deployment, model, c.Currency).Add(float64(c.Cost) / math.Pow10(kind.MoneyScale))
+	}
+	if c.Result.Call == nil {
+		return
+	}
+	for _, q := range c.Result.Call.Quantities() {
+		if tokenType, ok := strings.CutPrefix(q.Meter, "llm_tokens_"); ok {
+			m.tokens.WithLabelValues(c.Deployment, model, tokenType).Add(float64(q.N))
+		}
+	}
+}
+
+func (m *metrics) modelLabel(model string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.models[model] {
+		if len(m.models) == maxModels {
+			return "other"
+		}
+		m.models[model] = true
+	}
+	return model
+}

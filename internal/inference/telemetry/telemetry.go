@@ -1,0 +1,93 @@
+// Package telemetry reports the calls of the inference gateway as Prometheus metrics and, if it has
+// a collector's address, as OpenTelemetry GenAI spans. Neither contains prompts or responses.
+package telemetry
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+)
+
+// Call is one attempt to call a deployment, or one refused request.
+type Call struct {
+	API   wire.API
+	Alias string // the model name in the request
+	// Deployment is empty if the gateway refused the request.
+	Deployment, Provider, Model, Agent string
+
+	ID     uint64 // the index of the reservation; 0 without one
+	Stream bool
+	Status int // HTTP status; 0 without a response
+	// Outcome is settled, unbilled, unresolved, overrun, or an error code.
+	Outcome string
+
+	Start, FirstByte, End time.Time     // FirstByte is zero without a response
+	Reserve               time.Duration // the wait for the reservation
+
+	Result   wire.Result
+	Cost     uint64 // at kind.MoneyScale
+	Currency string
+	Header   http.Header // the caller's; only the trace context is read
+}
+
+// Telemetry records calls. It is safe for concurrent use.
+type Telemetry struct {
+	metrics  *metrics
+	provider *sdktrace.TracerProvider // nil without a collector
+	record   func(*Call)              // nil without a collector
+}
+
+// New creates the metrics. If otlpEndpoint is not empty, it is the URL of an OTLP/HTTP collector,
+// and spans are exported in the background until Close. A URL without a path gets /v1/traces.
+func New(ctx context.Context, otlpEndpoint string) (*Telemetry, error) {
+	t := &Telemetry{metrics: newMetrics()}
+	if otlpEndpoint == "" {
+		return t, nil
+	}
+	var err error
+	if t.provider, err = newProvider(ctx, otlpEndpoint); err != nil {
+		return nil, err
+	}
+	// Calls that end during a shutdown still get their spans.
+	ctx = context.WithoutCancel(ctx)
+	tracer := t.provider.Tracer("github.com/creto-systems/creto/internal/inference")
+	t.record = func(c *Call) { recordSpan(ctx, tracer, c) }
+	return t, nil
+}
+
+// Observe records a call that has ended. It does not wait for the collector or keep c.
+func (t *Telemetry) Observe(c *Call) {
+	t.metrics.observe(c)
+	if t.record != nil {
+		t.record(c)
+	}
+}
+
+// Gauge adds a metric whose value is read at each scrape. The name gets the prefix creto_inference_
+// unless it has it. Gauge panics if the name is taken.
+func (t *Telemetry) Gauge(name, help string, value func() float64) {
+	t.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricName(name), Help: help}, value))
+}
+
+// Handler serves the metrics to Prometheus.
+func (t *Telemetry) Handler() http.Handler {
+	return promhttp.HandlerFor(t.metrics.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
+}
+
+// Close exports the remaining spans, until ctx ends.
+func (t *Telemetry) Close(ctx context.Context) error {
+	if t.provider == nil {
+		return nil
+	}
+	if err := t.provider.Shutdown(ctx); err != nil {
+		return fmt.Errorf("export remaining spans: %w", err)
+	}
+	return nil
+}
