@@ -22,6 +22,8 @@ func (x *exchange) messages() {
 	tokens, stop := x.call.Tokens, "end_turn"
 	if x.truncated {
 		stop = "max_tokens"
+	} else if x.script.Tool != "" {
+		stop = "tool_use"
 	}
 	message := object{
 		"id": x.id("msg_"), "type": "message", "role": "assistant", "model": x.req.Model,
@@ -29,6 +31,9 @@ func (x *exchange) messages() {
 	}
 	if !x.req.Stream {
 		message["content"], message["stop_reason"] = []object{{"type": "text", "text": x.text()}}, stop
+		if x.script.Tool != "" {
+			message["content"] = []object{x.toolUseBlock(object{"text": x.text()})}
+		}
 		writeJSON(x.w, http.StatusOK, x.withUsage(message, tokens))
 		return
 	}
@@ -53,10 +58,18 @@ func (x *exchange) messages() {
 		message["usage"] = object{"input_tokens": 0, "output_tokens": 0}
 	}
 	send("message_start", object{"message": message})
-	send("content_block_start", object{"index": 0, "content_block": object{"type": "text", "text": ""}})
+	block := object{"type": "text", "text": ""}
+	if x.script.Tool != "" {
+		block = x.toolUseBlock(object{})
+	}
+	send("content_block_start", object{"index": 0, "content_block": block})
 	send("ping", object{})
 	data := encode(object{"type": "content_block_delta", "index": 0, "delta": object{"type": "text_delta", "text": Word}})
 	if !x.streamText(func(piece int64) {
+		if x.script.Tool != "" {
+			delta := object{"type": "input_json_delta", "partial_json": x.argumentsPiece(piece)}
+			data = encode(object{"type": "content_block_delta", "index": 0, "delta": delta})
+		}
 		x.event("content_block_delta", data)
 		if x.script.Usage == "cumulative" {
 			sendDelta(nil, max(1, x.outputAfter(piece)))

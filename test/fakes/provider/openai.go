@@ -30,6 +30,8 @@ func (x *exchange) chat() {
 	finish := "stop"
 	if x.truncated {
 		finish = "length"
+	} else if x.script.Tool != "" {
+		finish = "tool_calls"
 	}
 	usage := func(output int64) any { return x.openAIUsage("prompt", "completion", output) }
 	choices := func(field string, value object, finish any) (list []object) {
@@ -41,6 +43,9 @@ func (x *exchange) chat() {
 	body := object{"id": x.id("chatcmpl-"), "object": "chat.completion", "created": time.Now().Unix(), "model": x.req.Model}
 	if !x.req.Stream {
 		body["choices"] = choices("message", object{"role": "assistant", "content": x.text(), "refusal": nil}, finish)
+		if x.script.Tool != "" {
+			body["choices"] = choices("message", x.chatToolCall(x.arguments()), finish)
+		}
 		if u := usage(x.call.Tokens.Output); u != nil {
 			body["usage"] = u
 		}
@@ -56,10 +61,19 @@ func (x *exchange) chat() {
 		}
 		return encode(body)
 	}
-	x.event("", chunk(choices("delta", object{"role": "assistant", "content": ""}, nil), nil))
+	first := object{"role": "assistant", "content": ""}
+	if x.script.Tool != "" {
+		first = x.chatToolCall("")
+	}
+	x.event("", chunk(choices("delta", first, nil), nil))
 	word := choices("delta", object{"content": Word}, nil)
 	data := chunk(word, nil)
 	if !x.streamText(func(piece int64) {
+		if x.script.Tool != "" {
+			call := object{"index": 0, "function": object{"arguments": x.argumentsPiece(piece)}}
+			word = choices("delta", object{"tool_calls": []object{call}}, nil)
+			data = chunk(word, nil)
+		}
 		if x.script.Usage == "cumulative" {
 			data = chunk(word, usage(x.outputAfter(piece)))
 		}
@@ -98,6 +112,9 @@ func (x *exchange) responses() {
 		status = "incomplete"
 	}
 	done := item(status, part(x.text()))
+	if x.script.Tool != "" {
+		done = x.functionCallItem(status, x.arguments())
+	}
 	finish := func() object {
 		response["status"], response["output"] = status, []object{done}
 		response["usage"] = x.openAIUsage("input", "output", x.call.Tokens.Output)
@@ -121,9 +138,17 @@ func (x *exchange) responses() {
 	}
 	send("created", object{"response": response})
 	send("in_progress", object{"response": response})
-	send("output_item.added", object{"output_index": 0, "item": item("in_progress")})
-	sendPart("content_part.added", object{"part": part("")})
-	if !x.streamText(func(int64) {
+	if x.script.Tool != "" {
+		send("output_item.added", object{"output_index": 0, "item": x.functionCallItem("in_progress", "")})
+	} else {
+		send("output_item.added", object{"output_index": 0, "item": item("in_progress")})
+		sendPart("content_part.added", object{"part": part("")})
+	}
+	if !x.streamText(func(piece int64) {
+		if x.script.Tool != "" {
+			send("function_call_arguments.delta", object{"item_id": done["id"], "output_index": 0, "delta": x.argumentsPiece(piece)})
+			return
+		}
 		const delta = `{"type":"response.output_text.delta","sequence_number":%d,"item_id":%q,"output_index":0,"content_index":0,"delta":%q,"logprobs":[]}`
 		x.event("response.output_text.delta", fmt.Appendf(nil, delta, x.events, itemID, Word))
 	}) {
@@ -131,8 +156,12 @@ func (x *exchange) responses() {
 		send("failed", object{"response": response})
 		return
 	}
-	sendPart("output_text.done", object{"text": x.text(), "logprobs": []any{}})
-	sendPart("content_part.done", object{"part": part(x.text())})
+	if x.script.Tool != "" {
+		send("function_call_arguments.done", object{"item_id": done["id"], "output_index": 0, "name": x.script.Tool, "arguments": x.arguments()})
+	} else {
+		sendPart("output_text.done", object{"text": x.text(), "logprobs": []any{}})
+		sendPart("content_part.done", object{"part": part(x.text())})
+	}
 	send("output_item.done", object{"output_index": 0, "item": done})
 	send(status, object{"response": finish()})
 }

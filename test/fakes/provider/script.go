@@ -11,7 +11,8 @@ import (
 // A Script describes a response. Its text form is a list of NAME=VALUE separated by spaces, with
 // the names in the comments below. A request's script overrides the same names in the server's.
 type Script struct {
-	Tag string // tag: copied to the bill
+	Tag  string // tag: copied to the bill
+	Tool string // tool: call the tool with this name, with the response's text as its argument "text"
 
 	Input      int64 // input: all input tokens, including those of the cache
 	CacheRead  int64 // cache_read: input tokens read from the cache
@@ -57,6 +58,8 @@ func ParseScript(base Script, text string) (Script, error) {
 			*numbers[name] = int64(n)
 		case name == "tag":
 			s.Tag = value
+		case name == "tool":
+			s.Tool = value
 		case name == "pause":
 			s.Pause = value
 		case name == "location":
