@@ -53,6 +53,9 @@ func (m *Meter) findReport(v ledger.View, account nhi.ID, b *kind.ReverseBody) (
 	switch {
 	case !ok:
 		return nil, refusal(verify.OutcomeNotFound, "there is no such leaf, or it has been pruned")
+	case kind.IsCallUsage(l.Kind):
+		return nil, refusal(verify.OutcomeInvalid,
+			"a model call cannot be reversed: refund it with a credit note, and restore the budget with quota.credit or quota.raise")
 	case !kind.Reversible(l.Kind) || !l.Outcome.Code.Accepted() || len(l.Quantities) == 0:
 		return nil, refusal(verify.OutcomeInvalid, "the leaf is no accepted report of usage")
 	case l.TakenBackBy != 0:

@@ -16,7 +16,7 @@ const (
 )
 
 // reports are the kinds of events whose leaves say what was used.
-var reports = []string{kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, "sandbox.usage"}
+var reports = []string{kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, "sandbox.usage", kind.CallSettle, kind.CallResolved}
 
 // Rule says which events a meter is made of, and what each adds to it.
 type Rule struct {
@@ -57,7 +57,8 @@ func (r *Rule) Takes(name string) bool {
 func (r *Rule) Sample(l *verify.Leaf) (s Sample, ok bool) {
 	s = Sample{Index: l.Index, Time: l.Time, Occurred: l.Time}
 	if r.Quantity == "" {
-		return s, true
+		// A call that is unresolved or was not billed reports nothing, and may be settled again.
+		return s, len(l.Quantities) > 0 || !kind.IsCallUsage(l.Kind) || r.Kind != ""
 	}
 	i, ok := slices.BinarySearchFunc(l.Quantities, r.Quantity, func(q verify.Quantity, n string) int { return strings.Compare(q.Meter, n) })
 	if ok {

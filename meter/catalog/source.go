@@ -13,6 +13,13 @@ import (
 
 // readEvent returns the dimensions that an event names and its sender's timestamp; only reports of usage name any. Without payload nobody asks for them.
 func readEvent(e *ledger.StoredEvent) (map[string]string, int64, error) {
+	if e.Payload != nil && kind.IsCallUsage(e.Leaf.Kind) {
+		b, err := kind.ReadCallUsage(e.Leaf, e.Payload)
+		if err != nil {
+			return nil, 0, err
+		}
+		return b.Dims, 0, nil
+	}
 	if e.Payload == nil || e.Leaf.Kind != kind.Usage && e.Leaf.Kind != kind.ExternalUsage {
 		return nil, 0, nil
 	}

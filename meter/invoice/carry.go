@@ -106,7 +106,7 @@ func (c *Carry) Add(leaf *verify.Leaf, payload []byte) error {
 		}
 		return nil
 	}
-	if !c.Reads(leaf) {
+	if leaf = aggregate.Billable(leaf); !c.Reads(leaf) {
 		return nil
 	}
 	uses, dims, err := c.draft.levelChanges(leaf, payload)

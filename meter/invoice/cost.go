@@ -28,7 +28,7 @@ func (d *Draft) Reads(leaf *verify.Leaf) bool {
 	if leaf.Kind == kind.ExternalUsage {
 		return usage && (reads || d.terms != nil || d.costs != nil)
 	}
-	return (leaf.Kind == kind.Usage || leaf.Kind == kind.ImportUsage) && reads
+	return (hasDims(leaf.Kind) || leaf.Kind == kind.ImportUsage) && reads
 }
 
 // Omit leaves out a leaf that is known to be taken back, which saves the second reading. It comes before the first leaf.

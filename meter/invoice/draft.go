@@ -160,6 +160,7 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 		}
 		return nil
 	}
+	leaf = aggregate.Billable(leaf)
 	usage, reads := d.concerns(leaf)
 	if !usage || d.void[leaf.Index] {
 		return nil
@@ -215,11 +216,18 @@ type said struct {
 
 // readEvent reads an event that reports usage. Those of other kinds say nothing more than their leaves.
 func readEvent(leaf *verify.Leaf, payload []byte) (out said, err error) {
-	if leaf.Kind != kind.Usage && leaf.Kind != kind.ExternalUsage {
+	if !hasDims(leaf.Kind) {
 		return out, nil
 	}
 	if payload == nil {
 		return out, ErrNoPayload
+	}
+	if kind.IsCallUsage(leaf.Kind) {
+		b, err := kind.ReadCallUsage(leaf, payload)
+		if err != nil {
+			return out, err
+		}
+		return said{dims: dimList(b.Dims)}, nil
 	}
 	ev, err := nhi.DecodeEvent(payload)
 	if err != nil {
@@ -236,11 +244,20 @@ func readEvent(leaf *verify.Leaf, payload []byte) (out said, err error) {
 	if err != nil {
 		return out, fmt.Errorf("read event %d: %w", leaf.Index, err)
 	}
-	out.external, out.time = b.External, ev.ClientTime
-	for name, value := range b.Dims {
-		out.dims = append(out.dims, kind.Dim{Name: name, Value: value}) // their order does not matter
+	return said{dims: dimList(b.Dims), external: b.External, time: ev.ClientTime}, nil
+}
+
+// hasDims reports whether events of a kind can have dimensions.
+func hasDims(name string) bool {
+	return name == kind.Usage || name == kind.ExternalUsage || kind.IsCallUsage(name)
+}
+
+// dimList returns dimensions in any order.
+func dimList(dims map[string]string) (list []kind.Dim) {
+	for name, value := range dims {
+		list = append(list, kind.Dim{Name: name, Value: value})
 	}
-	return out, nil
+	return list
 }
 
 // pricedDims returns those of an event's dimensions that prices use, and their text in a groupKey.

@@ -62,6 +62,7 @@ const scaleChanged = "has changed its scale"
 func (t *Tally) measure(use *verify.Leaf, index uint64) (amounts []amount, err error) {
 	var dims map[string]string
 	loaded := false
+	use = aggregate.Billable(use)
 	mappings := t.mappingsAt(index)
 	for i := range mappings {
 		m := &mappings[i]

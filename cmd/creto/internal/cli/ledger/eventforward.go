@@ -99,6 +99,9 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 		if slices.Contains(kinds, kind.Usage) && !slices.Contains(kinds, kind.ExternalUsage) {
 			env.Infof("warning: --kind usage leaves out usage that names an external ID; add %s to forward it", kind.ExternalUsage)
 		}
+		if slices.Contains(kinds, kind.CallSettle) && !slices.Contains(kinds, kind.CallResolved) {
+			env.Infof("warning: --kind %s leaves out calls that were resolved by hand; add %s to forward them", kind.CallSettle, kind.CallResolved)
+		}
 		env.Infof("forwarding from index %d to %s on %s", sink.Next(), c.Topic, o.brokers)
 		g, gctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return cmdenv.LocalOr(sink.Run(gctx)) })

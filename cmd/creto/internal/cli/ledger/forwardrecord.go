@@ -58,8 +58,15 @@ func (r *forwardRecord) readUsage(p *cretov1.EventView) error {
 			return err
 		}
 		r.Payer, r.Customer, r.Subscription = cmdenv.IDOf(c.Account[:]), cmdenv.IDOf(c.Customer[:]), cmdenv.IDOf(c.Subscription[:])
-	case leaf.Kind != kind.ExternalUsage && kind.Reversible(leaf.Kind):
+	case leaf.Kind != kind.ExternalUsage && kind.Reversible(leaf.Kind), kind.IsCallUsage(leaf.Kind):
 		r.Payer = cmdenv.IDOf(leaf.Account[:])
+	}
+	if len(p.GetPayload()) > 0 && kind.IsCallUsage(leaf.Kind) {
+		b, err := kind.ReadCallUsage(leaf, p.GetPayload())
+		if err == nil {
+			r.Dimensions = b.Dims
+		}
+		return err
 	}
 	if len(p.GetPayload()) == 0 || leaf.Kind != kind.Usage && leaf.Kind != kind.ExternalUsage {
 		return nil
