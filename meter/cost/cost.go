@@ -41,10 +41,25 @@ type Question struct {
 	Account  nhi.ID     // with its descendants; zero = the whole tenant
 	Link     nhi.LinkID // with the links below it; zero = all
 	From, To int64      // ns of consensus time, half-open; To 0 = up to now
+	// Book prices the whole range. If it is nil, Query uses the stored book in force at each time.
 	Book     *price.Book
 	Progress scan.Progress // lifts the bound on leaves
 
+	// Only Query uses the following fields.
+	BookID, Currency string   // select a stored book if several are in force
+	Agent            nhi.ID   // zero = all
+	GroupBy          []string // dimensions
+	Options
+
 	most uint64 // instead of MaxLeaves; for tests
+}
+
+// Options are what a server contributes to every query. Both are optional.
+type Options struct {
+	Books *Books
+	// Spenders has, for kinds that a node signs on an agent's behalf, a function that returns the
+	// agent and its link. It gets the event of an accepted leaf.
+	Spenders map[string]func(v ledger.View, ev *nhi.Event) (agent nhi.ID, link nhi.LinkID, ok bool)
 }
 
 // Answer is what was spent. Lists are in the order of their trees, each row behind the one above it.
@@ -57,6 +72,21 @@ type Answer struct {
 	Whole bool
 	// ReversedLater is how many of the tenant's leaves of the window were taken back after it. They are left out, as an adjustment leaves them out.
 	ReversedLater uint64
+	Groups        []Group    // the most expensive first
+	Books         []UsedBook // in time order; at least one
+}
+
+// Group is the cost of usage with one combination of values of the question's dimensions.
+type Group struct {
+	Values   []string
+	Amount   price.Decimal
+	Unpriced bool // the amount excludes usage that has no price
+}
+
+// UsedBook is a price book and the time that it priced.
+type UsedBook struct {
+	*price.Book
+	From, To int64
 }
 
 // Charge is what was used of a meter, by the charge that prices it; without a charge it has no price.
@@ -64,6 +94,7 @@ type Charge struct {
 	Product, Meter, Charge string
 	Units, Amount          price.Decimal
 	Events                 uint64
+	Ceiling                bool
 }
 
 // Account is what an account costs, where it stands now.
@@ -85,66 +116,99 @@ type Link struct {
 
 // Query answers a question. now is the stamp that the snapshot reflects.
 func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*Answer, error) {
-	w, err := begin(s, t, q, now)
+	windows, err := plan(s, t, q, now)
 	if err != nil {
 		return nil, err
 	}
-	charges := make(map[[2]string]*Charge)
-	accounts, links := newTree[nhi.ID](), newTree[nhi.LinkID]()
-	a := &Answer{}
-	_, err = w.costs(ctx, func(c invoice.Cost) error {
-		path, chain, err := w.counts(&c)
-		if err != nil || path == nil {
-			return err
+	sum := newTotals(len(q.GroupBy))
+	last := windows[len(windows)-1]
+	a := &Answer{Whole: true}
+	for _, w := range windows {
+		if err := sum.addWindow(ctx, w); err != nil {
+			return nil, err
 		}
-		a.Amount = a.Amount.Add(c.Amount)
-		k := [2]string{c.Meter, c.Charge}
-		x := charges[k]
-		if x == nil {
-			x = &Charge{Product: kind.ProductOf(c.Meter), Meter: c.Meter, Charge: c.Charge}
-			charges[k] = x
-		}
-		x.Units, x.Amount, x.Events = x.Units.Add(c.Units), x.Amount.Add(c.Amount), x.Events+c.Events
-		accounts.add(path, c.Amount)
-		ids := []nhi.LinkID{{}} // for itself
-		if len(chain) > 0 {
-			ids = ids[:0]
-			for _, l := range chain {
-				ids = append(ids, l.ID)
+		a.Whole = a.Whole && w.whole
+		for index, by := range w.back {
+			if index >= w.first && by >= last.end {
+				a.ReversedLater++
 			}
 		}
-		links.add(ids, c.Amount)
-		if len(charges) > MaxRows || len(accounts.nodes) > MaxRows || len(links.nodes) > MaxRows {
-			return ErrTooWide
+		if !w.unpriced {
+			a.Books = append(a.Books, UsedBook{w.q.Book, w.q.From, w.q.To})
 		}
-		return nil
-	})
+	}
+	sum.fill(a, last.links)
+	return a, nil
+}
+
+// plan divides a question's time range into one window for each price book.
+func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window, error) {
+	if err := q.check(now); err != nil {
+		return nil, err
+	}
+	if q.Book != nil {
+		w, err := begin(s, t, q, now)
+		return []*window{w}, err
+	}
+	v, err := s.View(t)
 	if err != nil {
 		return nil, err
 	}
-	a.Whole = w.whole
-	for index, by := range w.back {
-		if index >= w.first && by >= w.end {
-			a.ReversedLater++
+	terms, err := chooseVersions(v, q, now)
+	if err != nil {
+		return nil, err
+	}
+	var windows []*window
+	var leaves uint64
+	add := func(book *price.Book, from, to int64) error {
+		part := q
+		part.Book, part.From, part.To = book, from, to
+		w, err := begin(s, t, part, now)
+		if err != nil {
+			return err
+		}
+		if leaves += w.end - w.carryFrom; q.Progress == nil && leaves > cmp.Or(q.most, MaxLeaves) {
+			return ErrLong
+		}
+		if len(windows) > 0 {
+			w.paths, w.chains, w.links = windows[0].paths, windows[0].chains, windows[0].links
+		}
+		windows = append(windows, w)
+		return nil
+	}
+	if first := terms[0]; q.From < first.From {
+		if err := add(&price.Book{ID: first.ID, Currency: first.Currency}, q.From, first.From); err != nil {
+			return nil, err
+		}
+		windows[0].unpriced = true
+	}
+	books := cmp.Or(q.Books, new(Books))
+	for _, term := range terms {
+		book, err := books.load(v, term)
+		if err == nil {
+			err = add(book, term.From, term.Until)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
-	for _, x := range charges {
-		a.Charges = append(a.Charges, *x)
+	return windows, nil
+}
+
+// check validates a question and gives an open time range its end.
+func (q *Question) check(now int64) error {
+	if q.To == 0 {
+		q.To = now + 1
 	}
-	slices.SortFunc(a.Charges, func(a, b Charge) int {
-		return cmp.Or(cmp.Compare(a.Product, b.Product), cmp.Compare(a.Meter, b.Meter), cmp.Compare(a.Charge, b.Charge))
-	})
-	accounts.walk(func(n *node[nhi.ID]) {
-		a.Accounts = append(a.Accounts, Account{n.id, n.parent, n.depth, n.direct, n.total})
-	})
-	links.walk(func(n *node[nhi.LinkID]) {
-		l := Link{ID: n.id, Parent: n.parent, Depth: n.depth, Direct: n.direct, Total: n.total}
-		if r := w.links[n.id]; r != nil {
-			l.Issuer, l.Subject = r.Link.Issuer, r.Link.Subject
-		}
-		a.Links = append(a.Links, l)
-	})
-	return a, nil
+	switch {
+	case q.To <= q.From:
+		return &kind.InvalidError{Field: "to", Reason: "is not after from"}
+	case slices.Contains(q.GroupBy, "") || len(slices.Compact(slices.Sorted(slices.Values(q.GroupBy)))) < len(q.GroupBy):
+		return &kind.InvalidError{Field: "group_by", Reason: "has an empty or repeated dimension"}
+	case q.Book != nil && q.BookID+q.Currency != "":
+		return &kind.InvalidError{Field: "book", Reason: "cannot be combined with book_id or currency"}
+	}
+	return nil
 }
 
 // window prices the leaves of a time for one question.
@@ -156,6 +220,7 @@ type window struct {
 	first     uint64 // leaves [first, end) are read
 	end       uint64
 	whole     bool
+	unpriced  bool              // the window precedes the first price book
 	meters    []aggregate.Meter // as the tenant has defined those of the book
 	opening   *invoice.Opening  // of recurring meters, once costs has run
 	carryFrom uint64            // leaves from here on give the opening state
@@ -167,11 +232,8 @@ type window struct {
 }
 
 func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window, error) {
-	if q.To == 0 {
-		q.To = now + 1
-	}
-	if q.To <= q.From {
-		return nil, &kind.InvalidError{Field: "to", Reason: "is not after from"}
+	if err := q.check(now); err != nil {
+		return nil, err
 	}
 	if q.Account.IsZero() {
 		q.Account = t.ID
@@ -236,8 +298,14 @@ func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoi
 			failed = fn(c)
 		}
 	})
-	err := w.snap.Walk(w.tenant.Slot, w.first, w.end, d.Reads, func(leaf *verify.Leaf, payload, _ []byte) error {
+	d.GroupBy(w.q.GroupBy)
+	reads := func(leaf *verify.Leaf) bool { return d.Reads(leaf) || w.q.Spenders[leaf.Kind] != nil }
+	err := w.snap.Walk(w.tenant.Slot, w.first, w.end, reads, func(leaf *verify.Leaf, payload, _ []byte) error {
 		if err := w.q.Progress.At(ctx, leaf.Index-w.first, w.end-w.first); err != nil {
+			return err
+		}
+		leaf, err := w.attribute(leaf, payload)
+		if err != nil {
 			return err
 		}
 		return d.Add(leaf, payload)
@@ -247,6 +315,23 @@ func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoi
 	}
 	inv, err := d.Finish(w.period(), nil)
 	return inv, errors.Join(failed, err)
+}
+
+// attribute returns a leaf with the agent and link on whose behalf a node signed it.
+func (w *window) attribute(leaf *verify.Leaf, payload []byte) (*verify.Leaf, error) {
+	spender := w.q.Spenders[leaf.Kind]
+	if spender == nil || !leaf.Outcome.Code.Accepted() {
+		return leaf, nil
+	}
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return nil, fmt.Errorf("read event %d: %w", leaf.Index, err)
+	}
+	attributed := *leaf
+	if agent, link, ok := spender(w.view, ev); ok {
+		attributed.Agent, attributed.Link = agent, link
+	}
+	return &attributed, nil
 }
 
 // carry computes the opening state of the book's recurring meters.
@@ -279,7 +364,7 @@ func (w *window) period() invoice.Period {
 func (w *window) counts(c *invoice.Cost) (path []nhi.ID, chain []*registry.LinkRecord, err error) {
 	path = w.path(w.account(c.From))
 	at := slices.Index(path, w.q.Account)
-	if at < 0 {
+	if at < 0 || !w.q.Agent.IsZero() && c.Agent != w.q.Agent {
 		return nil, nil, nil
 	}
 	if chain, err = w.chain(c.Link); err != nil {

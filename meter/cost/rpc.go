@@ -37,7 +37,12 @@ type Exports interface {
 
 // RegisterService registers CostService.
 func RegisterService(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue) {
-	cretov1.RegisterCostServiceServer(r, &service{logs: logs, exports: exports, scans: scans})
+	RegisterServiceWith(r, logs, exports, scans, Options{Books: new(Books)})
+}
+
+// RegisterServiceWith is RegisterService with options for every query.
+func RegisterServiceWith(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue, o Options) {
+	cretov1.RegisterCostServiceServer(r, &service{logs: logs, exports: exports, scans: scans, options: o})
 }
 
 type service struct {
@@ -45,6 +50,7 @@ type service struct {
 	logs    Logs
 	exports Exports
 	scans   *scan.Queue
+	options Options
 }
 
 var _ cretov1.CostServiceServer = (*service)(nil)
@@ -56,7 +62,10 @@ func toStatus(err error) error {
 	var usage *price.UsageError
 	var defined *invoice.MeterError
 	var scale *catalog.ScaleError
+	var missing *NoBookError
 	switch {
+	case errors.As(err, &missing):
+		return status.Error(codes.FailedPrecondition, missing.Error())
 	case errors.As(err, &bad):
 		return status.Error(codes.InvalidArgument, bad.Error())
 	case errors.As(err, &book):
@@ -101,7 +110,9 @@ func question(req interface {
 		}
 		copy(x.to, x.from)
 	}
-	q.Book, err = price.ParseBook([]byte(req.GetBook()))
+	if req.GetBook() != "" {
+		q.Book, err = price.ParseBook([]byte(req.GetBook()))
+	}
 	return tenant, q, err
 }
 
@@ -123,8 +134,12 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	q.Progress = progress
-	res := &cretov1.QueryCostResponse{Currency: q.Book.Currency}
+	if n := len(req.GetAgent()); n != 0 && n != len(q.Agent) {
+		return nil, status.Errorf(codes.InvalidArgument, "agent has %d bytes, want %d", n, len(q.Agent))
+	}
+	copy(q.Agent[:], req.GetAgent())
+	q.Progress, q.Options, q.GroupBy, q.BookID, q.Currency = progress, s.options, req.GetGroupBy(), req.GetBookId(), req.GetCurrency()
+	res := &cretov1.QueryCostResponse{}
 	err = s.logs.Snapshot(ctx, tenant, req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		a, err := Query(ctx, snap, t, q, info.GetTimeNs())
 		if err != nil {
@@ -134,8 +149,10 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 		if err != nil {
 			return err
 		}
-		a.fill(res, q.Book)
-		res.Read, res.BookProblem = info, bookProblem(v, q, info.GetTimeNs())
+		a.fill(res)
+		if res.Read = info; q.Book != nil {
+			res.BookProblem = bookProblem(v, q, info.GetTimeNs())
+		}
 		return nil
 	})
 	if err != nil {
@@ -156,9 +173,16 @@ func bookProblem(v ledger.View, q Question, now int64) string {
 	return b.Problem(until, q.From, q.To)
 }
 
-func (a *Answer) fill(res *cretov1.QueryCostResponse, b *price.Book) {
-	sum := b.Hash()
-	res.Amount, res.Rounded, res.BookSha256, res.Exact = a.Amount.String(), b.Text(a.Amount), sum[:], a.Whole
+func (a *Answer) fill(res *cretov1.QueryCostResponse) {
+	for _, b := range a.Books {
+		sum := b.Hash()
+		res.Books = append(res.Books, &cretov1.CostBook{Id: b.ID, Sha256: sum[:], FromTimeNs: b.From, ToTimeNs: b.To})
+		res.Rounded, res.Currency, res.BookSha256 = b.Text(a.Amount), b.Currency, sum[:]
+	}
+	for _, g := range a.Groups {
+		res.Groups = append(res.Groups, &cretov1.GroupCost{Values: g.Values, Amount: g.Amount.String(), Unpriced: g.Unpriced})
+	}
+	res.Amount, res.Exact = a.Amount.String(), a.Whole
 	res.ReversedLater = a.ReversedLater
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"
@@ -173,7 +197,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse, b *price.Book) {
 		p := res.Products[n-1]
 		amount = amount.Add(c.Amount)
 		p.Amount = amount.String()
-		p.Charges = append(p.Charges, &cretov1.ChargeCost{Meter: c.Meter, Charge: c.Charge, Units: c.Units.String(), Events: c.Events, Amount: c.Amount.String()})
+		p.Charges = append(p.Charges, &cretov1.ChargeCost{Meter: c.Meter, Charge: c.Charge, Units: c.Units.String(), Events: c.Events, Amount: c.Amount.String(), Ceiling: c.Ceiling})
 	}
 	for _, x := range a.Accounts {
 		row := &cretov1.AccountCost{Account: x.ID[:], Depth: uint32(x.Depth), Direct: x.Direct.String(), Total: x.Total.String()}
@@ -199,6 +223,9 @@ func (s *service) GetCostProof(req *cretov1.GetCostProofRequest, stream grpc.Ser
 	tenant, q, err := question(req)
 	if err != nil {
 		return toStatus(err)
+	}
+	if q.Book == nil {
+		return status.Error(codes.InvalidArgument, "book is required")
 	}
 	ctx := stream.Context()
 	if q.To == 0 {

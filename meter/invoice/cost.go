@@ -1,6 +1,9 @@
 package invoice
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -16,6 +19,27 @@ type Cost struct {
 	Units         price.Decimal
 	Events        uint64
 	Amount        price.Decimal // exact: all of them add up to the net amount before it is rounded
+	Group         string        // see GroupBy
+}
+
+// GroupSeparator separates the values in Cost.Group. It does not occur in UTF-8 text.
+const GroupSeparator = "\xff"
+
+// GroupBy makes Split report costs separately for each combination of values of the dimensions.
+// Cost.Group has the values, or is empty for costs without an event. Call it before the first leaf.
+func (d *Draft) GroupBy(dims []string) { d.groupBy = dims }
+
+func (d *Draft) groupOf(dims []kind.Dim) string {
+	if len(d.groupBy) == 0 {
+		return ""
+	}
+	values := make([]string, len(d.groupBy))
+	for _, x := range dims {
+		if i := slices.Index(d.groupBy, x.Name); i >= 0 {
+			values[i] = x.Value
+		}
+	}
+	return strings.Join(values, GroupSeparator)
 }
 
 // Split has Finish tell what everything costs by where it comes from: external ids and leases apart, which invoices do not name. It comes

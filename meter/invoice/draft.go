@@ -66,7 +66,8 @@ type Draft struct {
 	paid  map[Origin][]stretch // of terms: whose usage counts
 	cuts  []time.Time          // of terms: when funds start, renew or end
 
-	costs func(Cost) // see Split
+	costs   func(Cost) // see Split
+	groupBy []string   // see GroupBy
 
 	before *Draft // nil, or the part of the month that is billed already: of the leaves before until
 	until  int64
@@ -77,6 +78,7 @@ type groupKey struct {
 	from        Origin // whoever does not split knows the account only
 	agent       nhi.ID
 	link        nhi.LinkID
+	by          string // see Draft.GroupBy
 }
 
 type group struct {
@@ -252,14 +254,6 @@ func hasDims(name string) bool {
 	return name == kind.Usage || name == kind.ExternalUsage || kind.IsCallUsage(name)
 }
 
-// dimList returns dimensions in any order.
-func dimList(dims map[string]string) (list []kind.Dim) {
-	for name, value := range dims {
-		list = append(list, kind.Dim{Name: name, Value: value})
-	}
-	return list
-}
-
 // pricedDims returns those of an event's dimensions that prices use, and their text in a groupKey.
 func (m *meterOf) pricedDims(dims []kind.Dim) (of map[string]string, key string) {
 	of = map[string]string{}
@@ -295,7 +289,7 @@ func (d *Draft) group(k groupKey, of map[string]string, m *meterOf) (*group, err
 }
 
 func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
-	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link}
+	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims)}
 	of := map[string]string{}
 	switch {
 	case leaf.Reverses != nil:
@@ -484,7 +478,7 @@ func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 			u := &inv.Unpriced[i]
 			u.Units, u.Events = price.MustParse(u.Units).Add(units).String(), u.Events+g.events
 			if d.costs != nil {
-				d.costs(Cost{Meter: k.meter, From: k.from, Agent: k.agent, Link: k.link, Units: units, Events: g.events})
+				d.costs(Cost{Meter: k.meter, From: k.from, Agent: k.agent, Link: k.link, Units: units, Events: g.events, Group: k.by})
 			}
 			continue
 		}
@@ -527,7 +521,7 @@ func compareGroups(a, b groupKey) int {
 
 func who(k groupKey) []byte {
 	lease := binary.BigEndian.AppendUint64(nil, k.from.Lease)
-	return slices.Concat(k.from.Account[:], k.from.External[:], lease, k.agent[:], k.link[:])
+	return slices.Concat(k.from.Account[:], k.from.External[:], lease, k.agent[:], k.link[:], []byte(k.by))
 }
 
 func (c *charged) add(k groupKey, g *group, units price.Decimal) {
@@ -610,7 +604,7 @@ func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, pri
 	for i, k := range order {
 		s := Share{Units: c.shares[k].units.String(), Events: c.shares[k].events, Amount: parts[i].String()}
 		if costs != nil {
-			costs(Cost{item.Charge, item.Meter, k.from, k.agent, k.link, c.shares[k].units, c.shares[k].events, parts[i]})
+			costs(Cost{item.Charge, item.Meter, k.from, k.agent, k.link, c.shares[k].units, c.shares[k].events, parts[i], k.by})
 		}
 		if !k.from.Account.IsZero() {
 			s.Account = k.from.Account.String()

@@ -183,6 +183,7 @@ func (d *Draft) concerns(leaf *verify.Leaf) (usage, reads bool) {
 	if leaf.Kind == kind.ImportUsage {
 		return len(d.recurring) > 0, len(d.recurring) > 0
 	}
+	reads = len(d.groupBy) > 0
 	for _, q := range leaf.Quantities {
 		usage, reads = true, reads || d.meters[q.Meter].reads()
 	}
@@ -191,7 +192,7 @@ func (d *Draft) concerns(leaf *verify.Leaf) (usage, reads bool) {
 			usage, reads = true, reads || m.reads()
 		}
 	}
-	return usage, reads
+	return usage, usage && reads
 }
 
 // uses returns what a leaf adds to the book's meters, and its quantities that none of them accounts for. The list holds until the next call.

@@ -32,15 +32,26 @@ type QueryCostRequest struct {
 	FromTimeNs int64  `protobuf:"varint,4,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	// End of the time range. 0 means now.
 	ToTimeNs int64 `protobuf:"varint,5,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// The price book as JSON. InvoiceService.GetBookText returns a stored one.
+	// A price book as JSON. If empty, each version of the stored book prices the time in which it
+	// is in force, as a billing period of its own. Usage before the first version has no price.
 	Book        string      `protobuf:"bytes,6,opt,name=book,proto3" json:"book,omitempty"`
 	Consistency Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Filter by the identity that incurred the cost. Use link_id to include its delegates.
+	Agent []byte `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Dimensions to break the total down by, such as model.
+	GroupBy []string `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
+	// Selects a stored book by its ID if several are in force.
+	BookId string `protobuf:"bytes,10,opt,name=book_id,json=bookId,proto3" json:"book_id,omitempty"`
+	// Selects a stored book by its ISO 4217 currency if several are in force.
+	Currency string `protobuf:"bytes,11,opt,name=currency,proto3" json:"currency,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	// Alternative to account: the ID as printed by the CLI.
 	AccountText string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
 	// Alternative to link_id: the ID as printed by the CLI.
-	LinkIdText    string `protobuf:"bytes,103,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
+	LinkIdText string `protobuf:"bytes,103,opt,name=link_id_text,json=linkIdText,proto3" json:"link_id_text,omitempty"`
+	// Alternative to agent: the ID as printed by the CLI.
+	AgentText     string `protobuf:"bytes,108,opt,name=agent_text,json=agentText,proto3" json:"agent_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,6 +135,34 @@ func (x *QueryCostRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *QueryCostRequest) GetAgent() []byte {
+	if x != nil {
+		return x.Agent
+	}
+	return nil
+}
+
+func (x *QueryCostRequest) GetGroupBy() []string {
+	if x != nil {
+		return x.GroupBy
+	}
+	return nil
+}
+
+func (x *QueryCostRequest) GetBookId() string {
+	if x != nil {
+		return x.BookId
+	}
+	return ""
+}
+
+func (x *QueryCostRequest) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
 func (x *QueryCostRequest) GetTenantText() string {
 	if x != nil {
 		return x.TenantText
@@ -145,6 +184,13 @@ func (x *QueryCostRequest) GetLinkIdText() string {
 	return ""
 }
 
+func (x *QueryCostRequest) GetAgentText() string {
+	if x != nil {
+		return x.AgentText
+	}
+	return ""
+}
+
 type QueryCostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exact decimal total. Each breakdown adds up to it.
@@ -158,8 +204,9 @@ type QueryCostResponse struct {
 	// Parents come before their children.
 	Links []*LinkCost `protobuf:"bytes,6,rep,name=links,proto3" json:"links,omitempty"`
 	// False if the result is incomplete. The why field gives the reason.
-	Exact      bool   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
-	Why        string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
+	Exact bool   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
+	Why   string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
+	// Hash of the last entry of books.
 	BookSha256 []byte `protobuf:"bytes,9,opt,name=book_sha256,json=bookSha256,proto3" json:"book_sha256,omitempty"`
 	// Why the given price book is not the active one for the time range. Empty if it is.
 	BookProblem string    `protobuf:"bytes,10,opt,name=book_problem,json=bookProblem,proto3" json:"book_problem,omitempty"`
@@ -169,6 +216,10 @@ type QueryCostResponse struct {
 	// Usage reports reversed after the time range. This result excludes them; the invoice and proof
 	// for the range include them.
 	ReversedLater uint64 `protobuf:"varint,13,opt,name=reversed_later,json=reversedLater,proto3" json:"reversed_later,omitempty"`
+	// Set if the request has group_by. The most expensive group comes first.
+	Groups []*GroupCost `protobuf:"bytes,14,rep,name=groups,proto3" json:"groups,omitempty"`
+	// The price books that were used, in time order.
+	Books         []*CostBook `protobuf:"bytes,15,rep,name=books,proto3" json:"books,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +345,153 @@ func (x *QueryCostResponse) GetReversedLater() uint64 {
 	return 0
 }
 
+func (x *QueryCostResponse) GetGroups() []*GroupCost {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *QueryCostResponse) GetBooks() []*CostBook {
+	if x != nil {
+		return x.Books
+	}
+	return nil
+}
+
+// GroupCost is the cost of usage with one combination of dimension values. Groups share the amount
+// of a charge in proportion to their units.
+type GroupCost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of group_by. A value is empty if the usage lacks the dimension.
+	Values []string `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	Amount string   `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
+	// True if the amount excludes usage that has no price.
+	Unpriced      bool `protobuf:"varint,3,opt,name=unpriced,proto3" json:"unpriced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupCost) Reset() {
+	*x = GroupCost{}
+	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupCost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupCost) ProtoMessage() {}
+
+func (x *GroupCost) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupCost.ProtoReflect.Descriptor instead.
+func (*GroupCost) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GroupCost) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *GroupCost) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *GroupCost) GetUnpriced() bool {
+	if x != nil {
+		return x.Unpriced
+	}
+	return false
+}
+
+// CostBook is a price book and the part of the time range that it priced.
+type CostBook struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Sha256        []byte                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	FromTimeNs    int64                  `protobuf:"varint,3,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
+	ToTimeNs      int64                  `protobuf:"varint,4,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CostBook) Reset() {
+	*x = CostBook{}
+	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CostBook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CostBook) ProtoMessage() {}
+
+func (x *CostBook) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CostBook.ProtoReflect.Descriptor instead.
+func (*CostBook) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CostBook) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CostBook) GetSha256() []byte {
+	if x != nil {
+		return x.Sha256
+	}
+	return nil
+}
+
+func (x *CostBook) GetFromTimeNs() int64 {
+	if x != nil {
+		return x.FromTimeNs
+	}
+	return 0
+}
+
+func (x *CostBook) GetToTimeNs() int64 {
+	if x != nil {
+		return x.ToTimeNs
+	}
+	return 0
+}
+
 // ProductCost is the cost of one product.
 type ProductCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -307,7 +505,7 @@ type ProductCost struct {
 
 func (x *ProductCost) Reset() {
 	*x = ProductCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	mi := &file_creto_v1_cost_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +517,7 @@ func (x *ProductCost) String() string {
 func (*ProductCost) ProtoMessage() {}
 
 func (x *ProductCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	mi := &file_creto_v1_cost_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +530,7 @@ func (x *ProductCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductCost.ProtoReflect.Descriptor instead.
 func (*ProductCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ProductCost) GetProduct() string {
@@ -361,17 +559,19 @@ type ChargeCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Meter string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
 	// Empty if the price book has no price for this usage. No amount then includes it.
-	Charge        string `protobuf:"bytes,2,opt,name=charge,proto3" json:"charge,omitempty"`
-	Units         string `protobuf:"bytes,3,opt,name=units,proto3" json:"units,omitempty"`
-	Events        uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
-	Amount        string `protobuf:"bytes,5,opt,name=amount,proto3" json:"amount,omitempty"`
+	Charge string `protobuf:"bytes,2,opt,name=charge,proto3" json:"charge,omitempty"`
+	Units  string `protobuf:"bytes,3,opt,name=units,proto3" json:"units,omitempty"`
+	Events uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
+	Amount string `protobuf:"bytes,5,opt,name=amount,proto3" json:"amount,omitempty"`
+	// True if the charge is a ceiling: the usage had no price of its own.
+	Ceiling       bool `protobuf:"varint,6,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChargeCost) Reset() {
 	*x = ChargeCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	mi := &file_creto_v1_cost_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +583,7 @@ func (x *ChargeCost) String() string {
 func (*ChargeCost) ProtoMessage() {}
 
 func (x *ChargeCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	mi := &file_creto_v1_cost_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +596,7 @@ func (x *ChargeCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargeCost.ProtoReflect.Descriptor instead.
 func (*ChargeCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ChargeCost) GetMeter() string {
@@ -434,6 +634,13 @@ func (x *ChargeCost) GetAmount() string {
 	return ""
 }
 
+func (x *ChargeCost) GetCeiling() bool {
+	if x != nil {
+		return x.Ceiling
+	}
+	return false
+}
+
 // AccountCost is the cost of an account at its current position in the account tree.
 type AccountCost struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -450,7 +657,7 @@ type AccountCost struct {
 
 func (x *AccountCost) Reset() {
 	*x = AccountCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[4]
+	mi := &file_creto_v1_cost_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +669,7 @@ func (x *AccountCost) String() string {
 func (*AccountCost) ProtoMessage() {}
 
 func (x *AccountCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[4]
+	mi := &file_creto_v1_cost_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +682,7 @@ func (x *AccountCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccountCost.ProtoReflect.Descriptor instead.
 func (*AccountCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AccountCost) GetAccount() []byte {
@@ -532,7 +739,7 @@ type LinkCost struct {
 
 func (x *LinkCost) Reset() {
 	*x = LinkCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[5]
+	mi := &file_creto_v1_cost_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +751,7 @@ func (x *LinkCost) String() string {
 func (*LinkCost) ProtoMessage() {}
 
 func (x *LinkCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[5]
+	mi := &file_creto_v1_cost_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +764,7 @@ func (x *LinkCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkCost.ProtoReflect.Descriptor instead.
 func (*LinkCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LinkCost) GetLinkId() []byte {
@@ -633,7 +840,7 @@ type GetCostProofRequest struct {
 
 func (x *GetCostProofRequest) Reset() {
 	*x = GetCostProofRequest{}
-	mi := &file_creto_v1_cost_proto_msgTypes[6]
+	mi := &file_creto_v1_cost_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +852,7 @@ func (x *GetCostProofRequest) String() string {
 func (*GetCostProofRequest) ProtoMessage() {}
 
 func (x *GetCostProofRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[6]
+	mi := &file_creto_v1_cost_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +865,7 @@ func (x *GetCostProofRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCostProofRequest.ProtoReflect.Descriptor instead.
 func (*GetCostProofRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetCostProofRequest) GetTenant() []byte {
@@ -735,7 +942,7 @@ var File_creto_v1_cost_proto protoreflect.FileDescriptor
 
 const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
-	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xb0\x03\n" +
+	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xe2\x04\n" +
 	"\x10QueryCostRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
@@ -743,14 +950,22 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\ffrom_time_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\n" +
 	"fromTimeNs\x12%\n" +
 	"\n" +
-	"to_time_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
-	"\x04book\x18\x06 \x01(\tB\f\xbaH\tr\a\x10\x01(\x80\x92\xf4\x01R\x04book\x12A\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12(\n" +
+	"to_time_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12\x1e\n" +
+	"\x04book\x18\x06 \x01(\tB\n" +
+	"\xbaH\ar\x05(\x80\x92\xf4\x01R\x04book\x12A\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12\x1d\n" +
+	"\x05agent\x18\b \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\x12#\n" +
+	"\bgroup_by\x18\t \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\bR\agroupBy\x12!\n" +
+	"\abook_id\x18\n" +
+	" \x01(\tB\b\xbaH\x05r\x03(\xc8\x01R\x06bookId\x12#\n" +
+	"\bcurrency\x18\v \x01(\tB\a\xbaH\x04r\x02\x18\x03R\bcurrency\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12*\n" +
 	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
 	"\flink_id_text\x18g \x01(\tB\a\xbaH\x04r\x02\x18@R\n" +
-	"linkIdText\"\xdc\x03\n" +
+	"linkIdText\x12&\n" +
+	"\n" +
+	"agent_text\x18l \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\tagentText\"\xb3\x04\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -766,18 +981,32 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	" \x01(\tR\vbookProblem\x12&\n" +
 	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
 	"\bprogress\x18\f \x01(\v2\x12.creto.v1.ProgressR\bprogress\x12%\n" +
-	"\x0ereversed_later\x18\r \x01(\x04R\rreversedLater\"o\n" +
+	"\x0ereversed_later\x18\r \x01(\x04R\rreversedLater\x12+\n" +
+	"\x06groups\x18\x0e \x03(\v2\x13.creto.v1.GroupCostR\x06groups\x12(\n" +
+	"\x05books\x18\x0f \x03(\v2\x12.creto.v1.CostBookR\x05books\"W\n" +
+	"\tGroupCost\x12\x16\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\x12\x16\n" +
+	"\x06amount\x18\x02 \x01(\tR\x06amount\x12\x1a\n" +
+	"\bunpriced\x18\x03 \x01(\bR\bunpriced\"r\n" +
+	"\bCostBook\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12 \n" +
+	"\ffrom_time_ns\x18\x03 \x01(\x03R\n" +
+	"fromTimeNs\x12\x1c\n" +
+	"\n" +
+	"to_time_ns\x18\x04 \x01(\x03R\btoTimeNs\"o\n" +
 	"\vProductCost\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\tR\x06amount\x12.\n" +
-	"\acharges\x18\x03 \x03(\v2\x14.creto.v1.ChargeCostR\acharges\"\x80\x01\n" +
+	"\acharges\x18\x03 \x03(\v2\x14.creto.v1.ChargeCostR\acharges\"\x9a\x01\n" +
 	"\n" +
 	"ChargeCost\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06charge\x18\x02 \x01(\tR\x06charge\x12\x14\n" +
 	"\x05units\x18\x03 \x01(\tR\x05units\x12\x16\n" +
 	"\x06events\x18\x04 \x01(\x04R\x06events\x12\x16\n" +
-	"\x06amount\x18\x05 \x01(\tR\x06amount\"\x83\x01\n" +
+	"\x06amount\x18\x05 \x01(\tR\x06amount\x12\x18\n" +
+	"\aceiling\x18\x06 \x01(\bR\aceiling\"\x83\x01\n" +
 	"\vAccountCost\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\fR\x06parent\x12\x14\n" +
@@ -825,39 +1054,43 @@ func file_creto_v1_cost_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cost_proto_rawDescData
 }
 
-var file_creto_v1_cost_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_creto_v1_cost_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_creto_v1_cost_proto_goTypes = []any{
 	(*QueryCostRequest)(nil),    // 0: creto.v1.QueryCostRequest
 	(*QueryCostResponse)(nil),   // 1: creto.v1.QueryCostResponse
-	(*ProductCost)(nil),         // 2: creto.v1.ProductCost
-	(*ChargeCost)(nil),          // 3: creto.v1.ChargeCost
-	(*AccountCost)(nil),         // 4: creto.v1.AccountCost
-	(*LinkCost)(nil),            // 5: creto.v1.LinkCost
-	(*GetCostProofRequest)(nil), // 6: creto.v1.GetCostProofRequest
-	(Consistency)(0),            // 7: creto.v1.Consistency
-	(*ReadInfo)(nil),            // 8: creto.v1.ReadInfo
-	(*Progress)(nil),            // 9: creto.v1.Progress
-	(*ExportChunk)(nil),         // 10: creto.v1.ExportChunk
+	(*GroupCost)(nil),           // 2: creto.v1.GroupCost
+	(*CostBook)(nil),            // 3: creto.v1.CostBook
+	(*ProductCost)(nil),         // 4: creto.v1.ProductCost
+	(*ChargeCost)(nil),          // 5: creto.v1.ChargeCost
+	(*AccountCost)(nil),         // 6: creto.v1.AccountCost
+	(*LinkCost)(nil),            // 7: creto.v1.LinkCost
+	(*GetCostProofRequest)(nil), // 8: creto.v1.GetCostProofRequest
+	(Consistency)(0),            // 9: creto.v1.Consistency
+	(*ReadInfo)(nil),            // 10: creto.v1.ReadInfo
+	(*Progress)(nil),            // 11: creto.v1.Progress
+	(*ExportChunk)(nil),         // 12: creto.v1.ExportChunk
 }
 var file_creto_v1_cost_proto_depIdxs = []int32{
-	7,  // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
-	2,  // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
-	4,  // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
-	5,  // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
-	8,  // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
-	9,  // 5: creto.v1.QueryCostResponse.progress:type_name -> creto.v1.Progress
-	3,  // 6: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
-	0,  // 7: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
-	0,  // 8: creto.v1.CostService.StreamCost:input_type -> creto.v1.QueryCostRequest
-	6,  // 9: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
-	1,  // 10: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
-	1,  // 11: creto.v1.CostService.StreamCost:output_type -> creto.v1.QueryCostResponse
-	10, // 12: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	9,  // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
+	4,  // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
+	6,  // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
+	7,  // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
+	10, // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
+	11, // 5: creto.v1.QueryCostResponse.progress:type_name -> creto.v1.Progress
+	2,  // 6: creto.v1.QueryCostResponse.groups:type_name -> creto.v1.GroupCost
+	3,  // 7: creto.v1.QueryCostResponse.books:type_name -> creto.v1.CostBook
+	5,  // 8: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
+	0,  // 9: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
+	0,  // 10: creto.v1.CostService.StreamCost:input_type -> creto.v1.QueryCostRequest
+	8,  // 11: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
+	1,  // 12: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
+	1,  // 13: creto.v1.CostService.StreamCost:output_type -> creto.v1.QueryCostResponse
+	12, // 14: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
+	12, // [12:15] is the sub-list for method output_type
+	9,  // [9:12] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cost_proto_init() }
@@ -873,7 +1106,7 @@ func file_creto_v1_cost_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cost_proto_rawDesc), len(file_creto_v1_cost_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

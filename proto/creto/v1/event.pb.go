@@ -398,8 +398,11 @@ type Result struct {
 	// 1-based index into the response's receipt_signatures. Copy that signature into the receipt's
 	// empty field 8. 0 if the receipt is already complete.
 	ReceiptSignature uint32 `protobuf:"varint,11,opt,name=receipt_signature,json=receiptSignature,proto3" json:"receipt_signature,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Meters of accepted usage that a money budget did not count, because no price book in force has
+	// a price for them. At most four are listed.
+	UnpricedMeters []string `protobuf:"bytes,12,rep,name=unpriced_meters,json=unpricedMeters,proto3" json:"unpriced_meters,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
@@ -507,6 +510,13 @@ func (x *Result) GetReceiptSignature() uint32 {
 		return x.ReceiptSignature
 	}
 	return 0
+}
+
+func (x *Result) GetUnpricedMeters() []string {
+	if x != nil {
+		return x.UnpricedMeters
+	}
+	return nil
 }
 
 type SubmitResponse struct {
@@ -1209,7 +1219,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12=\n" +
 	"\tenvelopes\x18\x02 \x03(\v2\x12.creto.v1.EnvelopeB\v\xbaH\b\x92\x01\x05\b\x01\x10\x80\x02R\tenvelopes\x12.\n" +
-	"\x04wait\x18\x03 \x01(\x0e2\x10.creto.v1.HeightB\b\xbaH\x05\x82\x01\x02\x10\x01R\x04wait\"\xdc\x03\n" +
+	"\x04wait\x18\x03 \x01(\x0e2\x10.creto.v1.HeightB\b\xbaH\x05\x82\x01\x02\x10\x01R\x04wait\"\x85\x04\n" +
 	"\x06Result\x12,\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x16.creto.v1.Result.StateR\x05state\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1b\n" +
@@ -1222,7 +1232,8 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\areceipt\x18\t \x01(\fR\areceipt\x12\x16\n" +
 	"\x06reason\x18\n" +
 	" \x01(\tR\x06reason\x12+\n" +
-	"\x11receipt_signature\x18\v \x01(\rR\x10receiptSignature\"\x80\x01\n" +
+	"\x11receipt_signature\x18\v \x01(\rR\x10receiptSignature\x12'\n" +
+	"\x0funpriced_meters\x18\f \x03(\tR\x0eunpricedMeters\"\x80\x01\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSTATE_SEQUENCED\x10\x01\x12\x13\n" +

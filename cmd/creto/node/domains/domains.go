@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/cost"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/scan"
@@ -28,6 +29,7 @@ type Domains struct {
 	Catalog   catalog.Catalog
 	Sources   *catalog.Cache // which meters events over HTTP feed
 	Scans     *scan.Queue    // of long queries, on all listeners
+	Books     *cost.Books    // parsed price books
 	Customers *customer.Customers
 	Billing   billing.Billing
 	Stripe    *stripe.Stripe
@@ -44,6 +46,7 @@ func New() *Domains {
 		Catalog:   catalog.New(),
 		Sources:   new(catalog.Cache),
 		Scans:     scan.NewQueue(runtime.GOMAXPROCS(0) / 4),
+		Books:     new(cost.Books),
 		Customers: customer.New(m),
 		Billing:   billing.New(m),
 		Stripe:    stripe.New(m),

@@ -103,10 +103,15 @@ func (env *Env) StoreBook(ctx context.Context, signer invoicing.Submitter, book 
 // WarnCeilings reports the ceiling charges among those that priced usage, and returns their IDs.
 func (env *Env) WarnCeilings(book *price.Book, charges []string) []string {
 	ceilings := book.Ceilings(charges...)
+	env.WarnCeilingIDs(ceilings)
+	return ceilings
+}
+
+// WarnCeilingIDs reports that these ceiling charges priced usage.
+func (env *Env) WarnCeilingIDs(ceilings []string) {
 	for _, id := range ceilings {
 		env.Infof("warning: usage without a price of its own was charged at the ceiling %q; add its model or dimensions to the book", id)
 	}
-	return ceilings
 }
 
 // CustomerError adds the exit code and hint to a refused customer update.

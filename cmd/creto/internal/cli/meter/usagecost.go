@@ -1,14 +1,19 @@
 package meter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math/big"
+	"slices"
 	"strings"
+	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/meter/price"
@@ -16,7 +21,7 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// spentView is what was spent. Amounts are exact in JSON; tables show six places.
+// spentView is what was spent. Amounts are exact in JSON; tables show at least six places.
 type spentView struct {
 	Amount   string        `json:"amount"`
 	Rounded  string        `json:"rounded"`
@@ -31,6 +36,13 @@ type spentView struct {
 	Products []chargeCost  `json:"products"`
 	Accounts []accountCost `json:"accounts"`
 	Links    []linkCost    `json:"links"`
+	Groups   []groupCost   `json:"groups,omitempty"`
+}
+
+type groupCost struct {
+	Dimensions map[string]string `json:"dimensions"`
+	Amount     string            `json:"amount"`
+	Unpriced   bool              `json:"unpriced,omitempty"`
 }
 
 func (v spentView) QuietID() string { return v.Rounded }
@@ -107,25 +119,44 @@ func (o *costOptions) read(ctx context.Context, env *cmdenv.Env) (book *price.Bo
 
 func newUsageCostCmd(env *cmdenv.Env) *cobra.Command {
 	var o costOptions
+	var agent string
+	var groupBy []string
 	var stale bool
 	c := &cobra.Command{
 		Use: "cost", Short: "Show costs by product, account and delegation",
 		Long: `Price usage with the same arithmetic as invoices. The total is broken down three ways: by
 product, by the current account tree and by delegation chain. DIRECT is the cost of an account
-or agent itself; TOTAL includes its descendants.
+or agent itself; TOTAL includes its descendants. --group-by shows the total by dimension instead.
 
---account and --link restrict the result to their share of the tenant's total.
+--agent, --account and --link restrict the result to their share of the tenant's total.
+
+Without --book, or with a book's ID, each version of the stored book prices the time in which it
+was in force. A file or a hash prices the whole range.
 
 ` + costIsNoBill,
-		Example: "  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --book prices.yaml --account search -o json",
+		Example: "  creto usage cost --agent bot --group-by model\n  creto usage cost --book prices.yaml --from 2026-11-01\n  creto usage cost --account search -o json",
 		Args:    cmdenv.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale)}
-			book, from, to, err := o.read(c.Context(), env)
-			if err != nil {
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy}
+			if req.FromTimeNs, req.ToTimeNs, err = cmdenv.TimeRange(o.from, o.to); err != nil {
 				return err
 			}
-			req.Book, req.FromTimeNs, req.ToTimeNs = string(book.Canonical()), from, to
+			var book *price.Book
+			if cmdenv.IsBookID(o.book) {
+				req.BookId = o.book
+			} else if o.book != "" {
+				if book, err = env.LoadBook(c.Context(), o.book); err != nil {
+					return err
+				}
+				req.Book = string(book.Canonical())
+			}
+			if agent != "" {
+				id, err := env.ResolveIdentity(c.Context(), agent)
+				if err != nil {
+					return err
+				}
+				req.Agent = id[:]
+			}
 			if !env.Settings.Account.IsZero() {
 				req.Account = env.Settings.Account[:]
 			}
@@ -139,7 +170,10 @@ or agent itself; TOTAL includes its descendants.
 				return err
 			})
 			if err != nil {
-				return err
+				return explainCostError(err, req)
+			}
+			if (len(req.Agent) > 0 || len(groupBy) > 0) && len(r.GetBooks()) == 0 {
+				return cmdenv.LocalError(errors.New("the server does not support --agent or --group-by"), "upgrade the cluster")
 			}
 			env.SayRead(r.GetRead())
 			if !r.GetExact() {
@@ -151,22 +185,39 @@ or agent itself; TOTAL includes its descendants.
 			if r.GetBookProblem() != "" {
 				env.Infof("warning: %s", r.GetBookProblem())
 			}
-			v := costOf(r)
-			v.Ceilings = env.WarnCeilings(book, cmdenv.Map(v.Products, func(p chargeCost) string { return p.Charge }))
+			v := costOf(r, groupBy)
+			if book != nil {
+				v.Ceilings = book.Ceilings(cmdenv.Map(v.Products, func(p chargeCost) string { return p.Charge })...)
+			}
+			env.WarnCeilingIDs(v.Ceilings)
 			for _, p := range v.Products {
 				if p.Charge == "" {
 					env.Infof("warning: the total excludes %s %s without a price; add a charge for them to the book", p.Units, p.Meter)
 				}
 			}
-			return showSpent(env, v)
+			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs &&
+				slices.ContainsFunc(v.Products, func(p chargeCost) bool { return p.Charge == "" }) {
+				env.Infof("usage before %s has no price, because no book was in force", cmdenv.InstantNs(books[0].GetFromTimeNs()))
+			}
+			return showSpent(env, v, groupBy)
 		},
 	}
 	o.flags(c)
+	c.Flags().StringVar(&agent, "agent", "", "include only the costs of this agent")
+	c.Flags().StringSliceVar(&groupBy, "group-by", nil, "break the total down by this dimension, such as model (repeatable)")
 	cmdenv.StaleFlag(c, &stale)
 	return c
 }
 
-func costOf(r *cretov1.QueryCostResponse) spentView {
+// explainCostError turns the lack of a usable stored book into a usage error.
+func explainCostError(err error, req *cretov1.QueryCostRequest) error {
+	if s := status.Convert(err); req.GetBook() == "" && s.Code() == codes.FailedPrecondition && strings.Contains(s.Message(), "price book") {
+		return cmdenv.UsageError(errors.New(s.Message()), "pass a file or an ID with --book; `creto price import` creates a file")
+	}
+	return err
+}
+
+func costOf(r *cretov1.QueryCostResponse, groupBy []string) spentView {
 	v := spentView{
 		Amount: r.GetAmount(), Rounded: r.GetRounded(), Currency: r.GetCurrency(), Exact: r.GetExact(), Why: r.GetWhy(), Book: cmdenv.HashOf(r.GetBookSha256()), Problem: r.GetBookProblem(),
 		AsOf: asOfRead(r.GetRead()), Reversed: cmdenv.Count(r.GetReversedLater()), Products: []chargeCost{},
@@ -180,15 +231,28 @@ func costOf(r *cretov1.QueryCostResponse) spentView {
 	for _, p := range r.GetProducts() {
 		for _, c := range p.GetCharges() {
 			v.Products = append(v.Products, chargeCost{p.GetProduct(), c.GetMeter(), c.GetCharge(), c.GetUnits(), cmdenv.Count(c.GetEvents()), c.GetAmount()})
+			if c.GetCeiling() {
+				v.Ceilings = append(v.Ceilings, c.GetCharge())
+			}
 		}
+	}
+	for _, g := range r.GetGroups() {
+		dims := make(map[string]string, len(groupBy))
+		for i, value := range g.GetValues()[:min(len(groupBy), len(g.GetValues()))] {
+			dims[groupBy[i]] = value
+		}
+		v.Groups = append(v.Groups, groupCost{dims, g.GetAmount(), g.GetUnpriced()})
 	}
 	return v
 }
 
 // showSpent prints an answer; in a table, as three lists and their sum.
-func showSpent(env *cmdenv.Env, v spentView) error {
+func showSpent(env *cmdenv.Env, v spentView, groupBy []string) error {
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		return env.PrintObject(v)
+	}
+	if len(groupBy) > 0 {
+		return errors.Join(showGroups(env, v.Groups, groupBy), showTotal(env, v))
 	}
 	for i := range v.Products {
 		p := &v.Products[i]
@@ -212,8 +276,34 @@ func showSpent(env *cmdenv.Env, v spentView) error {
 	err = errors.Join(err, cmdenv.PrintList(env, v.Accounts))
 	fmt.Fprintln(env.Stdout())
 	err = errors.Join(err, cmdenv.PrintList(env, v.Links))
-	_, werr := fmt.Fprintf(env.Stdout(), "\n%s %s\n", v.Rounded, v.Currency)
-	return errors.Join(err, werr)
+	return errors.Join(err, showTotal(env, v))
+}
+
+// showGroups prints a table with one column for each dimension.
+func showGroups(env *cmdenv.Env, groups []groupCost, groupBy []string) error {
+	w := tabwriter.NewWriter(env.Stdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "%s\tAMOUNT\n", strings.ToUpper(strings.Join(groupBy, "\t")))
+	for _, g := range groups {
+		for _, name := range groupBy {
+			fmt.Fprintf(w, "%s\t", cmdenv.Visible(cmp.Or(g.Dimensions[name], "(none)")))
+		}
+		amount := places(g.Amount)
+		if g.Unpriced {
+			amount += " (excludes usage without a price)"
+		}
+		fmt.Fprintln(w, amount)
+	}
+	return w.Flush()
+}
+
+// showTotal prints the rounded total, after the precise one if rounding changes it.
+func showTotal(env *cmdenv.Env, v spentView) error {
+	total := v.Rounded + " " + v.Currency
+	if places(v.Amount) != places(v.Rounded) {
+		total = fmt.Sprintf("%s %s, rounded to %s", places(v.Amount), v.Currency, total)
+	}
+	_, err := fmt.Fprintf(env.Stdout(), "\n%s\n", total)
+	return err
 }
 
 // branch draws a node of a tree.
@@ -230,7 +320,12 @@ func places(amount string) string {
 	if !ok {
 		return amount
 	}
-	return r.FloatString(6)
+	for n := 6; n < 12; n += 3 { // a cost must not look like zero
+		if text := r.FloatString(n); r.Sign() == 0 || strings.Trim(text, "-0.") != "" {
+			return text
+		}
+	}
+	return r.FloatString(12)
 }
 
 // proofView is a file that proves a figure.
@@ -247,7 +342,8 @@ func newUsageProveCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "prove", Short: "Download a proof of a cost",
 		Long: `Download a proof of one total from "creto usage cost": that of --account or --link with its
-descendants, or else the whole tenant's. --meter restricts it to one meter.
+descendants, or else the whole tenant's. --meter restricts it to one meter. A proof for --link
+excludes sandbox runs, because their log entries name the sandbox node and no delegation.
 
 "creto verify" checks offline that the proof's log is complete and that the total follows from
 the log and the included price book. The file contains every event in the range, so share it

@@ -39,6 +39,9 @@ var rules = map[string]rule{
 	cretov1.MeterService_GetLease_FullMethodName:     typed(Owner.getLease),
 	cretov1.WatchService_WatchRecalls_FullMethodName: typed(Owner.watchRecalls),
 
+	cretov1.CostService_QueryCost_FullMethodName:  typed(Owner.queryCost),
+	cretov1.CostService_StreamCost_FullMethodName: typed(Owner.queryCost),
+
 	cretov1.OversightService_GetApproval_FullMethodName:   typed(Owner.getApproval),
 	cretov1.OversightService_AwaitApproval_FullMethodName: typed(Owner.getApproval),
 	cretov1.OversightService_ListApprovals_FullMethodName: typed(Owner.listApprovals),
@@ -144,6 +147,12 @@ func (o Owner) getQuota(s State, r *cretov1.GetQuotaRequest) bool {
 
 func (o Owner) queryUsage(_ State, r *cretov1.QueryUsageRequest) bool {
 	return narrow(&r.Agent, o.ID) && (o.Account.IsZero() || narrow(&r.Account, o.Account))
+}
+
+// queryCost allows only stored books. With tiers of its own choice, an agent could infer the
+// tenant's total usage from its share.
+func (o Owner) queryCost(_ State, r *cretov1.QueryCostRequest) bool {
+	return r.GetBook() == "" && narrow(&r.Agent, o.ID) && (o.Account.IsZero() || narrow(&r.Account, o.Account))
 }
 
 func (o Owner) getLease(s State, r *cretov1.GetLeaseRequest) bool {
