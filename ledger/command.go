@@ -23,6 +23,7 @@ const (
 	MaxCommandEvents   = 2048
 	MaxVerdictNames    = 64  // chains, and policies, named by one verdict
 	MaxVerdictNameSize = 128 // bytes of one of them
+	MaxQuotesSize      = 16 << 10
 )
 
 // CommandType is the type of a command.
@@ -259,12 +260,13 @@ func (c *Command) appendEvents(b []byte) []byte {
 	return b
 }
 
-// appendTo writes the verdict; one that was not asked for is the empty map.
+// appendTo writes the verdict; one that was not asked for has at most its quotes.
 func (v *Verdict) appendTo(b []byte) []byte {
+	pairs := min(len(v.Quotes), 1)
 	if v.Outcome == VerdictNone {
-		return canon.AppendMap(b, 0)
+		return v.appendQuotes(canon.AppendMap(b, pairs))
 	}
-	pairs := 3
+	pairs += 3
 	if len(v.Chains) > 0 {
 		pairs++
 	}
@@ -294,7 +296,25 @@ func (v *Verdict) appendTo(b []byte) []byte {
 			b = canon.AppendText(b, n)
 		}
 	}
-	return b
+	return v.appendQuotes(b)
+}
+
+func (v *Verdict) appendQuotes(b []byte) []byte {
+	if v.Quotes == "" {
+		return b
+	}
+	return canon.AppendBytes(append(b, 6), []byte(v.Quotes))
+}
+
+// decodeQuotes reads the quotes if they come next, and reports whether they did.
+func (v *Verdict) decodeQuotes(r *commandReader) bool {
+	if r.err != nil || !r.Peek(6) {
+		return false
+	}
+	if v.Quotes = string(r.bytes(MaxQuotesSize)); v.Quotes == "" {
+		r.fail(errors.New("empty quotes are not written"))
+	}
+	return true
 }
 
 // commandReader walks over an encoded command; the first failure sticks.
@@ -598,7 +618,7 @@ func (a *SealedAddenda) decode(r *commandReader) {
 
 func (v *Verdict) decode(r *commandReader) {
 	pairs := r.pairs()
-	if pairs == 0 || r.err != nil {
+	if pairs == 0 || r.err != nil || pairs == 1 && v.decodeQuotes(r) {
 		return
 	}
 	r.key(1)
@@ -631,6 +651,9 @@ func (v *Verdict) decode(r *commandReader) {
 				r.fail(errors.New("names are not sorted"))
 			}
 		}
+	}
+	if left > 0 && v.decodeQuotes(r) {
+		left--
 	}
 	if r.err == nil && left != 0 {
 		r.fail(errors.New("a verdict has an unknown field"))

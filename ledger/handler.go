@@ -151,13 +151,16 @@ const (
 	VerdictNeedsOversight VerdictOutcome = 3
 )
 
-// Verdict is the edge's policy decision about one event and the epochs it was made under. Canonical CBOR, keys 1 to 5.
+// Verdict is the edge's policy decision about one event and the epochs it was made under. Canonical CBOR, keys 1 to 6.
 type Verdict struct {
 	Outcome  VerdictOutcome `cbor:"1,keyasint"`
 	Epochs   verify.Epochs  `cbor:"2,keyasint"`
 	Digest   nhi.Digest     `cbor:"3,keyasint"`
 	Chains   []string       `cbor:"4,keyasint,omitempty"` // approval chains that are asked for, sorted
 	Policies []string       `cbor:"5,keyasint,omitempty"` // ids of the policies that decided, sorted
+	// Quotes is the event's price for money budgets, which only the meter reads. It is independent
+	// of the policy decision and its epochs, and empty below level.PricedUsage.
+	Quotes string `cbor:"-"`
 }
 
 // Handler is one domain of the ledger's state. Both methods are pure functions of view, event and stamp: no clock,

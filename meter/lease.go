@@ -71,6 +71,7 @@ type Lease struct {
 
 	charges []counterRef
 	drawn   map[int]drawing // by place in charges; nil unless credits gave something
+	costs   []leaseCost     // the money that it holds
 }
 
 func (l *Lease) noteDrawn(i int, d drawing) {
@@ -118,6 +119,7 @@ func (l *Lease) row() []byte {
 			b = binary.AppendUvarint(binary.AppendUvarint(b, drawn.amount), drawn.above)
 		}
 	}
+	b = l.appendCosts(b)
 	return b
 }
 
@@ -151,6 +153,7 @@ func readLease(id uint64, value []byte) *Lease {
 			l.noteDrawn(i, drawing{r.uint(), r.uint()})
 		}
 	}
+	l.readCosts(&r)
 	r.end(TableLease, key)
 	if l.Settled > l.Granted || l.Taken > min(l.Granted, l.Over) {
 		panic(&CorruptRowError{Table: TableLease, Key: key})
@@ -209,6 +212,7 @@ type Reservation struct {
 	Min     uint64 // and no less than this; 0 = 1
 	TTL     int64  // ns; 0 = DefaultLeaseTTL
 	Slice   bool   // at most a sixteenth of what the tightest level has left, but no less than Min
+	Quotes  string // ledger.Verdict.Quotes of the event: the lease also holds its price in money budgets
 }
 
 func (r Reservation) check() error {
@@ -259,9 +263,13 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 				return nil, nil, nil, t.exhausted(least)
 			}
 			if r.Slice {
-				room = max(min(room/sliceParts, subSat((room+t.open)/2, t.open)), room/crowdParts, least)
+				room = sliceOf(room, t.open, least)
 			}
 			g = min(g, room)
+		}
+		budgets, g, refused := c.afford(&r, g)
+		if refused != nil {
+			return nil, nil, nil, refused
 		}
 		ttl := r.TTL
 		if ttl == 0 {
@@ -285,11 +293,17 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 			}
 		}
 		grant.Expires, grant.Beyond = l.Expires, c.beyond(list)
+		c.holdCosts(&l, &grant, list, budgets)
 		grants = append(grants, grant)
 		writes = append(writes, ledger.Write{Table: TableLease, Key: leaseKey(l.ID), Value: l.row()})
 		timers = append(timers, l.timer(false))
 	}
 	return grants, c.writes(writes), timers, nil
+}
+
+// sliceOf returns the largest slice of a counter's room while it holds open units.
+func sliceOf(room, open, least uint64) uint64 {
+	return max(min(room/sliceParts, subSat((room+open)/2, open)), room/crowdParts, least)
 }
 
 // beyond is what the holder of a lease may spend beyond it while the ledger cannot be reached: every quota that refuses says how much,
@@ -320,7 +334,7 @@ func (m *Meter) decideReserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	if err != nil {
 		return refuseBody(err)
 	}
-	r := Reservation{Account: ev.Account, Meter: b.Meter, Want: b.Want, Min: b.Min, TTL: b.TTL, Slice: b.Slice}
+	r := Reservation{Account: ev.Account, Meter: b.Meter, Want: b.Want, Min: b.Min, TTL: b.TTL, Slice: b.Slice, Quotes: ev.Verdict.Quotes}
 	if hasCaps(ev.Chain) {
 		req := registry.RequestOf(ev.Event, ev.Signer.ID, at.Time, Tree{v})
 		if most, capped := ev.Chain.Cap(req, b.Meter); capped && r.Want > most {
@@ -403,6 +417,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 //
 // Where the counter held nothing, what is charged elsewhere is excess.
 func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
+	c.spendCosts(l, amount)
 	in := uint64(0)
 	if l.State.holdsUnits() {
 		in = min(amount, l.unsettled())
@@ -504,11 +519,13 @@ func (m *Meter) decideClose(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	c.spendLease(l, rest)
 	var d ledger.Decision
 	returned := l.unsettled()
-	for i := range l.charges {
-		if l.charges[i].holds {
-			k := &c.counters[c.loadLease(l, i)]
-			c.release(k, returned)
-			k.give(returned, l.drawn[i])
+	for _, part := range l.parts() {
+		for i := range part.charges {
+			if part.charges[i].holds {
+				k := &c.counters[c.loadLease(part, i)]
+				c.release(k, part.unsettled())
+				k.give(part.unsettled(), part.drawn[i])
+			}
 		}
 	}
 	if l.State == LeaseOpen {
@@ -532,12 +549,14 @@ func mayWriteOff(v ledger.View, ev *ledger.Event, l *Lease) bool {
 	if ev.Signer.Type == registry.Authority {
 		return true
 	}
-	for i := range l.charges {
-		if c := &l.charges[i]; c.link || !setQuota(v, ev.Agent, c.id, l.Meter, c.inst.Period) {
-			return false
+	for _, part := range l.parts() {
+		for i := range part.charges {
+			if c := &part.charges[i]; c.link || !setQuota(v, ev.Agent, c.id, part.Meter, c.inst.Period) {
+				return false
+			}
 		}
 	}
-	return len(l.charges) > 0
+	return len(l.charges)+len(l.costs) > 0
 }
 
 func expireLease(v ledger.View, id uint64) ledger.Decision {

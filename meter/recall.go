@@ -62,6 +62,15 @@ func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage
 			return kind.RecallShortage
 		}
 	}
+	// A money budget refuses a reservation in the units of its meter, and other spending in money.
+	for _, x := range l.costs {
+		for _, k := range x.charges {
+			own, money := Shortage{k.link, k.id, l.Meter, k.inst.Period, nhi.ID{}}, Shortage{k.link, k.id, x.Meter, k.inst.Period, nhi.ID{}}
+			if k.holds && x.unsettled() > 0 && max(shortages[own], shortages[money]) > l.leaf() {
+				return kind.RecallShortage
+			}
+		}
+	}
 	return ""
 }
 

@@ -16,9 +16,10 @@ import (
 // report is a leaf that says what was used, with where that was counted.
 type report struct {
 	*verify.Leaf
-	cell  cellKey  // but for its level
-	path  []nhi.ID // as it was then
-	lease *Lease   // that paid; nil = none
+	cell  cellKey     // but for its level
+	path  []nhi.ID    // as it was then
+	lease *Lease      // that paid; nil = none
+	draws []kind.Draw // what it took from money budgets, if it has no lease
 }
 
 // decideReverse takes one report out of the sums of its hour and the counters of its periods. It is a signed statement of what was
@@ -65,6 +66,7 @@ func (m *Meter) findReport(v ledger.View, account nhi.ID, b *kind.ReverseBody) (
 		return nil, refusal(verify.OutcomeInvalid, "the event is not for the account that the report was charged to")
 	}
 	r := &report{Leaf: l.Leaf, cell: cellKey{account: account, agent: l.Agent, link: l.Link, hour: m.charges(v, ledger.Stamp{Time: l.Time}).hour().Start}}
+	r.draws = kind.ReadUsageDetail(l.Kind, l.Detail).Draws
 	if l.Lease != nil {
 		if r.lease, ok = LookupLease(v, l.Lease.ID); !ok {
 			return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
@@ -142,6 +144,12 @@ func (c *charges) reverse(r *report) (done kind.Reversed, refused *Refusal) {
 			k := c.loadLease(r.lease, i)
 			back(&c.counters[k], r.Quantities[0].N, true)
 		}
+		for _, x := range r.lease.costs {
+			for i := range x.charges {
+				k := c.loadLease(x.Lease, i)
+				back(&c.counters[k], x.refund(r.Quantities[0].N), true)
+			}
+		}
 		return done, nil
 	}
 	then := c.m.charges(c.v, ledger.Stamp{Time: r.Time})
@@ -149,7 +157,11 @@ func (c *charges) reverse(r *report) (done kind.Reversed, refused *Refusal) {
 	if err := then.under(r.Link); err != nil {
 		return done, refusal(verify.OutcomeNotFound, "the chain of the report does not exist")
 	}
-	for _, q := range r.Quantities {
+	spent := slices.Clone(r.Quantities)
+	for _, d := range r.draws {
+		spent = append(spent, verify.Quantity{Meter: d.Meter, N: d.Amount})
+	}
+	for _, q := range spent {
 		list, refused := then.list(q.Meter, nil)
 		if refused != nil {
 			return done, refused

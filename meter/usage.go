@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -58,14 +57,16 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 	if r := c.spendAll(qs, how); r != nil {
 		return r.Decision()
 	}
+	detail, r := c.draw(ev.Verdict.Quotes, qs, how)
+	if r != nil {
+		return r.Decision()
+	}
 	d := ledger.Decision{Quantities: qs, Leaves: c.notices()}
-	var r *Refusal
 	if d.Writes, r = c.finish(account, ev.Agent, ev.Link, qs, happened); r != nil {
 		return r.Decision()
 	}
-	if len(c.observed) > 0 {
-		d.Detail = canon.MustMarshal(kind.UsageDetail{WouldDeny: c.observed})
-	}
+	detail.WouldDeny = c.observed
+	d.Detail = encodeUsageDetail(detail)
 	return d
 }
 
@@ -78,41 +79,53 @@ type Usage struct {
 	Quantities []verify.Quantity // ascending by meter, each once
 	// Fact: it has happened. Then nothing is refused for want of room: what a counter has none for becomes excess.
 	Fact bool
+	// Quotes is ledger.Verdict.Quotes of the event: the price that money budgets are charged.
+	Quotes string
 }
 
 // Charge counts usage as part of another domain's decision, in the same step. It is a pure function: the caller's decision
 // carries the writes and leaves, and names the quantities, or the sums that queries give are not those of the leaves.
 func (m *Meter) Charge(v ledger.View, at ledger.Stamp, u Usage) ([]ledger.Write, []ledger.SystemLeaf, *Refusal) {
+	d, r := m.ChargeDecision(v, at, u)
+	return d.Writes, d.Leaves, r
+}
+
+// ChargeDecision is Charge with a Detail, which records what money budgets were charged.
+func (m *Meter) ChargeDecision(v ledger.View, at ledger.Stamp, u Usage) (d ledger.Decision, r *Refusal) {
 	if len(u.Quantities) == 0 || len(u.Quantities) > kind.MaxQuantities {
-		return nil, nil, refusal(verify.OutcomeInvalid, "quantities are none or too many")
+		return d, refusal(verify.OutcomeInvalid, "quantities are none or too many")
 	}
 	for i, q := range u.Quantities {
 		if kind.CheckMeter(q.Meter) != nil || q.N > kind.MaxAmount || i > 0 && u.Quantities[i-1].Meter >= q.Meter {
-			return nil, nil, refusal(verify.OutcomeInvalid, "quantities are out of range or out of order")
+			return d, refusal(verify.OutcomeInvalid, "quantities are out of range or out of order")
 		}
 	}
 	if !u.Fact {
 		if r := refuseAtQuality(v, at); r != nil {
-			return nil, nil, r
+			return d, r
 		}
 	}
 	c := m.charges(v, at)
 	if r := c.open(u.Account, u.Chain, u.Fact); r != nil {
-		return nil, nil, r
+		return d, r
 	}
 	how := asked
 	if u.Fact {
 		how = measured
 	}
 	if r := c.spendAll(u.Quantities, how); r != nil {
-		return nil, nil, r
+		return d, r
+	}
+	detail, r := c.draw(u.Quotes, u.Quantities, how)
+	if r != nil {
+		return d, r
 	}
 	leaves := c.notices()
 	writes, r := c.finish(u.Account, u.Agent, u.Link, u.Quantities, u.Fact)
 	if r != nil {
-		return nil, nil, r
+		return d, r
 	}
-	return writes, leaves, nil
+	return ledger.Decision{Writes: writes, Leaves: leaves, Detail: encodeUsageDetail(detail)}, nil
 }
 
 // spendAll charges quantities directly, each to its own counters.

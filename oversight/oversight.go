@@ -24,7 +24,8 @@ type Reservation struct {
 	Account nhi.ID
 	Meter   string
 	Amount  uint64
-	TTL     int64 // ns
+	TTL     int64  // ns
+	Quotes  string // ledger.Verdict.Quotes of the claim
 }
 
 // QuotaRefusal says why nothing could be reserved, in the words of whoever counts.

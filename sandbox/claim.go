@@ -40,7 +40,7 @@ func (s *Sandbox) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	}
 	if s.charger != nil {
 		leases, d := s.charger.Reserve(v, at, Charge{
-			Claim: claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: b.Limits.Most(),
+			Claim: claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: b.Limits.Most(), Quotes: ev.Verdict.Quotes,
 		}, b.TTL)
 		if d.Outcome != verify.OutcomeAccepted {
 			return d

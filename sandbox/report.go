@@ -99,7 +99,7 @@ func (s *Sandbox) decideUsage(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	var d ledger.Decision
 	if s.charger != nil {
 		d = s.charger.Charge(v, at, row.Leases, Charge{
-			Claim: b.Claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: row.Quantities,
+			Claim: b.Claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: row.Quantities, Quotes: ev.Verdict.Quotes,
 		})
 		if d.Outcome != verify.OutcomeAccepted {
 			return d
@@ -109,6 +109,6 @@ func (s *Sandbox) decideUsage(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	c := s.change(v, at)
 	c.also(d)
 	c.set(TableClaim, indexKey(b.Claim), row)
-	c.d.Quantities = row.Quantities
+	c.d.Quantities, c.d.Detail = row.Quantities, d.Detail
 	return c.decision()
 }

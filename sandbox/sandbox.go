@@ -34,6 +34,7 @@ type Charge struct {
 	Agent      nhi.ID
 	Link       nhi.LinkID
 	Quantities []verify.Quantity // ascending by meter
+	Quotes     string            // ledger.Verdict.Quotes of the event: the price of the quantities
 }
 
 // Charger counts usage in another domain, in the same step as the sandbox. It is called in Apply and obeys the rules of a
@@ -46,7 +47,7 @@ type Charger interface {
 	Reserve(v ledger.View, at ledger.Stamp, c Charge, ttl int64) ([]uint64, ledger.Decision)
 	// Release gives leases back, of runs that have used nothing: Writes, Timers, Leaves. It refuses nothing.
 	Release(v ledger.View, at ledger.Stamp, leases []uint64) ledger.Decision
-	// Charge gives a run's leases back and counts what it has used: Writes, Timers, Leaves. The usage has happened, so limits
+	// Charge gives a run's leases back and counts what it has used: Writes, Timers, Leaves, Detail. The usage has happened, so limits
 	// do not refuse it; an Outcome other than accepted is for what cannot be counted at all, and then nothing is.
 	Charge(v ledger.View, at ledger.Stamp, leases []uint64, c Charge) ledger.Decision
 }

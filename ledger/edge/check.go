@@ -72,7 +72,7 @@ func (it *item) asks() nhi.KeyID {
 func (it *item) measure() error {
 	it.size = len(it.encoded) + 16
 	for _, verdict := range it.verdicts {
-		it.size += 64
+		it.size += 64 + len(verdict.Quotes)
 		for _, s := range verdict.Chains {
 			it.size += len(s) + 2
 		}
@@ -145,6 +145,10 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 // decide resolves who stands behind every event and asks policy about those whose kind wants a verdict. A batch mostly
 // repeats one question; the Authorizer may know that, the edge does not. refused counts the events that Apply will refuse.
 func (e *Edge) decide(v ledger.View, it *item) (verdicts []ledger.Verdict, refused int, err error) {
+	var quote func(*nhi.Event, *registry.Chain) (string, error)
+	if e.cfg.Pricer != nil {
+		quote = e.cfg.Pricer(v, e.cfg.Now())
+	}
 	for i, ev := range it.events {
 		authority, err := e.cfg.State.Authorize(v, ev, it.key, e.cfg.Now())
 		switch {
@@ -155,6 +159,18 @@ func (e *Edge) decide(v ledger.View, it *item) (verdicts []ledger.Verdict, refus
 			return nil, 0, &InvalidError{i, err}
 		case err != nil:
 			return nil, 0, err
+		}
+		var quotes string
+		if quote != nil {
+			if quotes, err = quote(ev, authority.Chain); err != nil {
+				return nil, 0, &InvalidError{i, err}
+			}
+		}
+		if quotes != "" {
+			if verdicts == nil {
+				verdicts = make([]ledger.Verdict, len(it.events))
+			}
+			verdicts[i].Quotes = quotes
 		}
 		// What has no authority now is refused by Apply, on the record; policy has no say in it.
 		if authority.Refused != registry.OK || authority.Signer == nil ||
@@ -171,7 +187,7 @@ func (e *Edge) decide(v ledger.View, it *item) (verdicts []ledger.Verdict, refus
 		if verdicts == nil {
 			verdicts = make([]ledger.Verdict, len(it.events))
 		}
-		verdict.Epochs = v.Epochs()
+		verdict.Epochs, verdict.Quotes = v.Epochs(), quotes
 		verdicts[i] = verdict
 		if refusedAsk(v, &it.kinds[i], ev, it.key, &authority, &verdict) {
 			refused++

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Bounds. Sizes are bytes of encoded envelopes with their sealed addenda.
@@ -57,6 +58,10 @@ type Authorizer interface {
 	Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error)
 }
 
+// Pricer returns a function that computes ledger.Verdict.Quotes for the events of one envelope.
+// chain is the signer's, or nil. An error refuses the event.
+type Pricer func(v ledger.View, now int64) func(ev *nhi.Event, chain *registry.Chain) (quotes string, err error)
+
 // Forwarder passes envelopes to the leader.
 type Forwarder interface {
 	Forward(ctx context.Context, tenant nhi.ID, subs []Submission) ([]Result, error)
@@ -67,6 +72,7 @@ type Config struct {
 	State      State
 	Proposer   Proposer
 	Authorizer Authorizer
+	Pricer     Pricer // optional
 	Forwarder  Forwarder
 	KEK        keyring.KEK
 	Random     io.Reader // keys and nonces of sealed addenda

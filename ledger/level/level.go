@@ -54,5 +54,6 @@ const (
 	ImportedUsage  = V3 // usage history can be imported into its own periods
 	StripeMappings = V3 // only sums and counts can be mapped to Stripe, and mapped meters keep their value
 	Inference      = V3 // gateways reserve and settle model calls for tokens
+	PricedUsage    = V3 // usage, leases and sandboxes draw their price from money budgets
 	StripeResend   = V3 // lines that Stripe rejects later become problems and can be resent
 )

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/versions"
 )
 
 // During returns the definitions by which the leaves [first, end) are priced: those at the last of them, as for Measure. Names that the tenant
@@ -40,4 +41,27 @@ func During(s *ledger.Snapshot, v ledger.View, names []string, first, end uint64
 		}
 	}
 	return out, nil
+}
+
+// Current returns the tenant's present definitions among the names. knows reports whether the
+// ledger has a kind of event.
+func Current(v ledger.View, names []string, knows func(kind string) bool) []aggregate.Meter {
+	var out []aggregate.Meter
+	for _, name := range names {
+		if d, ok := Lookup(v, name, versions.Latest); ok && !d.Standard {
+			m := aggregate.MeterOf(&d.MeterBody)
+			m.External = d.Kind != "" && !knows(d.Kind)
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// Version returns a number that grows with every change to the tenant's catalog.
+func Version(v ledger.View) (rows uint64) {
+	v.Scan(TableMeter, nil, nil, false, func(_, _ []byte) bool {
+		rows++
+		return true
+	})
+	return rows
 }

@@ -41,12 +41,15 @@ type cachedBook struct {
 	parse func() (*price.Book, error)
 	size  int
 	used  uint64 // guarded by Books.mu
+
+	mu         sync.Mutex
+	estimators map[nhi.ID]*estimator // by tenant; guarded by mu
 }
 
 // load returns a book that the view's tenant has stored. Callers must not change it.
-func (c *Books) load(v ledger.View, t billing.BookTerm) (*price.Book, error) {
+func (c *Books) load(v ledger.View, t billing.BookTerm) (*cachedBook, *price.Book, error) {
 	if !t.Stored {
-		return nil, noBook("the cluster has only the hash of price book %q (%x): store it with `creto price publish FILE`", t.ID, t.Hash[:])
+		return nil, nil, noBook("the cluster has only the hash of price book %q (%x): store it with `creto price publish FILE`", t.ID, t.Hash[:])
 	}
 	b := c.find(t.Hash, nil)
 	if b == nil {
@@ -56,11 +59,11 @@ func (c *Books) load(v ledger.View, t billing.BookTerm) (*price.Book, error) {
 	book, err := b.parse()
 	switch {
 	case err != nil:
-		return nil, noBook("stored price book %q (%x) is invalid: %v", t.ID, t.Hash[:], err)
+		return nil, nil, noBook("stored price book %q (%x) is invalid: %v", t.ID, t.Hash[:], err)
 	case book.Currency != t.Currency:
-		return nil, noBook("stored price book %q (%x) is in %s, but was approved in %s", t.ID, t.Hash[:], book.Currency, t.Currency)
+		return nil, nil, noBook("stored price book %q (%x) is in %s, but was approved in %s", t.ID, t.Hash[:], book.Currency, t.Currency)
 	}
-	return book, nil
+	return b, book, nil
 }
 
 // find returns the cached book of a hash. If there is none, it caches and returns add, which may be nil.

@@ -184,7 +184,7 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 	}
 	books := cmp.Or(q.Books, new(Books))
 	for _, term := range terms {
-		book, err := books.load(v, term)
+		_, book, err := books.load(v, term)
 		if err == nil {
 			err = add(book, term.From, term.Until)
 		}

@@ -8,5 +8,7 @@
 //   - Of the whole tenant, that is the net amount of the invoice for the same window, book and state.
 //   - The amounts of accounts that do not lie below one another add up: prices by tiers are the whole tenant's, shared by units.
 //
-// It decides nothing and is never called by Apply.
+// [Quoter] prices single events for money budgets, at the leader before consensus.
+//
+// The package decides nothing and is never called by Apply.
 package cost

@@ -196,8 +196,13 @@ func (d *Draft) concerns(leaf *verify.Leaf) (usage, reads bool) {
 }
 
 // uses returns what a leaf adds to the book's meters, and its quantities that none of them accounts for. The list holds until the next call.
-func (d *Draft) uses(leaf *verify.Leaf, e said) ([]use, error) {
-	out, accounted, err := ruledUses(d.scratch[:0], d.ruled, leaf, e)
+func (d *Draft) uses(leaf *verify.Leaf, e said) (_ []use, err error) {
+	d.scratch, err = d.appendUses(d.scratch[:0], leaf, e)
+	return d.scratch, err
+}
+
+func (d *Draft) appendUses(out []use, leaf *verify.Leaf, e said) ([]use, error) {
+	out, accounted, err := ruledUses(out, d.ruled, leaf, e)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +214,6 @@ func (d *Draft) uses(leaf *verify.Leaf, e said) ([]use, error) {
 			out = append(out, use{q.Meter, nil, aggregate.Sample{N: q.N}})
 		}
 	}
-	d.scratch = out
 	return out, nil
 }
 

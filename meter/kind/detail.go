@@ -41,8 +41,11 @@ func DecodeRefusal(detail []byte) (*Refusal, error) {
 }
 
 // UsageDetail is the detail of accepted usage that a quota would have refused, were it not under observation or had the usage not happened.
+// Usage under a money budget has one too.
 type UsageDetail struct {
-	WouldDeny []Refusal `cbor:"1,keyasint"` // at most MaxWouldDeny, nearest level first
+	WouldDeny []Refusal `cbor:"1,keyasint,omitempty"` // at most MaxWouldDeny, nearest level first
+	Draws     []Draw    `cbor:"2,keyasint,omitempty"` // ascending by meter
+	Unpriced  []string  `cbor:"3,keyasint,omitempty"` // meters that a money budget could not count; at most MaxUnpriced
 }
 
 // MaxWouldDeny bounds what a UsageDetail lists.

@@ -86,7 +86,7 @@ var Rooms = []Room{
 	// What was spent is priced by the code that verifies invoices. A room of its own, so that Apply's handlers cannot call a price.
 	{
 		Path: "meter/cost",
-		Own:  []string{"nhi/...", "ledger", "ledger/verify", "meter", "meter/kind", "meter/aggregate", "meter/price", "meter/invoice", "proto"},
+		Own:  []string{"nhi/...", "ledger", "ledger/level", "ledger/verify", "meter", "meter/kind", "meter/aggregate", "meter/money", "meter/price", "meter/invoice", "proto"},
 	},
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},

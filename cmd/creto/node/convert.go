@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -121,6 +122,9 @@ func results(in []edge.Result) []*cretov1.Result {
 		case ledger.Sequenced, ledger.Duplicate:
 			p.LeafHash = r.LeafHash[:]
 			p.TimeQuality = qualityText(r.Quality)
+			if r.Outcome == verify.OutcomeAccepted {
+				p.UnpricedMeters = meterkind.ReadUsageDetail(r.Kind, r.Detail).Unpriced
+			}
 		case ledger.Conflict:
 			p.LeafHash = r.LeafHash[:]
 			p.TimeQuality = qualityText(r.Quality)

@@ -306,6 +306,7 @@ func (s *Server) open() error {
 	s.pool = nhi.NewVerifyPool(0)
 	s.edge = edge.New(edge.Config{
 		State: edgeState{s.ledger, s.views}, Proposer: timedProposer{proposer{s.raft}, s.time}, Authorizer: s.domains.Authorizer(), Forwarder: s, KEK: s.keys,
+		Pricer: s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
 		Random: rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
 		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log,
 		Waited: func(d time.Duration) { s.metrics.waited.Observe(d.Seconds()) },

@@ -3,6 +3,7 @@ package domains
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -31,8 +32,18 @@ func (c charger) Reserve(v ledger.View, at ledger.Stamp, u sandbox.Charge, ttl i
 	}
 	holder := leaseHolder(v, u.Claim)
 	ttl = min(ttl, int64(meterkind.MaxLeaseTTL))
+	quotes, refused := meter.ReadQuotes(v, u.Quotes)
+	if refused != nil {
+		return nil, refused.Decision()
+	}
+	most := slices.Clone(u.Quantities)
+	for _, q := range quotes {
+		if q.Cost > 0 {
+			most = append(most, verify.Quantity{Meter: q.Meter, N: q.Cost})
+		}
+	}
 	var counted []meter.Reservation
-	for _, q := range u.Quantities {
+	for _, q := range most {
 		// All of it or nothing: the run may use all of it.
 		r := meter.Reservation{Account: u.Account, Meter: q.Meter, Want: q.N, Min: q.N, TTL: ttl}
 		g, _, _, refused := c.meter.Reserve(v, at, chain, holder, r)
@@ -90,18 +101,19 @@ func (c charger) close(s *steps, at ledger.Stamp, leases []uint64) {
 func (c charger) Charge(v ledger.View, at ledger.Stamp, leases []uint64, u sandbox.Charge) ledger.Decision {
 	s := &steps{View: v, rows: make(map[rowKey]int), d: ledger.Decision{Outcome: verify.OutcomeAccepted}}
 	c.close(s, at, leases)
-	usage := meter.Usage{Account: u.Account, Agent: u.Agent, Link: u.Link, Quantities: u.Quantities, Fact: true}
+	usage := meter.Usage{Account: u.Account, Agent: u.Agent, Link: u.Link, Quantities: u.Quantities, Fact: true, Quotes: u.Quotes}
 	if !u.Link.IsZero() {
 		// A chain that holds no longer has no budgets left to charge; the usage counts all the same.
 		if chain, err := registry.ResolveChain(ledger.RegistryView(v), u.Link, v.NextIndex()); err == nil {
 			usage.Chain = chain
 		}
 	}
-	writes, leaves, refused := c.meter.Charge(s, at, usage)
+	d, refused := c.meter.ChargeDecision(s, at, usage)
 	if refused != nil {
 		return refused.Decision()
 	}
-	s.take(writes, nil, leaves)
+	s.take(d.Writes, nil, d.Leaves)
+	s.d.Detail = d.Detail
 	return s.d
 }
 

@@ -1,9 +1,17 @@
 package domains
 
 import (
+	"sync"
+
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/meter/cost"
+	"github.com/creto-systems/creto/meter/customer"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
@@ -28,4 +36,113 @@ func sandboxUsage(v ledger.View, ev *nhi.Event) (*sandbox.Info, *sandboxkind.Usa
 	}
 	run, ok := sandbox.Get(v, b.Claim)
 	return run, b, ok
+}
+
+// A spendReader completes what an event spends, starting from the event's own kind, account and
+// chain. It returns false if there is nothing to price; Apply refuses malformed events.
+type spendReader func(v ledger.View, ev *nhi.Event, s *cost.Spend) bool
+
+// spendReaders lists the kinds that draw on money budgets. Their handlers pass the verdict's quotes
+// to the meter.
+var spendReaders = map[string]spendReader{
+	meterkind.Usage:         readUsage,
+	meterkind.ExternalUsage: readExternalUsage,
+	meterkind.Reserve:       readReserve,
+	oversightkind.Claim:     readApprovalClaim,
+	sandboxkind.Claim:       readSandboxClaim,
+	sandboxkind.Usage:       readSandboxUsage,
+}
+
+// Pricer returns what prices events for money budgets. knows reports whether the ledger has a kind.
+func (d *Domains) Pricer(knows func(kind string) bool) edge.Pricer {
+	return func(v ledger.View, now int64) func(*nhi.Event, *registry.Chain) (string, error) {
+		var once sync.Once
+		var quoter *cost.Quoter
+		return func(ev *nhi.Event, chain *registry.Chain) (string, error) {
+			read := spendReaders[ev.Kind]
+			if read == nil {
+				return "", nil
+			}
+			if once.Do(func() { quoter = d.Books.Quoter(v, now, knows) }); quoter == nil {
+				return "", nil
+			}
+			s := cost.Spend{Kind: ev.Kind, Accounts: []nhi.ID{ev.Account}, Chain: chain}
+			if !read(v, ev, &s) {
+				return "", nil
+			}
+			return quoter.Quote(s)
+		}
+	}
+}
+
+func readUsage(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := meterkind.DecodeUsageBody(ev.Body)
+	if err != nil || b.Lease != 0 { // a lease has its own rate
+		return false
+	}
+	s.Quantities, s.Dims = b.Quantities, b.Dims
+	return true
+}
+
+func readExternalUsage(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := meterkind.DecodeExternalUsageBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	if account, ok := customer.AccountOf(v, b.External); ok {
+		s.Accounts[0] = account
+	}
+	s.Quantities = b.Sorted()
+	for name, value := range b.Dims {
+		s.Dims = append(s.Dims, meterkind.Dim{Name: name, Value: value})
+	}
+	return true
+}
+
+func readReserve(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := meterkind.DecodeReserveBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	s.Leases = []string{b.Meter}
+	return true
+}
+
+func readApprovalClaim(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := oversightkind.DecodeClaimBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	approval, ok := oversight.GetApproval(v, b.Request)
+	if !ok {
+		return false
+	}
+	s.Accounts = nil
+	for _, r := range approval.Reserve {
+		s.Accounts, s.Leases = append(s.Accounts, r.Account), append(s.Leases, r.Meter)
+	}
+	return true
+}
+
+func readSandboxClaim(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := sandboxkind.DecodeClaimBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	s.Kind, s.Quantities = sandboxkind.Usage, b.Limits.Most()
+	return true
+}
+
+func readSandboxUsage(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	run, b, ok := sandboxUsage(v, ev)
+	if !ok {
+		return false
+	}
+	s.Accounts[0], s.Quantities, s.Chain = run.Account, b.Sorted(), nil
+	if !run.Link.IsZero() {
+		if chain, err := registry.ResolveChain(ledger.RegistryView(v), run.Link, v.NextIndex()); err == nil {
+			s.Chain = chain
+		}
+	}
+	return true
 }

@@ -59,3 +59,10 @@ func sayEarlier(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.Q
 	}
 	env.Infof("the quota starts now: %d %s used earlier in this period do not count against it", u.GetRows()[0].GetSum(), b.Meter)
 }
+
+// warnUnpriced names the meters of accepted usage that a money budget could not count.
+func warnUnpriced(env *cmdenv.Env, name string, detail []byte) {
+	for _, meter := range kind.ReadUsageDetail(name, detail).Unpriced {
+		env.Infof("warning: the money budget does not count this usage of %s, because the price book has no price for it", meter)
+	}
+}

@@ -106,6 +106,7 @@ a delegation that covers the root account.` + amountHelp,
 				if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
 					return err
 				}
+				warnUnpriced(env, kind.Usage, r.Detail)
 				sayUnknown(ctx, env, w, b.Quantities)
 				return nil
 			})

@@ -46,6 +46,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 		if err != nil {
 			return fmt.Errorf("decode response: %w", err)
 		}
+		warnUnpriced(env, kind.ExternalUsage, r.Detail)
 		if c.Customer.IsZero() {
 			env.Infof("this external ID is not mapped to a customer yet; see `creto customer unassigned`")
 		}
