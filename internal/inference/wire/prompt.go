@@ -67,6 +67,8 @@ func (p *parser) item(v value) {
 	rule, id := itemRules[name], v.get("id")
 	if name == "reasoning" && !id.null() && v.get("encrypted_content").empty() && v.get("content").empty() {
 		rule = storedItem
+	} else if name == "context_compaction" && !v.get("encrypted_content").empty() {
+		rule = opaquePart // the result of a compaction, not a request for one
 	}
 	switch {
 	case rule == storedItem && (name == "item_reference" || !id.null()):
@@ -81,9 +83,8 @@ func (p *parser) item(v value) {
 	if rule == 0 {
 		p.addUnbounded("input.", name)
 	}
-	if name == "shell_call_output" {
-		p.features |= fillsWindow // its output is not content
-		return
+	if options := v.get("reasoning"); options.kind() == '{' {
+		p.reasoning(p.object(options))
 	}
 	p.members(v, rule)
 }
@@ -164,10 +165,15 @@ func (p *parser) members(v value, rule partRule) {
 		case "audio": // an earlier audio response, by its ID
 			p.features |= fillsWindow | audioInput
 			p.addUnbounded("messages.", "audio")
-		case "image_url", "input_audio", "file", "source":
+		case "audio_url", "file", "file_data", "file_url", "image_url", "input_audio", "source", "video_url":
 			p.media(member, rule)
 		case "tools":
-			p.tools(member)
+			if member.kind() == '[' {
+				p.tools(member)
+			} else { // a configuration update, which can enable server tools
+				p.features |= fillsWindow
+				p.addUnbounded(p.field+".", "tools")
+			}
 		case "tool":
 			p.toolChange(member)
 		case "tool_changes":

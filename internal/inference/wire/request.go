@@ -22,7 +22,7 @@ const (
 	maxOutput    = math.MaxInt32 // larger limits wrap around in some servers
 	maxInputs    = 1 << 16       // embedding inputs, and items with an ID
 	maxUnbounded = 64            // distinct unknown fields and types
-	maxNameSize  = 256           // bytes of a model name, tier or ID
+	maxNameSize  = 256           // bytes of a model name, tier, speed or region
 )
 
 // Request is a valid request. It refers to the body that was passed to [Parse], and its methods do
@@ -323,7 +323,9 @@ func (p *parser) reference(id value) {
 	if p.API == Responses {
 		p.features |= audioInput
 	}
-	p.name(id)
+	if id.kind() != '"' {
+		p.fail("has a value of the wrong type: expected an ID")
+	}
 	p.addReference(reference{id: id, param: p.field})
 }
 
@@ -384,7 +386,7 @@ func (p *parser) boolean(v value) bool {
 func (p *parser) name(v value) string {
 	text := v.unquote()
 	if len(text) == 0 || len(text) > maxNameSize {
-		p.fail("has an invalid name or ID: expected a string of 1 to %d bytes", maxNameSize)
+		p.fail("must be a string of 1 to %d bytes", maxNameSize)
 		return ""
 	}
 	return string(text)

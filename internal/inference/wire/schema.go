@@ -17,7 +17,7 @@ const openAIOptions = `metadata moderation parallel_tool_calls prompt_cache_key 
 	safety_identifier store temperature top_logprobs top_p user `
 
 var messagesFields = table(map[fieldRule]string{
-	harmless: "metadata server_timeout_minutes stop_sequences temperature top_k top_p",
+	harmless: "metadata safeguards server_timeout_minutes stop_sequences temperature top_k top_p",
 	inPrompt: "output_config output_format thinking tool_choice",
 	inspected: `cache_control context_management diagnostics inference_geo max_tokens messages model
 		service_tier speed stream system thread tools`,
@@ -68,7 +68,7 @@ var messagesParts = table(map[partRule]string{
 var partRules = [...]map[string]partRule{
 	Chat: table(map[partRule]string{textPart: "refusal text", imagePart: "image_url", audioPart: "input_audio", filePart: "file"}),
 	Responses: table(map[partRule]string{
-		textPart:  "input_text output_text reasoning_text refusal summary_text text",
+		textPart:  "encrypted_content input_text output_text reasoning_text refusal summary_text text",
 		imagePart: "computer_screenshot input_image", audioPart: "input_audio", filePart: "input_file",
 	}),
 	Messages:    messagesParts,
@@ -77,10 +77,10 @@ var partRules = [...]map[string]partRule{
 
 // itemRules covers the input items of the Responses API.
 var itemRules = table(map[partRule]string{
-	textPart: `additional_tools apply_patch_call apply_patch_call_output clock_call clock_call_output
-		computer_call computer_call_output current_time_reminder custom_tool_call custom_tool_call_output
-		function_call function_call_output local_shell_call local_shell_call_output message reasoning
-		tool_search_call tool_search_output`,
+	textPart: `additional_tools agent_message apply_patch_call apply_patch_call_output clock_call
+		clock_call_output computer_call computer_call_output configuration_update current_time_reminder
+		custom_tool_call custom_tool_call_output function_call function_call_output local_shell_call
+		local_shell_call_output message reasoning tool_search_call tool_search_output`,
 	opaquePart: "compaction shell_call shell_call_output",
 	storedItem: `code_interpreter_call file_search_call image_generation_call item_reference mcp_approval_request
 		mcp_call mcp_list_tools web_search_call`,
@@ -112,10 +112,11 @@ var toolRules = [...]map[string]toolRule{
 }
 
 // nestedNames are the names that the parser reads below the top level.
-var nestedNames = table(map[bool]string{true: `approval_request_id audio cache_control comparison_response_id content
-	definition edits encrypted_content environment execution experimental file file_id id image_url include_usage
-	input_audio mode output previous_message_id prompt_cache_breakpoint role search_context_size signature source
-	summary text tool tool_changes tools ttl type`})
+var nestedNames = table(map[bool]string{true: `approval_request_id audio audio_url cache_control
+	comparison_response_id content definition edits encrypted_content environment execution experimental
+	file file_data file_id file_url id image_url include_usage input_audio mode output previous_message_id
+	prompt_cache_breakpoint reasoning role search_context_size signature source summary text tool
+	tool_changes tools ttl type video_url`})
 
 // table inverts lists of names that are separated by white space.
 func table[Rule comparable](lists map[Rule]string) map[string]Rule {
