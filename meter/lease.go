@@ -27,6 +27,9 @@ const (
 // quota.reserve the only, lease of an event has the index of the event's leaf as its id.
 const leaseShift = 53
 
+// leaseByToken is the optional last byte of a lease's row.
+const leaseByToken = 1
+
 // LeaseState says where a lease stands.
 type LeaseState uint8
 
@@ -68,6 +71,7 @@ type Lease struct {
 	Next      uint64 // the sequence number that the next settlement begins with
 	GrantedAt int64  // ns
 	Expires   int64  // ns
+	ByToken   bool   // reserved through a token; only such a lease can be closed through one
 
 	charges []counterRef
 	drawn   map[int]drawing // by place in charges; nil unless credits gave something
@@ -120,6 +124,9 @@ func (l *Lease) row() []byte {
 		}
 	}
 	b = l.appendCosts(b)
+	if l.ByToken {
+		b = append(b, leaseByToken)
+	}
 	return b
 }
 
@@ -154,6 +161,9 @@ func readLease(id uint64, value []byte) *Lease {
 		}
 	}
 	l.readCosts(&r)
+	if len(r.b) == 1 && r.b[0] == leaseByToken {
+		l.ByToken, r.b = true, nil
+	}
 	r.end(TableLease, key)
 	if l.Settled > l.Granted || l.Taken > min(l.Granted, l.Over) {
 		panic(&CorruptRowError{Table: TableLease, Key: key})
@@ -347,6 +357,9 @@ func (m *Meter) decideReserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	if refused != nil {
 		return refused.Decision()
 	}
+	if ev.Gateway != nil {
+		writes[0].Value = append(writes[0].Value, leaseByToken) // leases precede counters
+	}
 	return ledger.Decision{Detail: g.Encode(), Writes: writes, Timers: timers}
 }
 
@@ -401,6 +414,8 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 	case l.Holder != ev.Agent:
 		return nil, refusal(verify.OutcomeUnauthorized, "the lease is held by somebody else")
+	case ev.Gateway != nil && !l.ByToken:
+		return nil, refusal(verify.OutcomeUnauthorized, "a lease that was reserved with a key cannot be closed with a token")
 	case !ev.Account.IsZero() && ev.Account != l.Account:
 		return nil, refusal(verify.OutcomeInvalid, "the lease is of another account")
 	}

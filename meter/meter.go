@@ -36,15 +36,15 @@ func (m *Meter) Kinds() []ledger.Kind {
 			_, err := kind.ReadUsageBody(b)
 			return err
 		})},
-		{Name: kind.Reserve, Class: ledger.Ask, Handler: m, Cedar: true, Open: openLease, Check: check(checkBody(kind.DecodeReserveBody))},
+		{Name: kind.Reserve, Class: ledger.Ask, Handler: m, Cedar: true, Tokens: true, TokensSince: level.Budgets, Open: openLease, Check: check(checkBody(kind.DecodeReserveBody))},
 		{Name: kind.Settle, Class: ledger.Fact, Handler: m, Cites: citesLease, Open: openLease, Check: check(checkBody(kind.DecodeSettleBody))},
-		{Name: kind.Close, Class: ledger.Fact, Handler: m, InApply: true, Cites: citesLease, Check: check(checkBody(kind.DecodeCloseBody))},
+		{Name: kind.Close, Class: ledger.Fact, Handler: m, InApply: true, Tokens: true, TokensSince: level.Budgets, Cites: citesLease, Check: check(checkBody(kind.DecodeCloseBody))},
 		{Name: kind.WriteOff, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseBody))},
 		{Name: kind.Reverse, Since: level.Reversals, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeReverseBody))},
 		{Name: kind.ImportUsage, Since: level.ImportedUsage, Class: ledger.Ask, Handler: m, Cedar: true, Check: check(checkBody(kind.DecodeImportBody))},
 		{Name: kind.Correct, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCorrectBody))},
 		{Name: kind.Account, About: aboutAccount, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeAccountBody))},
-		{Name: kind.Set, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeQuotaBody))},
+		{Name: kind.Set, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Tokens: true, TokensSince: level.Budgets, Check: check(checkBody(kind.DecodeQuotaBody))},
 		{Name: kind.MoveAccount, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeMoveAccountBody))},
 		{Name: kind.CloseAccount, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseAccountBody))},
 		{Name: kind.Credit, Since: level.ExtendedQuotas, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCreditBody))},

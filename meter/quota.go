@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Quota is a limit in force: on one meter, at one account, for one period.
@@ -156,6 +157,8 @@ func (m *Meter) decideQuota(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	decode := kind.DecodeQuotaBody
 	if v.Active() < level.ExtendedQuotas {
 		decode = kind.DecodeFirstQuotaBody
+	} else if v.Active() < level.Budgets {
+		decode = kind.DecodeLevel2QuotaBody
 	}
 	b, err := decode(ev.Body)
 	if err != nil {
@@ -164,11 +167,30 @@ func (m *Meter) decideQuota(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	if !mayAdminister(v, ev, kind.Set, b.Account) {
 		return refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names quota.set on the account, sets quotas")
 	}
+	if ev.Gateway != nil && ev.Signer.Type == registry.Agent {
+		return refuse(verify.OutcomeUnauthorized, "an agent's token cannot change budgets or quotas")
+	}
+	if b.Mode == kind.Remove {
+		return removeQuota(v, b)
+	}
 	writes, refused := m.setQuota(v, at, ev.Agent, b)
 	if refused != nil {
 		return refused.Decision()
 	}
 	return ledger.Decision{Writes: writes}
+}
+
+// removeQuota deletes a quota. Its counters stay, because open leases still refer to them.
+func removeQuota(v ledger.View, b *kind.QuotaBody) ledger.Decision {
+	qs, i, refused := quotaAt(v, b.Account, b.Meter, b.Period)
+	if refused != nil || qs[i].Last != b.Last {
+		return refuse(verify.OutcomeNotFound, "the account has no such budget or quota of its own")
+	}
+	w := ledger.Write{Table: TableQuota, Key: quotaKey(b.Account, b.Meter), Delete: len(qs) == 1}
+	if !w.Delete {
+		w.Value = quotaRow(slices.Delete(qs, i, i+1))
+	}
+	return ledger.Decision{Writes: []ledger.Write{w}}
 }
 
 // setQuota lets a quota hold from now on.

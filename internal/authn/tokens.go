@@ -122,10 +122,19 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 	return agentTokenRoles(snap, owner, agent, now)
 }
 
+// usesBudgets reports whether a token names an action for which it must read its own budgets. Wider
+// wildcards do not count, so that a token made to record usage never gains read access.
+func usesBudgets(token *registry.Token) bool {
+	return slices.ContainsFunc([]string{kind.Reserve, kind.Set, kind.CallReserve, "inference.*"}, func(action string) bool {
+		return slices.Contains(token.Actions, action)
+	})
+}
+
 // agentTokenRoles returns the roles of a valid agent token. It always records usage. It also has
 // the agent or inference role while its identity is active and has it. Revoking the delegation leaves
 // the role, so that an enforcer can learn of the revocation and settle its leases. A token that
-// names invoice.issue has the billing role while its identity and delegation are valid.
+// names invoice.issue has the billing role while its identity and delegation are valid. A token that
+// uses budgets has the agent role also if its identity is a developer, who can read more.
 func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Token, now int64) (roles.Set, error) {
 	v, err := snap.View(t)
 	if err != nil {
@@ -135,7 +144,11 @@ func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Tok
 	err = ledger.Guard(func() error {
 		who, err := registry.ResolveIdentity(ledger.RegistryView(v), token.Agent, v.NextIndex())
 		if err == nil && who.Status == registry.Active {
-			held |= ledger.RolesOf(v, who) & roles.SetOf(roles.Agent, roles.Inference)
+			identity := ledger.RolesOf(v, who)
+			held |= identity & roles.SetOf(roles.Agent, roles.Inference)
+			if identity.Has(roles.Developer) && usesBudgets(token) {
+				held |= roles.SetOf(roles.Agent)
+			}
 		}
 		if slices.Contains(token.Actions, kind.InvoiceIssue) {
 			if validity, err := ValidityOf(ledger.RegistryView(v), token, v.NextIndex(), now); err == nil && validity.Status == Live {

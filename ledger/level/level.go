@@ -55,5 +55,6 @@ const (
 	StripeMappings = V3 // only sums and counts can be mapped to Stripe, and mapped meters keep their value
 	Inference      = V3 // gateways reserve and settle model calls for tokens
 	PricedUsage    = V3 // usage, leases and sandboxes draw their price from money budgets
+	Budgets        = V3 // quotas can be removed, and tokens can set them and hold leases
 	StripeResend   = V3 // lines that Stripe rejects later become problems and can be resent
 )

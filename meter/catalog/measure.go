@@ -233,7 +233,7 @@ func (w *measuring) resolvePaths() {
 
 // meaning is what a name means at an index; one that nobody has defined is a sum of whole units.
 func meaning(v ledger.View, name string, index uint64) Definition {
-	if d, ok := Lookup(v, name, index); ok {
+	if d, ok := lookupWithMoney(v, name, index); ok {
 		return d
 	}
 	return Definition{MeterBody: kind.MeterBody{Name: name, Aggregation: kind.Sum}}

@@ -119,7 +119,7 @@ func (s *service) GetMeter(ctx context.Context, req *cretov1.GetMeterRequest) (*
 	}
 	res := &cretov1.GetMeterResponse{}
 	err = s.reads.View(ctx, tenant, req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
-		d, ok := Lookup(v, req.GetName(), index)
+		d, ok := lookupWithMoney(v, req.GetName(), index)
 		if !ok {
 			return ErrNoMeter
 		}

@@ -86,12 +86,19 @@ const (
 	Throttle Mode = 5 // the limit is a rate: what is above it is refused, with the time to try again. From feature level 2 on
 )
 
+// Remove is the mode of a `quota.set` that deletes the quota of its account, meter and period. No
+// stored quota has it. It exists from feature level 3 on.
+const Remove Mode = 6
+
 var modeNames = [...]string{Block: "block", Overage: "overage", Notify: "notify", Observe: "observe", Throttle: "throttle"}
 
 // String returns the name used in APIs.
 func (m Mode) String() string {
 	if m.valid() {
 		return modeNames[m]
+	}
+	if m == Remove {
+		return "remove"
 	}
 	return "unknown"
 }
@@ -178,9 +185,17 @@ func DecodeFirstQuotaBody(body []byte) (*QuotaBody, error) {
 	return &b, decode(body, &b, func() error { return b.check(Total, Observe) }, "quota")
 }
 
+// DecodeLevel2QuotaBody parses the body as binaries do that know feature level 2.
+func DecodeLevel2QuotaBody(body []byte) (*QuotaBody, error) {
+	var b QuotaBody
+	return &b, decode(body, &b, func() error { return b.checkUpTo(Throttle) }, "quota")
+}
+
 // Check refuses what is out of bounds.
-func (b *QuotaBody) Check() error {
-	if err := b.check(Days, Throttle); err != nil {
+func (b *QuotaBody) Check() error { return b.checkUpTo(Remove) }
+
+func (b *QuotaBody) checkUpTo(mode Mode) error {
+	if err := b.check(Days, mode); err != nil {
 		return err
 	}
 	switch {
@@ -219,7 +234,7 @@ func (b *QuotaBody) check(period Period, mode Mode) error {
 		return invalid("period", "is unknown")
 	case b.Limit > MaxAmount:
 		return invalid("limit", "is out of range")
-	case !b.Mode.valid() || b.Mode > mode:
+	case b.Mode < Block || b.Mode > mode:
 		return invalid("mode", "is unknown")
 	case b.Anchor > MaxAnchor || b.Anchor != 0 && b.Period != Month:
 		return invalid("anchor", "is not a day of a monthly period")

@@ -61,7 +61,7 @@ var Rooms = []Room{
 
 	{Path: "consensus", Own: []string{}},
 
-	{Path: "meter", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "proto"}},
+	{Path: "meter", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.

@@ -351,6 +351,10 @@ func (q *quotas) set(body []byte) error {
 	n := quota{period: b.Period, anchor: int(b.Anchor), limit: b.Limit, mode: b.Mode, until: b.Until, each: b.Each, set: q.index}
 	n.loose = b.Last != 0 || b.Carry != nil || b.Mode == kind.Throttle
 	at := level{b.Account, b.Meter}
+	if b.Mode == kind.Remove {
+		q.limits[at] = slices.DeleteFunc(q.limits[at], func(o quota) bool { return o.period == b.Period })
+		return nil
+	}
 	for i := range q.limits[at] {
 		if o := &q.limits[at][i]; o.period == b.Period {
 			n.loose = n.loose || o.loose

@@ -94,6 +94,13 @@ var methods = map[string]rule{
 	cretov1.MeterService_ListAccounts_FullMethodName:     of(roles.MeterRead),
 	cretov1.MeterService_GetLease_FullMethodName:         of(roles.MeterRead),
 
+	// The ledger checks the token of a write again.
+	cretov1.BudgetService_GetBudget_FullMethodName:    of(roles.MeterRead),
+	cretov1.BudgetService_SetBudget_FullMethodName:    of(roles.UsageRecord),
+	cretov1.BudgetService_DeleteBudget_FullMethodName: of(roles.UsageRecord),
+	cretov1.BudgetService_Reserve_FullMethodName:      of(roles.UsageRecord),
+	cretov1.BudgetService_Settle_FullMethodName:       of(roles.UsageRecord),
+
 	cretov1.CatalogService_ListMeters_FullMethodName:      of(roles.MeterRead),
 	cretov1.CatalogService_GetMeter_FullMethodName:        of(roles.MeterRead),
 	cretov1.CatalogService_ListDefinitions_FullMethodName: of(roles.MeterRead),

@@ -151,6 +151,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		return err == nil
 	})
 	holder := c.dial(i, c.agentToken(service), false)
+	spender := c.dial(i, c.agentToken(service, meterkind.Close, meterkind.Reserve, meterkind.Set), false)
 	issuer := c.dial(i, c.agentToken(service, meterkind.InvoiceIssue), false)
 	// Everything that is on the log is on this node: nothing is left to hear from the others.
 	head := uint64(0)
@@ -192,6 +193,11 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "GatewayService.Record", as: holder, req: &cretov1.RecordRequest{Tenant: tenant, Usage: []*cretov1.Usage{
 			{Id: "outage", Account: tenant, Quantities: []*cretov1.Quantity{{Meter: "tokens", N: 1}}},
 		}}},
+		{row: "BudgetService.GetBudget", as: token, req: &cretov1.GetBudgetRequest{Tenant: tenant}},
+		{row: "BudgetService.SetBudget", as: spender, req: &cretov1.SetBudgetRequest{Tenant: tenant, Account: tenant, Limit: "5", Currency: "USD", Period: "total"}},
+		{row: "BudgetService.DeleteBudget", as: spender, req: &cretov1.DeleteBudgetRequest{Tenant: tenant, Account: tenant, Currency: "USD", Period: "total"}},
+		{row: "BudgetService.Reserve", as: spender, req: &cretov1.ReserveRequest{Tenant: tenant, Account: c.Tenant.String(), IdempotencyKey: "k", Amount: "1", Currency: "USD"}},
+		{row: "BudgetService.Settle", as: spender, req: &cretov1.SettleRequest{Tenant: tenant, ReservationId: leased.GetIndex(), Amount: "1"}},
 		{row: "GatewayService.ListTokens", as: token, req: &cretov1.ListTokensRequest{Tenant: tenant}},
 
 		{row: "LedgerService.GetHeads", as: token, req: &cretov1.GetHeadsRequest{Tenant: tenant}},

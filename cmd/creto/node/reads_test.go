@@ -41,6 +41,10 @@ var notReads = map[string]bool{
 	cretov1.ClusterService_Drain_FullMethodName:              true,
 	cretov1.NodeService_Dispute_FullMethodName:               true,
 	cretov1.GatewayService_Record_FullMethodName:             true,
+	cretov1.BudgetService_SetBudget_FullMethodName:           true,
+	cretov1.BudgetService_DeleteBudget_FullMethodName:        true,
+	cretov1.BudgetService_Reserve_FullMethodName:             true,
+	cretov1.BudgetService_Settle_FullMethodName:              true,
 	cretov1.WatchService_Watch_FullMethodName:                true, // tells what happens, each message with its index and time
 }
 

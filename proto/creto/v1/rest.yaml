@@ -131,6 +131,23 @@ http:
       post: /v1/tenants/{tenant}/cost/proof
       body: "*"
 
+    # Budgets and reservations
+    - selector: creto.v1.BudgetService.GetBudget
+      get: /v1/tenants/{tenant}/budgets
+      additional_bindings:
+        - get: /v1/tenants/{tenant}/accounts/{account}/budgets
+    - selector: creto.v1.BudgetService.SetBudget
+      put: /v1/tenants/{tenant}/accounts/{account}/budgets
+      body: "*"
+    - selector: creto.v1.BudgetService.DeleteBudget
+      delete: /v1/tenants/{tenant}/accounts/{account}/budgets
+    - selector: creto.v1.BudgetService.Reserve
+      post: /v1/tenants/{tenant}/reservations
+      body: "*"
+    - selector: creto.v1.BudgetService.Settle
+      post: /v1/tenants/{tenant}/reservations/{reservation_id}/settle
+      body: "*"
+
     # Usage and quotas
     - selector: creto.v1.MeterService.QueryDelegation
       get: /v1/tenants/{tenant}/delegations/usage

@@ -468,6 +468,12 @@ components:
         kind: {type: string, description: "Machine-readable error kind, such as not_found."}
         hint: {type: string, description: How to fix the error.}
         retry_after_ms: {type: integer, format: int64}
+        refusal:
+          type: object
+          description: >-
+            The budget or quota that refused a reservation: account or link_id, currency, meter,
+            period, limit, held, remaining, requested and resets_at_ns.
+          additionalProperties: {type: string}
     StreamStatus:
       type: object
       description: The error that ended a stream, as a google.rpc.Status.

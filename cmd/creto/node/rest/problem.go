@@ -13,6 +13,8 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // problem is a refusal as RFC 9457 has it, with what our other interfaces say as well.
@@ -24,6 +26,8 @@ type problem struct {
 	Kind   string `json:"kind,omitempty"` // one word for programs
 	Hint   string `json:"hint,omitempty"` // what the caller can do
 	After  int64  `json:"retry_after_ms,omitempty"`
+	// Refusal describes the budget or quota that refused a reservation.
+	Refusal json.RawMessage `json:"refusal,omitempty"`
 }
 
 // kinds are the words of refusals that the node's services have not made themselves, which say theirs.
@@ -66,6 +70,8 @@ func problemOf(err error) *problem {
 		switch d := d.(type) {
 		case *errdetails.ErrorInfo:
 			p.Kind, p.Hint = d.GetReason(), d.GetMetadata()["hint"]
+		case *cretov1.LimitRefusal:
+			p.Refusal, _ = answerJSON.Marshal(d) // a decoded message always encodes
 		case *errdetails.RetryInfo:
 			p.After = d.GetRetryDelay().AsDuration().Milliseconds()
 		}

@@ -2,10 +2,12 @@ package owndata
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -33,6 +35,8 @@ var rules = map[string]rule{
 	cretov1.IdentityService_GetChain_FullMethodName:     typed(Owner.getChain),
 	cretov1.IdentityService_GetAuthority_FullMethodName: typed(Owner.getAuthority),
 
+	cretov1.BudgetService_GetBudget_FullMethodName:   typed(Owner.getBudget),
+	cretov1.CatalogService_GetMeter_FullMethodName:   typed(Owner.getMeter),
 	cretov1.MeterService_GetQuota_FullMethodName:     typed(Owner.getQuota),
 	cretov1.MeterService_QueryUsage_FullMethodName:   typed(Owner.queryUsage),
 	cretov1.MeterService_StreamUsage_FullMethodName:  typed(Owner.queryUsage),
@@ -143,6 +147,24 @@ func (o Owner) getQuota(s State, r *cretov1.GetQuotaRequest) bool {
 		}
 	}
 	return o.mayUseAccount(s, idOf(r.GetAccount()))
+}
+
+// getBudget defaults to the account and the delegation of the caller's token.
+func (o Owner) getBudget(s State, r *cretov1.GetBudgetRequest) bool {
+	if len(r.GetAccount()) == 0 {
+		account := cmp.Or(o.Account, s.Tenant().ID)
+		r.Account = account[:]
+	}
+	if len(r.GetLinkId()) == 0 && !o.Link.IsZero() {
+		r.LinkId = o.Link[:]
+	}
+	return o.getQuota(s, &cretov1.GetQuotaRequest{Account: r.GetAccount(), LinkId: r.GetLinkId()})
+}
+
+// getMeter lets an agent find out whether a meter counts money.
+func (Owner) getMeter(_ State, r *cretov1.GetMeterRequest) bool {
+	_, ok := money.Currency(r.GetName())
+	return ok
 }
 
 func (o Owner) queryUsage(_ State, r *cretov1.QueryUsageRequest) bool {
