@@ -21,7 +21,7 @@ lane = $(GO) run ./test/gate -run '$(value RUN)' $1 $(DIRS)
 
 .PHONY: build wasm cross demo generate clean help check fmt vet staticcheck generate-check vuln \
 	test test-unit test-integration test-volume test-e2e test-system test-long readme \
-	sim fuzz soak drills clients bench
+	sim fuzz soak drills clients bench python-env
 
 # Building
 
@@ -120,6 +120,19 @@ $(SCHEMATHESIS) $(LITELLM) $(PY_CLIENTS):
 	@rm -rf $(@D)
 	-PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check \
 		--no-deps --no-compile --only-binary :all: --target $(@D) -r $< && touch $@
+
+# The Python SDK's dependencies and tools. The wheels stay for tests that install the SDK offline.
+PY_SDK := bin/clients/sdk/.ready
+PIP    := PIP_ROOT_USER_ACTION=ignore python3 -m pip --quiet --disable-pip-version-check
+
+python-env: $(PY_SDK) ## install the Python SDK's pinned dependencies in bin/clients/sdk
+test-unit test-e2e test-system: $(PY_SDK)
+
+$(PY_SDK): sdk/python/requirements-dev.txt
+	@rm -rf $(@D)
+	-python3 -m venv --without-pip $(@D) && \
+		$(PIP) download --no-deps --only-binary :all: --dest $(@D)/wheels -r $< && \
+		$(PIP) --python $(@D)/bin/python install --no-index --no-deps $(@D)/wheels/*.whl && touch $@
 
 test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis

@@ -210,7 +210,7 @@ func verifyInPython(t *testing.T, file string, trust []byte, want int) {
 
 func pythonExitCode(t *testing.T, file string, trust []byte) int {
 	t.Helper()
-	python := lane.Program(t, "python3")
+	python := lane.Python(t)
 	path := filepath.Join(t.TempDir(), "trust.txt")
 	if err := os.WriteFile(path, trust, 0o600); err != nil {
 		t.Fatal(err)

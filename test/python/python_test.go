@@ -16,7 +16,7 @@ var (
 
 func TestPythonVerifier(t *testing.T) {
 	lane.E2E(t)
-	cmd := exec.CommandContext(t.Context(), lane.Program(t, "python3"), "-m", "unittest", "-v")
+	cmd := exec.CommandContext(t.Context(), lane.Python(t), "-m", "unittest", "-v")
 	cmd.Dir = "../../sdk/python"
 	out, err := cmd.CombinedOutput()
 	if err != nil || !ranLine.Match(out) {

@@ -1,4 +1,4 @@
-"""Verifies what a Creto ledger proves, from files alone: no server, no network, no other package.
+"""Verifies what a Creto ledger proves, from files alone: no server, no network.
 
     trust = load_trust("trust.txt")
     report = verify_file("leaf-42.creto-proof", trust)

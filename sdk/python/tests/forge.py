@@ -8,7 +8,9 @@ from __future__ import annotations
 import base64
 import hashlib
 
-from creto_verify import ed25519, merkle
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from creto_verify import merkle
 from creto_verify.events import payload_digest
 from creto_verify.text import id_text
 
@@ -20,20 +22,11 @@ NS = 1_000_000_000
 
 
 def sign(seed: bytes, message: bytes) -> bytes:
-    """Ed25519 (RFC 8032, 5.1.6)."""
-    h = hashlib.sha512(seed).digest()
-    a = int.from_bytes(h[:32], "little") & ((1 << 254) - 8) | 1 << 254
-    public = public_key(seed)
-    r = int.from_bytes(hashlib.sha512(h[32:] + message).digest(), "little") % ed25519._L
-    big_r = ed25519._encode(ed25519._multiply([(r, ed25519._BASE)]))
-    k = int.from_bytes(hashlib.sha512(big_r + public + message).digest(), "little") % ed25519._L
-    return big_r + ((r + k * a) % ed25519._L).to_bytes(32, "little")
+    return Ed25519PrivateKey.from_private_bytes(seed).sign(message)
 
 
 def public_key(seed: bytes) -> bytes:
-    h = hashlib.sha512(seed).digest()
-    a = int.from_bytes(h[:32], "little") & ((1 << 254) - 8) | 1 << 254
-    return ed25519._encode(ed25519._multiply([(a, ed25519._BASE)]))
+    return Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
 
 
 def b64(data: bytes) -> str:

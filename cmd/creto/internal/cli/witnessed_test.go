@@ -159,7 +159,7 @@ func TestTrustWitnessedAndAudited(t *testing.T) {
 	both := func(want int, args ...string) {
 		t.Helper()
 		run(want, append([]string{"verify"}, args...)...)
-		python := lane.Program(t, "python3")
+		python := lane.Python(t)
 		cmd := exec.CommandContext(t.Context(), python, append([]string{"-m", "creto_verify"}, args...)...)
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+module)
 		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {

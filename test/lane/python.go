@@ -1,0 +1,25 @@
+package lane
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// Python returns the interpreter of the virtual environment that has the pinned dependencies of
+// sdk/python, or calls [Missing].
+func Python(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		env := filepath.Join(dir, "bin", "clients", "sdk")
+		if _, err := os.Stat(filepath.Join(env, ".ready")); err == nil {
+			return filepath.Join(env, "bin", "python")
+		}
+	}
+	Missing(t, "the Python SDK's dependencies are not installed; run make python-env")
+	return ""
+}
