@@ -17,6 +17,8 @@ import (
 const (
 	// spanType is the type of events whose properties are OpenTelemetry GenAI span attributes.
 	spanType = "gen_ai"
+	// responseProperty holds a provider's response, in place of a span's usage attributes.
+	responseProperty = "gen_ai.response"
 	// defaultProperty holds an event's amount if no meter names another property.
 	defaultProperty = "value"
 )
@@ -132,9 +134,27 @@ func (r *reading) readUndefined() error {
 	return r.addAmount(&kind.MeterBody{Name: name, Aggregation: kind.Sum}, name, defaultProperty, value)
 }
 
+// modelCall reads a span's usage attributes or, if it has none, the provider's response.
+func modelCall(properties map[string]any) (*genai.Call, error) {
+	call, err := genai.FromAttributes(properties)
+	response, ok := properties[responseProperty].(map[string]any)
+	if !ok || !errors.Is(err, genai.ErrUnknown) {
+		return call, err
+	}
+	if call, err = genai.ParseResponse(encode(response)); err != nil {
+		return nil, fmt.Errorf("property %s: %w", responseProperty, err)
+	}
+	provider, ok := properties["gen_ai.provider.name"].(string)
+	if !ok || provider == "" || len(provider) > kind.MaxDimSize {
+		return nil, fmt.Errorf("property %s requires gen_ai.provider.name, a string of 1 to %d bytes", responseProperty, kind.MaxDimSize)
+	}
+	call.Provider = provider
+	return call, nil
+}
+
 // readSpan records a model call in the standard token meters.
 func (r *reading) readSpan() error {
-	call, err := genai.FromAttributes(r.event.Properties)
+	call, err := modelCall(r.event.Properties)
 	if err != nil {
 		return err
 	}
