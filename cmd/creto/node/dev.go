@@ -626,6 +626,7 @@ func (d *Dev) Ready() (*ReadyFile, error) {
 	}
 	for _, n := range nodes {
 		r.GRPC = append(r.GRPC, d.of(n).GRPCAddr())
+		r.APIURLs = append(r.APIURLs, d.of(n).APIURL())
 		r.Nodes = append(r.Nodes, d.of(n).ID().String())
 		r.Metrics = append(r.Metrics, "http://"+d.of(n).MetricsAddr())
 		r.Sockets = append(r.Sockets, d.of(n).AdminSocket())

@@ -41,6 +41,8 @@ type ReadyFile struct {
 	KeyDir      string `json:"key_dir,omitempty"`      // holds the keys of named agents and humans
 	OwnerKey    string `json:"owner_key,omitempty"`    // key file of the human who owns new agents
 	ApproverKey string `json:"approver_key,omitempty"` // key file of a second human
+
+	APIURLs []string `json:"api_urls,omitempty"` // HTTP API of each node, in the order of GRPC
 }
 
 // WriteReady writes the file whole or not at all, readable by its owner only: it holds a token.
