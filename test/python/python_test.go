@@ -1,4 +1,4 @@
-// Package python runs the tests of sdk/python as part of the e2e lane.
+// Package python lints, builds and tests sdk/python.
 package python
 
 import (

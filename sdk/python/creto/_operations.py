@@ -1,0 +1,279 @@
+"""The operations of both clients, without I/O. See _transport for how they run."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from decimal import Decimal
+from typing import Any, Literal
+
+from . import _values as values
+from ._config import Config
+from ._hold import Hold
+from ._responses import JSON, state
+from ._transport import Nodes, Steps
+from ._values import Money
+from ._writer import Grant, KeyWriter, TokenWriter
+from .errors import ConflictError, CretoError, InvalidRequestError
+from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
+
+_MAX_TTL = 86400
+
+
+@contextmanager
+def _idempotent(key: str | None) -> Iterator[str]:
+    """Provide a write's idempotency key, and attach it to any error."""
+    key = uuid.uuid4().hex if key is None else values.text("idempotency_key", key, 1, 512)
+    try:
+        yield key
+    except CretoError as error:
+        error.idempotency_key = key
+        raise
+
+
+def _recorded(result: JSON, key: str) -> Recorded:
+    time = values.from_ns(result["time_ns"])
+    return Recorded(int(result["index"]), time, state(result) == "duplicate", key)
+
+
+def _names(names: str | Sequence[str]) -> list[str]:
+    return [names] if isinstance(names, str) else list(names)
+
+
+def _billable_fields(response: Any) -> JSON:
+    """Select the fields that determine a call's price. Generated content stays in this process."""
+    if hasattr(response, "model_dump"):
+        response = response.model_dump(mode="json", exclude_none=True)
+    if not isinstance(response, Mapping) or not response.get("usage"):
+        raise InvalidRequestError(
+            "the response has no usage; pass a complete OpenAI or Anthropic response"
+        )
+    fields = {name: response.get(name) for name in ("model", "usage", "service_tier")}
+    fields["output"] = [
+        {
+            "type": item["type"],
+            "status": item.get("status"),
+            "action": {"type": (item.get("action") or {}).get("type")},
+        }
+        for item in response.get("output") or []
+        if item.get("type") == "web_search_call"
+    ]
+    return fields
+
+
+class Operations:
+    def __init__(self, config: Config) -> None:
+        self._config = config
+        self._nodes = nodes = Nodes(config)
+        self._tenant = f"/v1/tenants/{config.tenant}"
+        self._account, self._link = config.account, config.link
+        self._writer = (
+            KeyWriter(config, nodes, config.key) if config.key else TokenWriter(config, nodes)
+        )
+
+    def record(
+        self,
+        quantities: Mapping[str, int] | None = None,
+        *,
+        cost: Money | None = None,
+        currency: str = "USD",
+        dims: Mapping[str, str] | None = None,
+        idempotency_key: str | None = None,
+    ) -> Steps[Recorded]:
+        """Record usage, or raise LimitExceededError if a quota or budget has too little left.
+
+        `quantities` maps meters to whole units, and `cost` draws on budgets. `dims` are permanent
+        labels, so keep personal data out of them.
+        """
+        amounts = {
+            values.meter_name(meter): values.quantity(f"the quantity of {meter}", n)
+            for meter, n in (quantities or {}).items()
+        }
+        if cost is not None:
+            meter = values.money_meter(currency)
+            if meter in amounts:
+                raise InvalidRequestError(f"pass either cost or the meter {meter}, not both")
+            amounts[meter] = values.to_units(cost)
+        labels = {
+            values.text("a dimension name", name, 1, 128): values.text(
+                f"dimension {name}", value, 0, 128
+            )
+            for name, value in (dims or {}).items()
+        }
+        if not 1 <= len(amounts) <= 32 or len(labels) > 16:
+            raise InvalidRequestError("usage must have 1 to 32 meters and at most 16 dimensions")
+        with _idempotent(idempotency_key) as key:
+            return _recorded((yield from self._writer.record(amounts, labels, key)), key)
+
+    def record_response(
+        self, response: Any, *, provider: str, idempotency_key: str | None = None
+    ) -> Steps[Recorded]:
+        """Record the tokens of an OpenAI or Anthropic response, given as an object or a dict.
+
+        The call has already happened, so it counts even beyond a quota or budget. `provider` is
+        the provider's name in the price book. A node signs this event, even with sign=True.
+        """
+        data = {
+            "gen_ai.provider.name": values.text("provider", provider, 1, 128),
+            "gen_ai.response": _billable_fields(response),
+        }
+        with _idempotent(idempotency_key) as key:
+            event = {"specversion": "1.0", "source": "creto-sdk", "type": "gen_ai", "id": key}
+            subject = {"subject": self._config.account} if self._config.account else {}
+            body = {**event, **subject, "data": data}
+            answer = yield from self._nodes.call("POST", "/v1/events", body=body)
+            return _recorded(answer["results"][0], key)
+
+    def reserve(
+        self, meter: str, amount: int, *, ttl: int = 600, idempotency_key: str | None = None
+    ) -> Steps[Hold[int]]:
+        """Reserve all of `amount` for `ttl` seconds, or raise QuotaExceededError."""
+        units = values.quantity("amount", amount)
+        grant = yield from self._reserve(values.meter_name(meter), units, ttl, idempotency_key)
+        return Hold(self._writer, grant, units, lambda spent: values.quantity("spent", spent))
+
+    def reserve_budget(
+        self,
+        amount: Money,
+        *,
+        currency: str = "USD",
+        ttl: int = 600,
+        idempotency_key: str | None = None,
+    ) -> Steps[Hold[Decimal]]:
+        """Reserve an amount of money for `ttl` seconds, or raise BudgetExceededError."""
+        units = values.to_units(amount)
+        grant = yield from self._reserve(values.money_meter(currency), units, ttl, idempotency_key)
+        return Hold(self._writer, grant, values.from_units(units), values.to_units)
+
+    def _reserve(self, meter: str, units: int, ttl: int, given_key: str | None) -> Steps[Grant]:
+        if units == 0:
+            raise InvalidRequestError("the amount to reserve must be positive")
+        if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
+            raise InvalidRequestError(f"ttl must be from 1 to {_MAX_TTL} seconds")
+        with _idempotent(given_key) as key:
+            grant = yield from self._writer.reserve(meter, units, ttl, key)
+            if grant.duplicate:  # a settled reservation must not authorize spending again
+                lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
+                if lease["state"] != "open":
+                    error = ConflictError(
+                        f"reservation {grant.lease} is {lease['state']}; use a new idempotency key"
+                    )
+                    error.kind = "conflict"
+                    raise error
+            return grant
+
+    def quotas(self, meter: str | None = None) -> Steps[list[Quota]]:
+        """Return every quota that limits the client's account and delegation."""
+        if not self._account:
+            own = yield from self._nodes.call("GET", f"{self._tenant}/budgets")
+            self._link, self._account = own["link_id"], own["account"]
+        params = {"meter": meter or "", "link_id_text": self._link}
+        path = f"{self._tenant}/accounts/{self._account}/quotas"
+        answer = yield from self._nodes.call("GET", path, params=params)
+        quotas = []
+        for counter in answer["counters"]:
+            link = values.format_json_id(counter["link_id"])
+            quota = Quota(
+                level="delegation" if link else "account",
+                level_id=link or values.format_json_id(counter["account"]),
+                meter=counter["meter"],
+                period=counter["period"],
+                mode=counter["mode"],
+                limit=int(counter["limit"]),
+                used=sum(int(counter[part]) for part in ("charged", "excess", "over", "earlier")),
+                reserved=int(counter["open"]),
+                remaining=int(counter["remaining"]),
+                resets_at=values.optional_time(counter["resets_at_ns"]),
+            )
+            quotas.append(quota)
+        return quotas
+
+    def budgets(self) -> Steps[list[Budget]]:
+        """Return every budget that limits the client's account and delegation."""
+        scope = f"/accounts/{self._account}" if self._account else ""
+        params = {"link_id": self._link} if self._link else None
+        answer = yield from self._nodes.call("GET", f"{self._tenant}{scope}/budgets", params=params)
+        return [
+            Budget(
+                level="delegation" if budget["link_id"] else "account",
+                level_id=budget["link_id"] or budget["account"],
+                currency=budget["currency"],
+                period=budget["period"],
+                mode=budget["mode"],
+                limit=Decimal(budget["limit"]),
+                used=Decimal(budget["spent"]),
+                reserved=Decimal(budget["held"]),
+                remaining=Decimal(budget["remaining"]),
+                resets_at=values.optional_time(budget["resets_at_ns"]),
+            )
+            for budget in answer["budgets"]
+        ]
+
+    def usage(
+        self,
+        meter: str | None = None,
+        *,
+        start: datetime | None = None,
+        end: datetime | None = None,
+        window: Literal["hour", "day"] | None = None,
+        group_by: str | Sequence[str] = (),
+    ) -> Steps[list[UsageRow]]:
+        """Sum usage per meter. `group_by` takes "account", "agent" and "link"."""
+        params = {
+            **self._selection(start, end),
+            "meter": meter or "",
+            "window": window or "",
+            "group_by": list(dict.fromkeys(["meter", *_names(group_by)])),
+        }
+        answer = yield from self._nodes.call("GET", f"{self._tenant}/usage", params=params)
+        return [
+            UsageRow(
+                meter=row["meter"],
+                total=int(row["sum"]),
+                count=int(row["count"]),
+                start=values.optional_time(row["from_time_ns"]),
+                end=values.optional_time(row["to_time_ns"]),
+                account=values.format_json_id(row["account"]),
+                agent=values.format_json_id(row["agent"]),
+                link_id=values.format_json_id(row["link_id"]),
+            )
+            for row in answer["rows"]
+        ]
+
+    def cost(
+        self,
+        *,
+        start: datetime | None = None,
+        end: datetime | None = None,
+        group_by: str | Sequence[str] = (),
+        currency: str | None = None,
+    ) -> Steps[Cost]:
+        """Price usage with the active price book. `group_by` takes dimensions, such as "model"."""
+        dims = _names(group_by)
+        body = {**self._selection(start, end), "group_by": dims, "currency": currency or ""}
+        answer = yield from self._nodes.call("POST", f"{self._tenant}/cost", body=body)
+        charges = [charge for product in answer["products"] for charge in product["charges"]]
+        return Cost(
+            amount=Decimal(answer["amount"]),
+            currency=answer["currency"],
+            exact=answer["exact"],
+            why=answer["why"],
+            unpriced_meters=sorted({charge["meter"] for charge in charges if not charge["charge"]}),
+            groups=[
+                CostGroup(
+                    dict(zip(dims, group["values"], strict=True)),
+                    Decimal(group["amount"]),
+                    group["unpriced"],
+                )
+                for group in answer["groups"]
+            ],
+        )
+
+    def _selection(self, start: datetime | None, end: datetime | None) -> JSON:
+        return {
+            "account_text": self._config.account,
+            "from_time_ns": str(values.to_ns("start", start)),
+            "to_time_ns": str(values.to_ns("end", end)),
+        }

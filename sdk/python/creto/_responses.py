@@ -1,0 +1,124 @@
+"""Turns the server's results and problems into values and exceptions."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any
+
+from creto_verify import cbor
+from creto_verify.errors import DecodeError
+
+from . import errors
+from ._values import format_id, from_units, meter_currency, optional_time
+
+JSON = dict[str, Any]
+
+_PERIODS = {1: "hour", 2: "day", 3: "week", 4: "month", 5: "total", 6: "{}h", 7: "{}d"}
+_BY_STATUS: dict[int, type[errors.CretoError]] = {
+    400: errors.InvalidRequestError,
+    401: errors.AuthenticationError,
+    403: errors.DeniedError,
+    404: errors.NotFoundError,
+    409: errors.ConflictError,
+    413: errors.InvalidRequestError,
+    429: errors.UnavailableError,
+}
+_BY_OUTCOME: dict[str, type[errors.CretoError]] = {
+    "bad_signature": errors.AuthenticationError,
+    "closed": errors.ConflictError,
+    "conflict": errors.ConflictError,
+    "invalid": errors.InvalidRequestError,
+    "not_found": errors.NotFoundError,
+}
+
+
+def state(result: JSON) -> str:
+    """Return an event's state. The native and CloudEvents routes spell it differently."""
+    return str(result["state"]).removeprefix("STATE_").lower()
+
+
+def detail(result: JSON) -> dict[int, Any]:
+    """Decode the detail of an event's result."""
+    try:
+        fields = cbor.decode(base64.b64decode(result.get("detail", "")))
+        if result["outcome"] == "accepted_flagged":
+            fields = cbor.decode(fields.get(3, b""))
+    except DecodeError:
+        return {}
+    return fields if isinstance(fields, dict) else {}
+
+
+def result_error(result: JSON) -> errors.CretoError | None:
+    """Return the error for an event that did not take effect."""
+    kind = result["outcome"] if state(result) in ("sequenced", "duplicate") else state(result)
+    if kind in ("accepted", "accepted_flagged"):
+        return None
+    fields = detail(result)
+    if kind == "quota_exhausted" and 2 in fields:
+        meter = fields[2]
+        amounts = {"limit": 3, "remaining": 6, "requested": 12}
+        currency = meter_currency(meter)
+        return _limit_error(
+            {
+                "account": format_id(fields.get(1, b"")),
+                "link_id": format_id(fields.get(11, b"")),
+                "meter": meter,
+                "currency": currency,
+                "period": _PERIODS.get(fields.get(10, 0), "").format(fields.get(14)),
+                "resets_at_ns": fields.get(7, 0),
+                **{
+                    name: from_units(fields.get(key, 0)) if currency else fields.get(key, 0)
+                    for name, key in amounts.items()
+                },
+            }
+        )
+    # A refusal by the meter has its reason in field 8.
+    reason = result.get("reason") or (fields[8] if isinstance(fields.get(8), str) else "")
+    error = _BY_OUTCOME.get(kind, errors.DeniedError)(f"{kind}: {reason}" if reason else kind)
+    error.kind = kind
+    return error
+
+
+def problem_error(status: int, problem: JSON) -> errors.CretoError:
+    """Return the error for an RFC 9457 problem."""
+    error: errors.CretoError | None = None
+    if problem.get("refusal"):
+        error = _limit_error(problem["refusal"])
+    elif problem.get("results"):
+        error = result_error(problem["results"][0])
+    if error is None:
+        error = _BY_STATUS.get(status, errors.CretoError)(problem.get("detail") or f"HTTP {status}")
+        error.kind = problem.get("kind", "")
+    error.status, error.hint = status, problem.get("hint", "")
+    return error
+
+
+def _limit_error(refusal: Mapping[str, Any]) -> errors.LimitExceededError:
+    level_id = refusal["link_id"] or refusal["account"]
+    currency = refusal["currency"]
+    limit, remaining, requested = (
+        Decimal(refusal[name]) if currency else int(refusal[name])
+        for name in ("limit", "remaining", "requested")
+    )
+    resets_at = optional_time(refusal["resets_at_ns"])
+    spec = "f" if currency else "d"
+    message = (
+        f"{'delegation' if refusal['link_id'] else 'account'} {level_id} has {remaining:{spec}} of "
+        f"{limit:{spec}} {currency or refusal['meter']} left in period {refusal['period']}; "
+        f"requested {requested:{spec}}"
+    )
+    if resets_at:
+        message += f"; resets at {resets_at:%Y-%m-%d %H:%M:%S} UTC"
+    error: errors.LimitExceededError
+    if currency:
+        error = errors.BudgetExceededError(f"budget exceeded: {message}")
+        error.currency = currency
+    else:
+        error = errors.QuotaExceededError(f"quota exceeded: {message}")
+    error.kind, error.meter, error.period = "quota_exhausted", refusal["meter"], refusal["period"]
+    error.level, error.level_id = "delegation" if refusal["link_id"] else "account", level_id
+    error.resets_at = resets_at
+    vars(error).update(limit=limit, remaining=remaining, requested=requested)
+    return error

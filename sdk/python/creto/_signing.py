@@ -1,0 +1,112 @@
+"""Key files, event encoding and composite signatures, as docs/formats.md specifies them."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import itertools
+import os
+import time
+from collections.abc import Mapping
+from typing import Any
+
+import cbor2
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.mldsa import MLDSA65PrivateKey
+
+from creto_verify import cbor, composite, events
+from creto_verify.errors import DecodeError
+
+from .errors import ConfigurationError
+
+_KEY_HEADER = "CRETO PRIVATE KEY, NOT ENCRYPTED"
+_PREFIX = b"CompositeAlgorithmSignatures2025"
+_LABEL = b"COMPSIG-MLDSA65-Ed25519-SHA512"
+
+Body = dict[int, Any]
+
+
+def usage_body(quantities: Mapping[str, int], dims: Mapping[str, str]) -> Body:
+    return {1: dict(quantities), 5: dict(dims)} if dims else {1: dict(quantities)}
+
+
+def reserve_body(meter: str, amount: int, ttl_ns: int) -> Body:
+    """Ask for all of an amount or nothing."""
+    return {1: meter, 2: amount, 3: amount, 4: ttl_ns}
+
+
+def close_body(lease: int, spent: int) -> Body:
+    return {1: lease, 2: spent}
+
+
+def same_request(a: bytes, b: bytes) -> bool:
+    """Whether two event payloads have the same kind, agent, account and body."""
+    first, second = cbor.decode(a), cbor.decode(b)
+    return all(first[field] == second[field] for field in (5, 6, 9, 12))
+
+
+class Key:
+    """The composite private key in the text of a key file."""
+
+    def __init__(self, text: str, path: object) -> None:
+        if text.startswith("-----BEGIN AGE"):
+            raise ConfigurationError(
+                f"key file {path} has a passphrase; use a key from `creto agent create`"
+            )
+        try:
+            header, encoded = text.strip().splitlines()
+            fields = cbor.decode(base64.b64decode(encoded, validate=True))
+            self.tenant: bytes = fields[3]
+            self.owner: bytes = fields[4]
+            self._mldsa = MLDSA65PrivateKey.from_seed_bytes(fields[6][:32])
+            self._ed25519 = Ed25519PrivateKey.from_private_bytes(fields[6][32:])
+            self.id = composite.key_id(
+                self._mldsa.public_key().public_bytes_raw()
+                + self._ed25519.public_key().public_bytes_raw()
+            )
+            stated = header, fields[1], fields[5], fields[7]
+            valid = stated == (_KEY_HEADER, 1, composite.SUITE, self.id)
+        except (ValueError, LookupError, TypeError, DecodeError):
+            valid = False
+        if not valid:  # raised here so that no chained exception can quote the file
+            raise ConfigurationError(f"key file {path} is damaged or is not a Creto key file")
+
+    def envelope(self, payload: bytes) -> dict[str, Any]:
+        """Sign an event and return the envelope in the HTTP API's JSON form."""
+        context, digest = composite.CTX_EVENT, hashlib.sha512(events.pae(payload)).digest()
+        message = _PREFIX + _LABEL + bytes([len(context)]) + context + digest
+        signature = self._mldsa.sign(message, _LABEL) + self._ed25519.sign(message)
+        return {
+            "payloads": [base64.b64encode(payload).decode()],
+            "key_id": base64.b64encode(self.id).decode(),
+            "signature": base64.b64encode(signature).decode(),
+        }
+
+
+class EventEncoder:
+    """Encodes the events of one agent."""
+
+    def __init__(self, ledger: bytes, key: Key, link: bytes, account: bytes) -> None:
+        self._ledger, self._key, self._link, self._account = ledger, key, link, account
+        self._instance = os.urandom(8)
+        self._sequence = itertools.count(1)
+
+    def encode(self, kind: str, body: Body, idempotency_key: str) -> bytes:
+        tenant, agent = self._key.tenant, self._key.owner
+        # Nodes derive a token's event IDs in the same way, so one key never counts twice.
+        digest = hashlib.sha256(b"creto/gw/v1" + tenant + agent + idempotency_key.encode())
+        event = {
+            1: 1,
+            2: self._ledger,
+            3: tenant,
+            4: digest.digest()[:16],
+            5: kind,
+            6: agent,
+            7: self._link,
+            8: {1: self._instance, 2: next(self._sequence)},
+            9: self._account,
+            10: time.time_ns(),
+            11: os.urandom(16),
+            12: body,
+        }
+        return cbor2.dumps(event, canonical=True)

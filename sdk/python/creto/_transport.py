@@ -1,0 +1,165 @@
+"""Requests with retries and failover, written once for blocking and asynchronous clients.
+
+An operation is a generator. It yields a request to send or a number of seconds to sleep, and
+receives the response. `run` and `run_async` do the I/O.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import ssl
+import time
+from collections.abc import Generator
+from typing import Any, TypeVar
+
+import anyio
+import httpx
+
+from ._config import Config
+from ._responses import JSON, problem_error, state
+from .errors import ConfigurationError, CretoError, UnavailableError
+
+T = TypeVar("T")
+Reply = httpx.Response | httpx.RequestError | None
+Steps = Generator[httpx.Request | float, Reply, T]
+
+_FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
+_NEXT_NODE = (408, 500, 502, 503, 504)
+
+
+def http_options(config: Config) -> dict[str, Any]:
+    # Proxy variables would send a plain loopback request, and its token, to another machine.
+    trust_env = all(httpx.URL(url).scheme == "https" for url in config.urls)
+    return {"verify": config.tls, "trust_env": trust_env, "follow_redirects": False}
+
+
+def run(http: httpx.Client, steps: Steps[T]) -> T:
+    reply: Reply = None
+    while True:
+        try:
+            step, reply = steps.send(reply), None
+        except StopIteration as done:
+            result: T = done.value
+            return result
+        if isinstance(step, httpx.Request):
+            try:
+                reply = http.send(step)
+            except httpx.RequestError as error:
+                reply = error
+        else:
+            time.sleep(step)
+
+
+async def run_async(http: httpx.AsyncClient, steps: Steps[T]) -> T:
+    reply: Reply = None
+    while True:
+        try:
+            step, reply = steps.send(reply), None
+        except StopIteration as done:
+            result: T = done.value
+            return result
+        if isinstance(step, httpx.Request):
+            try:
+                reply = await http.send(step)
+            except httpx.RequestError as error:
+                reply = error
+        else:
+            await anyio.sleep(step)
+
+
+class Nodes:
+    """Sends requests to the node that answered last, and moves on when it fails."""
+
+    def __init__(self, config: Config) -> None:
+        self._config = config
+        self._current = 0
+
+    def call(
+        self, method: str, path: str, *, params: JSON | None = None, body: JSON | None = None
+    ) -> Steps[JSON]:
+        """Send the same bytes until a node answers or the timeout ends. Writes are idempotent."""
+        config = self._config
+        headers = {"Authorization": f"Bearer {config.token}", "Content-Type": "application/json"}
+        content = None if body is None else json.dumps(body).encode()
+        deadline = time.monotonic() + config.timeout
+        node, attempts, backoff = self._current, 0, _FIRST_BACKOFF
+        failures: dict[str, str] = {}
+        untrusted: set[str] = set()
+        while (left := deadline - time.monotonic()) > 0:
+            url = config.urls[node]
+            timeout = httpx.Timeout(min(config.attempt_timeout, left))
+            reply = yield httpx.Request(
+                method,
+                url + path,
+                params=params,
+                headers=headers,
+                content=content,
+                extensions={"timeout": timeout.as_dict()},
+            )
+            if isinstance(reply, httpx.Response):
+                status, answer = reply.status_code, self._json(reply)
+                wait = _retry_after(reply, answer or {})
+                failures[url] = f"HTTP {status} {(answer or {}).get('detail', '')}".strip()
+                if status == 429:  # all nodes forward to one leader, so stay with this one
+                    delay = max(wait, backoff) * random.uniform(1, 1.25)
+                    if delay >= deadline - time.monotonic():
+                        break
+                    yield delay
+                    backoff = min(backoff * 2, _MAX_BACKOFF)
+                    continue
+                if status not in _NEXT_NODE:
+                    if answer is None:
+                        raise CretoError(f"{url} is not Creto's HTTP API: HTTP {status}, no JSON")
+                    if status >= 300:
+                        raise problem_error(status, answer)
+                    if not any(state(result) == "stale" for result in answer.get("results", [])):
+                        self._current = node
+                        return answer
+                    failures[url] = "the event was not recorded (stale)"
+            else:
+                failures[url] = self._redact(f"{type(reply).__name__}: {reply}")
+                if _is_certificate_error(reply):
+                    untrusted.add(url)
+                    if untrusted == set(config.urls):
+                        raise ConfigurationError(
+                            f"cannot verify {url}: {reply}; set ca_file or CRETO_CA to the "
+                            "cluster's CA, and use a host name that the node's certificate lists"
+                        )
+            node = self._current = (node + 1) % len(config.urls)
+            attempts += 1
+            if attempts % len(config.urls) == 0:
+                yield max(0.0, min(backoff * random.uniform(0.5, 1), deadline - time.monotonic()))
+                backoff = min(backoff * 2, _MAX_BACKOFF)
+        causes = "; ".join(f"{url}: {why}" for url, why in failures.items())
+        error = UnavailableError(f"no node can answer within {config.timeout:g} s: {causes}")
+        error.kind = "unavailable"
+        raise error
+
+    def _redact(self, text: str) -> str:
+        return text.replace(self._config.token, "[token]")
+
+    def _json(self, response: httpx.Response) -> JSON | None:
+        try:
+            answer = json.loads(self._redact(response.text), object_hook=_Object)
+        except ValueError:
+            return None
+        return answer if isinstance(answer, dict) else None
+
+
+class _Object(JSON):
+    def __missing__(self, name: str) -> None:
+        raise CretoError(f"the response lacks the field {name!r}; check the URL and server version")
+
+
+def _retry_after(response: httpx.Response, problem: JSON) -> float:
+    if "retry_after_ms" in problem:
+        return float(problem["retry_after_ms"]) / 1000
+    seconds = response.headers.get("Retry-After", "")
+    return float(seconds) if seconds.isdecimal() else 0.0
+
+
+def _is_certificate_error(error: BaseException | None) -> bool:
+    while error is not None and not isinstance(error, ssl.SSLCertVerificationError):
+        error = error.__cause__ or error.__context__
+    return error is not None

@@ -1,0 +1,115 @@
+"""Checks and conversions of amounts, money, times and IDs."""
+
+from __future__ import annotations
+
+import base64
+import re
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+
+from creto_verify.errors import DecodeError
+from creto_verify.text import id_text, parse_id
+
+from .errors import InvalidRequestError
+
+Money = Decimal | int | str
+"""An amount in a currency's main unit, such as "0.25". Floats are not accepted."""
+
+_MAX_AMOUNT = 2**63 - 1
+_BILLION = 10**9
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+
+def quantity(name: str, value: object) -> int:
+    if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= _MAX_AMOUNT:
+        raise InvalidRequestError(f"{name} must be an integer from 0 to 2^63-1")
+    return value
+
+
+def text(name: str, value: object, min_bytes: int, max_bytes: int) -> str:
+    try:
+        if isinstance(value, str) and min_bytes <= len(value.encode()) <= max_bytes:
+            return value
+    except UnicodeEncodeError:
+        pass
+    raise InvalidRequestError(f"{name} must be a string of {min_bytes} to {max_bytes} UTF-8 bytes")
+
+
+def meter_name(value: object) -> str:
+    if not isinstance(value, str) or not re.fullmatch(r"[a-z][a-z0-9_.-]{0,63}", value):
+        raise InvalidRequestError(f"meter {value!r:.80} does not match [a-z][a-z0-9_.-]{{0,63}}")
+    return value
+
+
+def money_meter(currency: str) -> str:
+    if not isinstance(currency, str) or not re.fullmatch("[A-Z]{3}", currency):
+        raise InvalidRequestError(f"currency {currency!r:.20} is not an ISO 4217 code such as USD")
+    return "cost_" + currency.lower()
+
+
+def meter_currency(meter: str) -> str | None:
+    """Return the currency of a money meter, or None for any other meter."""
+    return meter[-3:].upper() if re.fullmatch("cost_[a-z]{3}", meter) else None
+
+
+def to_units(amount: object) -> int:
+    """Convert money to billionths, rounding up. The decimal context has no effect."""
+    if not isinstance(amount, Decimal | int | str) or isinstance(amount, bool):
+        raise InvalidRequestError(
+            f'money must be a Decimal, an int or a string such as "0.25", '
+            f"not {type(amount).__name__}"
+        )
+    limit = from_units(_MAX_AMOUNT)
+    try:
+        value = Decimal(amount)
+    except ArithmeticError:
+        value = Decimal("NaN")
+    if not value.is_finite() or not 0 <= value <= limit:
+        raise InvalidRequestError(f"money must be a decimal number from 0 to {limit}")
+    if value < from_units(1):  # also avoids expanding a huge negative exponent
+        return 1 if value else 0
+    numerator, denominator = value.as_integer_ratio()
+    return -(-numerator * _BILLION // denominator)
+
+
+def from_units(units: int) -> Decimal:
+    """Convert billionths to money with at least two decimal places."""
+    whole, fraction = divmod(units, _BILLION)
+    return Decimal(f"{whole}.{f'{fraction:09}'.rstrip('0'):0<2}")
+
+
+def to_ns(name: str, time: datetime | None) -> int:
+    """Return Unix nanoseconds, or 0 for None, which the API reads as unbounded."""
+    if time is None:
+        return 0
+    if not isinstance(time, datetime) or time.utcoffset() is None or time <= _EPOCH:
+        raise InvalidRequestError(f"{name} must be a datetime with a time zone, after 1970")
+    return (time - _EPOCH) // timedelta(microseconds=1) * 1000
+
+
+def from_ns(ns: int | str) -> datetime:
+    return _EPOCH + timedelta(microseconds=int(ns) // 1000)
+
+
+def optional_time(ns: int | str) -> datetime | None:
+    """Like from_ns, but the API's values for "never" and "unbounded" become None."""
+    return None if int(ns) in (0, _MAX_AMOUNT) else from_ns(ns)
+
+
+def id_bytes(name: str, value: str) -> bytes:
+    try:
+        return parse_id(value)
+    except DecodeError:
+        # The value is left out in case it is a misplaced secret.
+        raise InvalidRequestError(f"{name} must be a 26-character ID, not a name") from None
+
+
+def format_id(raw: bytes) -> str:
+    """Return an ID or delegation ID as the CLI prints it, or "" if it is absent."""
+    if not any(raw):
+        return ""
+    return id_text(raw) if len(raw) == 16 else raw.hex()
+
+
+def format_json_id(encoded: str) -> str:
+    return format_id(base64.b64decode(encoded))

@@ -1,0 +1,117 @@
+"""The two ways to write: with a token, for which a node signs, or with the agent's own key."""
+
+from __future__ import annotations
+
+import base64
+import uuid
+from dataclasses import dataclass
+from datetime import datetime
+
+from creto_verify import records
+
+from . import _signing as signing
+from ._config import Config
+from ._responses import JSON, detail, result_error, state
+from ._transport import Nodes, Steps
+from ._values import from_ns, from_units, id_bytes, meter_currency
+
+
+@dataclass(frozen=True)
+class Grant:
+    lease: int
+    meter: str
+    units: int
+    expires_at: datetime
+    duplicate: bool
+
+
+class TokenWriter:
+    def __init__(self, config: Config, nodes: Nodes) -> None:
+        self._nodes = nodes
+        self._tenant = f"/v1/tenants/{config.tenant}"
+        self._account = {"account": config.account} if config.account else {}
+
+    def record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
+        amounts = [{"meter": meter, "n": str(n)} for meter, n in quantities.items()]
+        body = {"usage": [{"id": key, "quantities": amounts, "dims": dims, **self._account}]}
+        answer = yield from self._nodes.call(
+            "POST", f"{self._tenant}/usage", params={"receipts": "false"}, body=body
+        )
+        result: JSON = answer["results"][0]
+        return result
+
+    def reserve(self, meter: str, units: int, ttl: int, key: str) -> Steps[Grant]:
+        currency = meter_currency(meter)
+        body = {
+            "idempotency_key": key,
+            "amount": _amount(meter, units),
+            "ttl_seconds": ttl,
+            **({"currency": currency} if currency else {"meter": meter}),
+            **self._account,
+        }
+        answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
+        expires_at = from_ns(answer["expires_at_ns"])
+        return Grant(int(answer["reservation_id"]), meter, units, expires_at, answer["duplicate"])
+
+    def settle(self, grant: Grant, units: int) -> Steps[None]:
+        path = f"{self._tenant}/reservations/{grant.lease}/settle"
+        yield from self._nodes.call("POST", path, body={"amount": _amount(grant.meter, units)})
+
+
+def _amount(meter: str, units: int) -> str:
+    return f"{from_units(units):f}" if meter_currency(meter) else str(units)
+
+
+class KeyWriter:
+    def __init__(self, config: Config, nodes: Nodes, key: signing.Key) -> None:
+        self._config, self._nodes, self._key = config, nodes, key
+        self._tenant = f"/v1/tenants/{config.tenant}"
+        self._encoder: signing.EventEncoder | None = None
+        self._settle_prefix = uuid.uuid4().hex
+
+    def record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
+        return self._submit("usage", signing.usage_body(quantities, dims), key)
+
+    def reserve(self, meter: str, units: int, ttl: int, key: str) -> Steps[Grant]:
+        body = signing.reserve_body(meter, units, ttl * 10**9)
+        result = yield from self._submit("quota.reserve", body, key)
+        grant = detail(result)
+        return Grant(grant[1], meter, grant[2], from_ns(grant[3]), state(result) == "duplicate")
+
+    def settle(self, grant: Grant, units: int) -> Steps[None]:
+        key = f"{self._settle_prefix}/{grant.lease}/{units}"
+        yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+
+    def _submit(self, kind: str, body: signing.Body, key: str) -> Steps[JSON]:
+        if self._encoder is None:
+            tenant = yield from self._nodes.call("GET", self._tenant)
+            ledger, link = base64.b64decode(tenant["ledger_id"]), bytes.fromhex(self._config.link)
+            account = id_bytes("account", self._config.account)
+            self._encoder = signing.EventEncoder(ledger, self._key, link, account)
+        payload = self._encoder.encode(kind, body, key)
+        request = {"envelopes": [self._key.envelope(payload)]}
+        answer = yield from self._nodes.call("POST", f"{self._tenant}/events", body=request)
+        result: JSON = answer["results"][0]
+        if state(result) == "conflict":
+            result = (yield from self._original_result(payload, result["index"])) or result
+        if error := result_error(result):
+            raise error
+        return result
+
+    def _original_result(self, payload: bytes, index: str) -> Steps[JSON | None]:
+        """Return the result of the event that first used an ID, if it made the same request.
+
+        The ledger compares signed bytes, and each call signs a new nonce and time.
+        """
+        event = (yield from self._nodes.call("GET", f"{self._tenant}/events/{index}"))["event"]
+        original = base64.b64decode(event["payload"])
+        if not original or not signing.same_request(original, payload):
+            return None
+        leaf = records.parse_leaf(base64.b64decode(event["leaf"]))
+        return {
+            "state": "duplicate",
+            "index": index,
+            "time_ns": leaf.time,
+            "outcome": records.name_of(records.OUTCOMES, "outcome", leaf.outcome),
+            "detail": event["detail"],
+        }

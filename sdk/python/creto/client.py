@@ -1,0 +1,152 @@
+"""The blocking and asynchronous clients. Both run the operations in _operations."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+import httpx
+
+from ._config import StrPath, load
+from ._hold import Amount, Hold
+from ._operations import Operations
+from ._transport import Steps, http_options, run, run_async
+from .reservation import AsyncReservation, Reservation
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(
+    operation: Callable[Concatenate[Operations, P], Steps[T]],
+) -> Callable[Concatenate[Client, P], T]:
+    def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(self._http, operation(self._operations, *args, **kwargs))
+
+    return functools.wraps(operation)(method)
+
+
+def _blocking_reserve(
+    operation: Callable[Concatenate[Operations, P], Steps[Hold[Amount]]],
+) -> Callable[Concatenate[Client, P], Reservation[Amount]]:
+    def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Reservation[Amount]:
+        steps = operation(self._operations, *args, **kwargs)
+        return Reservation(self._http, run(self._http, steps))
+
+    return functools.wraps(operation)(method)
+
+
+def _awaitable(
+    operation: Callable[Concatenate[Operations, P], Steps[T]],
+) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
+    async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await run_async(self._http, operation(self._operations, *args, **kwargs))
+
+    return functools.wraps(operation)(method)
+
+
+def _awaitable_reserve(
+    operation: Callable[Concatenate[Operations, P], Steps[Hold[Amount]]],
+) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncReservation[Amount]]]:
+    async def method(
+        self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncReservation[Amount]:
+        steps = operation(self._operations, *args, **kwargs)
+        return AsyncReservation(self._http, await run_async(self._http, steps))
+
+    return functools.wraps(operation)(method)
+
+
+class _Base:
+    def __init__(
+        self,
+        urls: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        agent: str | None = None,
+        sign: bool = False,
+        tenant: str | None = None,
+        account: str | None = None,
+        ca_file: StrPath | None = None,
+        key_dir: StrPath | None = None,
+        timeout: float = 30,
+        attempt_timeout: float = 10,
+    ) -> None:
+        """Create a client. This reads local files but sends no request.
+
+        Args:
+            urls: The nodes' HTTP API URLs. Default: CRETO_API_URL, separated by commas.
+            token: An API token. Default: the agent's, or CRETO_TOKEN, or CRETO_TOKEN_FILE.
+            agent: The name of an agent whose files from `creto agent create` are in key_dir.
+            sign: Sign events with the agent's own key instead of having a node sign them.
+            tenant: The tenant ID. Default: the one in an agent's token, or CRETO_TENANT.
+            account: The ID of the account to charge and query. Default: the agent's.
+            ca_file: The cluster's CA bundle. Default: CRETO_CA, or the public CAs.
+            key_dir: Default: CRETO_KEY_DIR, or creto/keys in the user's configuration directory.
+            timeout: Seconds for one request, including its retries.
+            attempt_timeout: Seconds to wait for one node before trying the next.
+        """
+        self._config = load(
+            urls, token, agent, sign, tenant, account, ca_file, key_dir, timeout, attempt_timeout
+        )
+        self._operations = Operations(self._config)
+        self._open()
+
+    def _open(self) -> None:
+        raise NotImplementedError
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}(urls={self._config.urls}, tenant={self._config.tenant!r})"
+
+
+class Client(_Base):
+    """A client of a Creto cluster. Threads can share one."""
+
+    record = _blocking(Operations.record)
+    record_response = _blocking(Operations.record_response)
+    reserve = _blocking_reserve(Operations.reserve)
+    reserve_budget = _blocking_reserve(Operations.reserve_budget)
+    quotas = _blocking(Operations.quotas)
+    budgets = _blocking(Operations.budgets)
+    usage = _blocking(Operations.usage)
+    cost = _blocking(Operations.cost)
+
+    def _open(self) -> None:
+        self._http = httpx.Client(**http_options(self._config))
+
+    def close(self) -> None:
+        """Close the client's connections."""
+        self._http.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+
+class AsyncClient(_Base):
+    """Like Client, with methods to await. The tasks of one event loop can share one."""
+
+    record = _awaitable(Operations.record)
+    record_response = _awaitable(Operations.record_response)
+    reserve = _awaitable_reserve(Operations.reserve)
+    reserve_budget = _awaitable_reserve(Operations.reserve_budget)
+    quotas = _awaitable(Operations.quotas)
+    budgets = _awaitable(Operations.budgets)
+    usage = _awaitable(Operations.usage)
+    cost = _awaitable(Operations.cost)
+
+    def _open(self) -> None:
+        self._http = httpx.AsyncClient(**http_options(self._config))
+
+    async def aclose(self) -> None:
+        """Close the client's connections."""
+        await self._http.aclose()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.aclose()

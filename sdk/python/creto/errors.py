@@ -1,0 +1,83 @@
+"""The exceptions that clients raise."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from decimal import Decimal
+from typing import Literal
+
+
+class CretoError(Exception):
+    """Base class of the client's exceptions."""
+
+    kind: str = ""
+    """The server's name for the cause, such as "quota_exhausted" or "revoked"."""
+    hint: str = ""
+    """The server's suggested fix."""
+    status: int | None = None
+    """The HTTP status, if the response had an error status."""
+    idempotency_key: str | None = None
+    """The key of the failed write."""
+
+    def __str__(self) -> str:
+        return f"{super().__str__()} ({self.hint})" if self.hint else super().__str__()
+
+
+class ConfigurationError(CretoError):
+    """A setting, credential file or TLS certificate is missing or invalid."""
+
+
+class AuthenticationError(CretoError):
+    """The token is invalid, expired or revoked."""
+
+
+class DeniedError(CretoError):
+    """A policy, delegation or role does not permit the request."""
+
+
+class NotFoundError(CretoError):
+    """The object does not exist, or the token cannot read it."""
+
+
+class ConflictError(CretoError):
+    """The idempotency key was used for other content, or the reservation has ended."""
+
+
+class InvalidRequestError(CretoError, ValueError):
+    """An argument is invalid. Nothing was recorded."""
+
+
+class UnavailableError(CretoError):
+    """No node answered in time. A write may have counted; repeat it with `idempotency_key`."""
+
+
+class LimitExceededError(CretoError):
+    """A quota or budget has too little left. Retry later with a new idempotency key."""
+
+    level: Literal["account", "delegation"]
+    level_id: str
+    """The ID of the account or delegation whose limit refused the request."""
+    meter: str
+    period: str
+    limit: int | Decimal
+    remaining: int | Decimal
+    requested: int | Decimal
+    resets_at: datetime | None
+    """None if the limit never resets."""
+
+
+class QuotaExceededError(LimitExceededError):
+    """A quota has too little left. Amounts are in the meter's units."""
+
+    limit: int
+    remaining: int
+    requested: int
+
+
+class BudgetExceededError(LimitExceededError):
+    """A budget has too little left. Amounts are in `currency`."""
+
+    currency: str
+    limit: Decimal
+    remaining: Decimal
+    requested: Decimal

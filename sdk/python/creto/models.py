@@ -1,0 +1,90 @@
+"""The results that clients return. Times are in UTC, and IDs are as the CLI prints them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from typing import Literal
+
+
+@dataclass(frozen=True)
+class Recorded:
+    """Usage that the ledger has counted."""
+
+    index: int
+    """The position in the log, as `creto event get` takes it."""
+    time: datetime
+    duplicate: bool
+    """True if an earlier request with this idempotency key was counted instead."""
+    idempotency_key: str
+
+
+@dataclass(frozen=True)
+class Quota:
+    """A limit on one meter in the current period."""
+
+    level: Literal["account", "delegation"]
+    level_id: str
+    meter: str
+    period: str
+    mode: str
+    limit: int
+    used: int
+    reserved: int
+    remaining: int
+    resets_at: datetime | None
+
+
+@dataclass(frozen=True)
+class Budget:
+    """A limit on spending in the current period."""
+
+    level: Literal["account", "delegation"]
+    level_id: str
+    currency: str
+    period: str
+    mode: str
+    limit: Decimal
+    used: Decimal
+    reserved: Decimal
+    remaining: Decimal
+    resets_at: datetime | None
+
+
+@dataclass(frozen=True)
+class UsageRow:
+    """The usage of one meter. An ID is empty unless the query groups by it."""
+
+    meter: str
+    total: int
+    count: int
+    start: datetime | None
+    end: datetime | None
+    account: str
+    agent: str
+    link_id: str
+
+
+@dataclass(frozen=True)
+class CostGroup:
+    """The cost of the usage that has the same values in the grouped dimensions."""
+
+    dims: dict[str, str]
+    amount: Decimal
+    unpriced: bool
+    """True if `amount` leaves out usage that has no price."""
+
+
+@dataclass(frozen=True)
+class Cost:
+    """The exact, unrounded cost of usage."""
+
+    amount: Decimal
+    currency: str
+    exact: bool
+    """False if the result is incomplete; `why` gives the reason."""
+    why: str
+    unpriced_meters: list[str]
+    """Meters with usage that has no price and is left out of `amount`."""
+    groups: list[CostGroup]

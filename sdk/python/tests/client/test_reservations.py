@@ -1,0 +1,92 @@
+import asyncio
+from decimal import Decimal
+
+import pytest
+
+import creto
+
+
+def spending(client):
+    (budget,) = client.budgets()
+    return budget.used, budget.reserved
+
+
+def test_settle_releases_the_rest(connect):
+    client = connect()
+    with client.reserve_budget("3") as reservation:
+        assert reservation.amount == Decimal("3.00")
+        assert spending(client) == (0, 3)
+        with pytest.raises(creto.BudgetExceededError):
+            client.reserve_budget("2.01")
+        reservation.settle("0.25")
+        reservation.settle("0.25")
+        with pytest.raises(creto.ConflictError):
+            reservation.settle("0.10")
+    assert spending(client) == (Decimal("0.25"), 0)
+    with pytest.raises(creto.ConflictError), reservation:
+        pytest.fail("a settled reservation allowed more spending")
+
+    with pytest.raises(creto.QuotaExceededError):
+        client.reserve("tokens", 1001)
+    client.reserve("tokens", 1000).settle(0)
+    client.reserve("tokens", 100).settle(150)
+    (quota,) = client.quotas("tokens")
+    assert (quota.used, quota.reserved, quota.remaining) == (150, 0, 850)
+
+
+def test_unsettled_block_is_charged_in_full(connect, caplog):
+    client = connect()
+    with client.reserve_budget("1"):
+        pass
+    assert "was not settled" in caplog.text
+    with pytest.raises(KeyError), client.reserve_budget("1"):
+        raise KeyError
+    with pytest.raises(creto.InvalidRequestError), client.reserve_budget("1") as reservation:
+        reservation.settle(0.5)
+    assert spending(client) == (3, 0)
+
+
+def test_cancelled_task_is_charged_in_full(agent):
+    async def main():
+        async with agent.async_client() as client:
+            started = asyncio.Event()
+
+            async def work():
+                async with await client.reserve_budget("2"):
+                    started.set()
+                    await asyncio.Event().wait()
+
+            task = asyncio.create_task(work())
+            await asyncio.wait_for(started.wait(), 60)
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+            return await client.budgets()
+
+    (budget,) = asyncio.run(main())
+    assert (budget.used, budget.reserved) == (2, 0)
+
+
+def test_key_of_a_settled_reservation_cannot_be_reused(connect):
+    client = connect()
+    first = client.reserve_budget("1", idempotency_key="job")
+    assert client.reserve_budget("1", idempotency_key="job").id == first.id
+    assert spending(client) == (0, 1)
+    first.settle(1)
+    with pytest.raises(creto.ConflictError, match="closed"):
+        client.reserve_budget("1", idempotency_key="job")
+
+
+def test_failed_settlement_is_repeated_on_exit(connect, proxy):
+    client = connect(urls=proxy.url)
+    overloaded = (429, {"Retry-After": "3600"}, "{}")
+    with client.reserve_budget("3") as reservation:
+        proxy.faults = ["lose", overloaded]
+        with pytest.raises(creto.UnavailableError):
+            reservation.settle("1")
+    assert spending(client) == (1, 0)
+
+    with pytest.raises(KeyError), client.reserve_budget("3"):
+        proxy.faults = [overloaded]
+        raise KeyError
+    assert spending(client) == (1, 3)
