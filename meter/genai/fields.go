@@ -43,6 +43,21 @@ var separators = strings.NewReplacer("_", "", ".", "")
 
 func keyOf(path string) string { return separators.Replace(strings.ToLower(path)) }
 
+// find returns the fields at one of this package's paths, which are ASCII. A call looks up hundreds,
+// so it builds the key without allocating.
+func (f *fields) find(path string) []*field {
+	key := make([]byte, 0, 128)
+	for _, c := range []byte(path) {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		if c != '_' && c != '.' {
+			key = append(key, c)
+		}
+	}
+	return f.byKey[string(key)]
+}
+
 // add records a value and everything nested in it. Nulls are absent.
 func (f *fields) add(path, name string, value any, depth int) {
 	if value == nil {
@@ -78,7 +93,7 @@ func (f *fields) fail(err error) {
 }
 
 func (f *fields) has(paths ...string) bool {
-	return slices.ContainsFunc(paths, func(path string) bool { return f.byKey[keyOf(path)] != nil })
+	return slices.ContainsFunc(paths, func(path string) bool { return f.find(path) != nil })
 }
 
 // count reads one count that has several names. Those that are not zero must agree.
@@ -86,7 +101,7 @@ func (f *fields) count(paths ...string) uint64 {
 	var n uint64
 	var from string
 	for _, path := range paths {
-		for _, x := range f.byKey[keyOf(path)] {
+		for _, x := range f.find(path) {
 			x.read = true
 			v, ok := wholeNumber(x.value)
 			switch {
@@ -124,7 +139,7 @@ func wholeNumber(value any) (n uint64, ok bool) {
 // skip accepts counts that are already included in others and have no price of their own.
 func (f *fields) skip(paths ...string) {
 	for _, path := range paths {
-		for _, x := range f.byKey[keyOf(path)] {
+		for _, x := range f.find(path) {
 			x.read = true
 		}
 	}
@@ -133,7 +148,7 @@ func (f *fields) skip(paths ...string) {
 // text returns the first of the named strings that is not empty.
 func (f *fields) text(paths ...string) string {
 	for _, path := range paths {
-		for _, x := range f.byKey[keyOf(path)] {
+		for _, x := range f.find(path) {
 			x.read = true
 			if s := f.dimension(x.name, x.value); s != "" {
 				return s
