@@ -15,7 +15,7 @@ func (p *parser) input(v value) {
 	case v.kind() == '"':
 		p.size += messageOverhead + textSize(v)
 	default:
-		for item := range p.array(v).elements {
+		for item := range p.array(v).elements() {
 			p.item(item)
 		}
 	}
@@ -23,7 +23,7 @@ func (p *parser) input(v value) {
 
 func (p *parser) embeddingInputs(v value) {
 	if v.kind() == '[' && !v.empty() && !isToken(v[v.next(1):]) {
-		for input := range v.elements {
+		for input := range v.elements() {
 			p.embeddingInput(input)
 		}
 		return
@@ -36,7 +36,7 @@ func isToken(v value) bool { return '0' <= v.kind() && v.kind() <= '9' }
 // embeddingInput reads one string or one array of tokens.
 func (p *parser) embeddingInput(v value) {
 	size, valid := textSize(v), v.kind() == '"' || v.kind() == '[' && !v.empty()
-	for token := range v.elements {
+	for token := range v.elements() {
 		size, valid = size+1, valid && isToken(token)
 	}
 	switch {
@@ -96,7 +96,7 @@ func (p *parser) content(v value) {
 	case '"':
 		p.size += textSize(v)
 	case '[':
-		for part := range v.elements {
+		for part := range v.elements() {
 			p.part(part)
 		}
 	default:
@@ -137,7 +137,7 @@ func (p *parser) members(v value, rule partRule) {
 	default:
 		p.features |= fillsWindow | imageInput | audioInput
 	}
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		if member.null() {
 			continue
 		}
@@ -221,7 +221,7 @@ func (p *parser) tools(list value) {
 	if p.depth == 1 || p.field != "tools" {
 		p.size += jsonSize(list)
 	}
-	for tool := range p.array(list).elements {
+	for tool := range p.array(list).elements() {
 		p.tool(tool)
 	}
 }

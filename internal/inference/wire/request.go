@@ -134,7 +134,7 @@ func (p *parser) parse(root value) {
 	if p.API == Responses || p.API == Embeddings {
 		promptField = "input"
 	}
-	for key, v := range root.pairs {
+	for key, v := range root.pairs() {
 		name := key.unquote()
 		if known := caseVariant(name, rules); known != "" {
 			p.field = known
@@ -188,7 +188,7 @@ func (p *parser) inspect(v value) {
 	case "inference_geo":
 		p.geo = p.name(v)
 	case "messages":
-		for message := range p.array(v).elements {
+		for message := range p.array(v).elements() {
 			p.message(message)
 		}
 	case "input", "instructions":
@@ -205,7 +205,7 @@ func (p *parser) inspect(v value) {
 	case "audio":
 		p.features |= audioOutput
 	case "modalities":
-		for modality := range p.array(v).elements {
+		for modality := range p.array(v).elements() {
 			if name := modality.text(); name == "audio" {
 				p.features |= audioOutput
 			} else if name != "text" {
@@ -267,7 +267,7 @@ func (p *parser) contextManagement(edits value) {
 	if p.API.Anthropic() {
 		edits = p.object(edits).get("edits")
 	}
-	for edit := range p.array(edits).elements {
+	for edit := range p.array(edits).elements() {
 		if name := p.object(edit).get("type").text(); unversioned(name) != "clear_thinking" && unversioned(name) != "clear_tool_uses" {
 			p.addUnbounded("context_management.", name)
 		}
@@ -361,7 +361,7 @@ func (p *parser) object(v value) value {
 	if v.kind() != '{' {
 		p.fail("has a value of the wrong type: expected an object")
 	}
-	for key := range v.pairs {
+	for key := range v.pairs() {
 		if known := caseVariant(key.unquote(), nestedNames); known != "" {
 			p.fail("has a key %q that must be written in lower case", known)
 		}

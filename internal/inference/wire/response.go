@@ -135,7 +135,7 @@ func (o *observer) seal(id value) {
 func (o *observer) chat(v value) (onlyUsage bool) {
 	var usage, choices value
 	annotated := false
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		if member.null() {
 			continue
 		}
@@ -154,7 +154,7 @@ func (o *observer) chat(v value) (onlyUsage bool) {
 			o.describe(name, member)
 		}
 	}
-	for choice := range choices.elements {
+	for choice := range choices.elements() {
 		o.finish(choice.get("finish_reason"))
 		if o.usage != nil && hasOutput(choice.get("delta")) {
 			o.partial = true
@@ -168,7 +168,7 @@ func (o *observer) chat(v value) (onlyUsage bool) {
 }
 
 func hasOutput(delta value) bool {
-	for key, member := range delta.pairs {
+	for key, member := range delta.pairs() {
 		if string(key) != `"role"` && !member.empty() {
 			return true
 		}
@@ -180,7 +180,7 @@ func hasOutput(delta value) bool {
 func (o *observer) responseEvent(v value) {
 	var name []byte
 	var response value
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		switch string(key.unquote()) {
 		case "type":
 			name = member.unquote()
@@ -216,7 +216,7 @@ func (o *observer) sealItem(item value) {
 // response reads a response object of the Responses API. Only the final one has the usage.
 func (o *observer) response(v value, final bool) {
 	var status, reason, usage, output value
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		name := key.unquote()
 		o.describe(name, member)
 		switch string(name) {
@@ -226,7 +226,7 @@ func (o *observer) response(v value, final bool) {
 			o.seal(member.get("comparison_response_id"))
 		case "output":
 			output = member
-			for item := range member.elements {
+			for item := range member.elements() {
 				o.sealItem(item)
 			}
 		case "status":
@@ -249,7 +249,7 @@ func (o *observer) response(v value, final bool) {
 		o.setUsage(usage)
 	}
 	o.searches = nil
-	for item := range output.elements {
+	for item := range output.elements() {
 		switch item.get("type").text() {
 		case "web_search_call":
 			o.searches = append(o.searches, string(item))
@@ -261,7 +261,7 @@ func (o *observer) response(v value, final bool) {
 
 // message reads a Messages response, or the message in a stream's first event.
 func (o *observer) message(v value) {
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		name := key.unquote()
 		o.describe(name, member)
 		switch string(name) {
@@ -315,12 +315,12 @@ func (o *observer) updateUsage(delta value) {
 		return
 	}
 	var members [][]byte
-	for key, member := range delta.pairs {
+	for key, member := range delta.pairs() {
 		if !member.null() {
 			members = append(members, slices.Concat(key, value(":"), member))
 		}
 	}
-	for key, member := range o.usage.pairs {
+	for key, member := range o.usage.pairs() {
 		if delta.get(key.text()).null() {
 			members = append(members, slices.Concat(key, value(":"), member))
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 )
 
@@ -102,7 +103,7 @@ func eventData(event []byte) (joined []byte, data value) {
 }
 
 // eventLines iterates over the lines that are not empty. A stream can start with a byte order mark.
-func eventLines(event []byte) func(yield func([]byte) bool) {
+func eventLines(event []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := bytes.TrimPrefix(event, []byte("\uFEFF")); len(rest) > 0; {
 			end := lineEnd(rest)

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -118,31 +119,35 @@ func (v value) child(i int) (value, int) {
 }
 
 // elements iterates over an array. Other types have no elements.
-func (v value) elements(yield func(value) bool) {
-	if v.kind() != '[' {
-		return
-	}
-	for element, i := v.child(1); element != nil && yield(element); {
-		element, i = v.child(i)
+func (v value) elements() iter.Seq[value] {
+	return func(yield func(value) bool) {
+		if v.kind() != '[' {
+			return
+		}
+		for element, i := v.child(1); element != nil && yield(element); {
+			element, i = v.child(i)
+		}
 	}
 }
 
 // pairs iterates over the quoted names and the values of an object. Other types have no pairs.
-func (v value) pairs(yield func(name, member value) bool) {
-	if v.kind() != '{' {
-		return
-	}
-	for name, i := v.child(1); name != nil; name, i = v.child(i) {
-		var member value
-		if member, i = v.child(i); member == nil || !yield(name, member) {
+func (v value) pairs() iter.Seq2[value, value] {
+	return func(yield func(name, member value) bool) {
+		if v.kind() != '{' {
 			return
+		}
+		for name, i := v.child(1); name != nil; name, i = v.child(i) {
+			var member value
+			if member, i = v.child(i); member == nil || !yield(name, member) {
+				return
+			}
 		}
 	}
 }
 
 // get returns a member of an object.
 func (v value) get(name string) value {
-	for key, member := range v.pairs {
+	for key, member := range v.pairs() {
 		if string(key.unquote()) == name {
 			return member
 		}
@@ -192,7 +197,7 @@ func (p *patch) set(object value, name, text string) {
 // remove deletes a member and one comma. An object can lose only one member.
 func (p *patch) remove(object value, name string) {
 	previousEnd := 0
-	for key, member := range object.pairs {
+	for key, member := range object.pairs() {
 		from, to := p.offset(key), p.offset(member)+len(member)
 		if string(key.unquote()) != name {
 			previousEnd = to
