@@ -101,7 +101,7 @@ func (s *Snapshot) addEvidence(p *verify.EventProof, t Tenant, e *StoredEvent, h
 	key, err := registry.ResolveKey(RegistryView(v), e.Signature.Key, head.Size)
 	if err == nil {
 		p.Key = &verify.KeyRecord{Suite: uint8(key.Suite), Public: key.Public}
-		return s.addRegistration(p, t, key, head)
+		return s.addRegistration(p, t, key, head, e.Leaf.Assurance == verify.AssuranceGateway)
 	}
 	// A node of the cluster, whose key stands in the system log.
 	sys, err := s.view(Tenant{Slot: SystemSlot})
@@ -120,8 +120,8 @@ func (s *Snapshot) addEvidence(p *verify.EventProof, t Tenant, e *StoredEvent, h
 }
 
 // addRegistration adds the leaf that registered the key, if an identity.register of the same log did: keys of rotations and
-// of the genesis are vouched for by the node quorum.
-func (s *Snapshot) addRegistration(p *verify.EventProof, t Tenant, key *registry.Key, head *verify.HeadLeaf) error {
+// of the genesis are vouched for by the node quorum. A gateway's rotation is added too, because nothing else names the gateway.
+func (s *Snapshot) addRegistration(p *verify.EventProof, t Tenant, key *registry.Key, head *verify.HeadLeaf, gateway bool) error {
 	if key.From >= head.Size {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (s *Snapshot) addRegistration(p *verify.EventProof, t Tenant, key *registry
 	if err != nil {
 		return err
 	}
-	if e.Leaf.Kind != registry.KindRegister {
+	if e.Leaf.Kind != registry.KindRegister && (!gateway || e.Leaf.Kind != registry.KindRotate) {
 		return nil
 	}
 	path, err := s.Inclusion(t.Slot, key.From, head.Size)

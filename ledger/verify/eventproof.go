@@ -243,7 +243,9 @@ func (r *run) checkSignature(p *parsedEvent) error {
 	}
 	id := pk.ID()
 	use := KeyUse{Role: "agent", ID: id.String()}
-	if p.Payload != nil {
+	if byInferenceGateway(p.leaf) {
+		use.Role = RoleGateway // checkRegistration adds the name
+	} else if p.Payload != nil {
 		use.Name = p.leaf.Agent.String()
 	}
 	r.rep.Keys = append(r.rep.Keys, use)
@@ -346,25 +348,37 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	case event.Kind != leaf.Kind || event.LedgerID != p.LedgerID || event.Tenant != tenant:
 		return bad(errors.New("the registration's event and leaf differ"))
 	}
-	owner, key, err := registeredKey(event)
+	key, err := registeredKey(event)
 	switch {
 	case err != nil:
 		return bad(err)
 	case key.Suite != p.Key.Suite || !bytes.Equal(key.Public, p.Key.Public):
 		return bad(errors.New("the registration is for another key"))
-	case owner != p.leaf.Agent && p.leaf.Assurance == AssuranceSelf:
-		return bad(fmt.Errorf("the key was registered for %s, not for the agent", owner))
+	}
+	if err := checkKeyOwner(p.leaf, &key, tenant.IsZero()); err != nil {
+		return bad(err)
 	}
 	if err := VerifyInclusion(leaf.Index, head.Size, LeafHash(g.Leaf), g.Path, head.Root); err != nil {
 		return bad(err)
 	}
-	r.ok(StepRegistration, "the key was registered for %s by leaf %d of %s", owner, leaf.Index, head.Origin)
+	if use := &r.rep.Keys[0]; use.Role == RoleGateway {
+		use.Name = key.owner.String()
+	}
+	r.ok(StepRegistration, "the key was registered for %s by leaf %d of %s", key.owner, leaf.Index, head.Origin)
 	return nil
+}
+
+// keyGrant is a key and the identity that it was registered for.
+type keyGrant struct {
+	KeyRecord
+	owner     nhi.ID
+	ownerType uint64
+	hasType   bool // false for a rotation
 }
 
 // registeredKey reads who gets which key by an event of kind identity.register or identity.rotate. The rest of the body
 // is what Apply checked.
-func registeredKey(e *nhi.Event) (owner nhi.ID, key KeyRecord, err error) {
+func registeredKey(e *nhi.Event) (key keyGrant, err error) {
 	var suite, public uint64
 	switch e.Kind {
 	case "identity.register":
@@ -372,7 +386,7 @@ func registeredKey(e *nhi.Event) (owner nhi.ID, key KeyRecord, err error) {
 	case "identity.rotate":
 		suite, public = 2, 3
 	default:
-		return owner, key, fmt.Errorf("an event of kind %q registers no key", clip(e.Kind))
+		return key, fmt.Errorf("an event of kind %q registers no key", clip(e.Kind))
 	}
 	r := newReader(e.Body)
 	for f := r.fields(8); ; {
@@ -382,20 +396,22 @@ func registeredKey(e *nhi.Event) (owner nhi.ID, key KeyRecord, err error) {
 		}
 		switch k {
 		case 1:
-			r.fixed(owner[:])
+			r.fixed(key.owner[:])
 		case suite:
 			key.Suite = uint8(r.uint(255))
 		case public:
 			key.Public = r.bytes(len(e.Body))
+		case 2: // in a rotation this is the suite, which matched above
+			key.ownerType, key.hasType = r.uint(255), true
 		default:
 			_, err := r.Item(canon.Limits{})
 			r.fail(err)
 		}
 	}
 	if err := r.done(); err != nil {
-		return owner, key, fmt.Errorf("decode registration: %w", err)
+		return key, fmt.Errorf("decode registration: %w", err)
 	}
-	return owner, key, nil
+	return key, nil
 }
 
 // conclude writes the words of the report.
@@ -403,6 +419,8 @@ func (r *run) conclude(p *parsedEvent) {
 	l := p.leaf
 	switch {
 	case p.Evidence == nil:
+	case p.Payload != nil && byInferenceGateway(l):
+		r.proves("signed by: gateway key %s over the event (kind %s), for a token of agent %s", p.Evidence.KeyID, l.Kind, l.Agent)
 	case p.Payload != nil:
 		r.proves("signed by: key %s over the event (kind %s, agent %s)", p.Evidence.KeyID, l.Kind, l.Agent)
 	case p.Evidence.Batch != nil:

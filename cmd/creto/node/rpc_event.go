@@ -134,11 +134,10 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 		if err != nil {
 			return nil, err
 		}
-		if rv := ledger.RegistryView(view); e.Leaf.Assurance == verify.AssuranceGateway {
-			v.Suspect = registry.SuspectFor(rv, e.Leaf.Agent, e.Leaf.Time, view.NextIndex())
-		} else {
-			v.Suspect = registry.Suspect(rv, e.Signature.Key, e.Leaf.Time, view.NextIndex())
-		}
+		// With a token, either the agent or the inference gateway that signed can be compromised.
+		rv := ledger.RegistryView(view)
+		v.Suspect = registry.Suspect(rv, e.Signature.Key, e.Leaf.Time, view.NextIndex()) ||
+			e.Leaf.Assurance == verify.AssuranceGateway && registry.SuspectFor(rv, e.Leaf.Agent, e.Leaf.Time, view.NextIndex())
 	}
 	if o.payload {
 		v.Payload, v.Detail = e.Payload, e.Detail

@@ -11,6 +11,7 @@ from .errors import EXIT_SIGNATURE, DecodeError, KeyFormatError
 from .events import BatchProof, Event, Evidence, parse_event, parse_evidence, parse_link
 from .prooffile import parse_spine_proof
 from .records import (
+    ASSURANCE_GATEWAY,
     ASSURANCE_SELF,
     ASSURANCES,
     NO_SEQ,
@@ -36,6 +37,9 @@ from .spineproof import (
 )
 from .text import id_text, time_text
 from .trust import Trust
+
+_GATEWAY_KINDS = ("inference.reserve", "inference.settle")
+_SERVICE = 3  # the identity type in identity.register
 
 
 @dataclass(frozen=True)
@@ -204,7 +208,10 @@ def _check_signature(report: Report, proof: EventProof) -> None:
         raise bad(str(err)) from None
     if key.id != evidence.key_id:
         raise bad("the key has not the id that is named")
-    report.keys.append(Key("agent", id_text(leaf.agent) if leaf.agent and proof.event else "", key.id.hex()))
+    if _by_inference_gateway(leaf):
+        report.keys.append(Key("gateway", "", key.id.hex()))  # the registration step adds the name
+    else:
+        report.keys.append(Key("agent", id_text(leaf.agent) if leaf.agent and proof.event else "", key.id.hex()))
     batch = evidence.batch
     if batch is None:
         if proof.event is None:
@@ -285,6 +292,7 @@ def _check_registration(report: Report, proof: EventProof) -> None:
             head, tenant = parse_head(reg.head), SYSTEM_TENANT
         event = parse_event(reg.payload)
         owner, suite, public = events.registered_key(event)
+        owner_type = events.registered_type(event)
     except DecodeError as err:
         raise tampered("registration", str(err)) from None
     if reg.head is not None:
@@ -292,11 +300,32 @@ def _check_registration(report: Report, proof: EventProof) -> None:
     _check_registration_leaf(proof, leaf, head, event, tenant)
     if (suite, public) != proof.key:
         raise tampered("registration", "the registration is for another key")
-    if proof.leaf.assurance == ASSURANCE_SELF and owner != (proof.leaf.agent or events.ZERO_ID):
-        raise tampered("registration", f"the key was registered for {id_text(owner)}, not for the agent")
+    _check_key_owner(proof.leaf, owner, owner_type, tenant == SYSTEM_TENANT)
     if not merkle.included(leaf.hash, leaf.index, head.size, reg.path, head.root):
         raise tampered("registration", f"the path does not lead from leaf {leaf.index} to the root at size {head.size}")
+    if _by_inference_gateway(proof.leaf):
+        report.keys[0] = Key("gateway", id_text(owner), report.keys[0].id)
     report.passed("registration", f"the key was registered for {id_text(owner)} by leaf {leaf.index} of {head.origin}")
+
+
+def _by_inference_gateway(leaf: Leaf) -> bool:
+    """Report whether the leaf is one that a tenant's service may sign for a token."""
+    return leaf.kind in _GATEWAY_KINDS and leaf.assurance == ASSURANCE_GATEWAY and leaf.token is not None
+
+
+def _check_key_owner(leaf: Leaf, owner: bytes, owner_type: int | None, system: bool) -> None:
+    """Check that the key's owner may sign in the name of the leaf's agent."""
+    if _by_inference_gateway(leaf):
+        if leaf.accepted and (system or owner_type not in (None, _SERVICE)):
+            raise tampered("registration", f"the key belongs to {id_text(owner)}, which is not a service of the tenant")
+    elif owner != (leaf.agent or events.ZERO_ID):
+        if leaf.assurance == ASSURANCE_SELF:
+            raise tampered("registration", f"the key was registered for {id_text(owner)}, not for the agent")
+        if not system:
+            raise tampered(
+                "registration",
+                "a tenant's identity may sign only inference.reserve and inference.settle for another identity",
+            )
 
 
 def _check_registration_leaf(proof: EventProof, leaf: Leaf, head: Head, event: Event, tenant: bytes) -> None:
@@ -346,7 +375,13 @@ def _conclude(report: Report, proof: EventProof, trust: Trust) -> None:
     outcome = name_of(OUTCOMES, "outcome", leaf.outcome)
     if evidence is not None and event is not None:
         who = id_text(leaf.agent or events.ZERO_ID)
-        report.statement.append(f"signed by: key {evidence.key_id.hex()} over the event (kind {leaf.kind}, agent {who})")
+        key = evidence.key_id.hex()
+        if _by_inference_gateway(leaf):
+            report.statement.append(
+                f"signed by: gateway key {key} over the event (kind {leaf.kind}), for a token of agent {who}"
+            )
+        else:
+            report.statement.append(f"signed by: key {key} over the event (kind {leaf.kind}, agent {who})")
     elif evidence is not None and evidence.batch is not None:
         report.statement.append(f"signed by: key {evidence.key_id.hex()} over an event with the digest recorded in the leaf")
     report.statement += [

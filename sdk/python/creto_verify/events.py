@@ -171,3 +171,9 @@ def registered_key(event: Event) -> tuple[bytes, int, bytes]:
         raise DecodeError(f"an event of kind {event.kind!r} registers no key")
     f = Fields(event.body, "registration")
     return f.bstr(1, 16), f.uint(keys[0], 255), f.bstr(keys[1])
+
+
+def registered_type(event: Event) -> int | None:
+    """Return the identity type of an identity.register event, or None if the event states none."""
+    f = Fields(event.body, "registration")
+    return f.uint(2, 255) if event.kind == "identity.register" and f.has(2) else None

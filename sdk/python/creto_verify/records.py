@@ -51,6 +51,7 @@ ACCEPTED = 0
 ACCEPTED_FLAGGED = 22
 ASSURANCES = ("system", "self", "gateway", "webauthn")
 ASSURANCE_SELF = 1
+ASSURANCE_GATEWAY = 2
 
 _KIND = re.compile(r"[a-z][a-z0-9_.]{0,63}\Z")
 _METER = re.compile(r"[\x21-\x7e]{1,64}\Z")
