@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -26,6 +27,8 @@ type signer struct {
 	owner nhi.ID
 	node  bool // its key is of the system log
 	key   *nhi.PublicKey
+
+	service bool // a service of the tenant
 }
 
 func newAudit(t ledger.Tenant, id nhi.Digest, before map[held]bool) *audit {
@@ -58,7 +61,9 @@ func (a *audit) leaf(e *ledger.StoredEvent) error {
 	if err != nil {
 		return err
 	}
-	if key.owner != l.Agent && !(key.node && ev.Gateway != nil && l.Assurance == verify.AssuranceGateway) {
+	call := l.Kind == kind.CallReserve || l.Kind == kind.CallSettle
+	forToken := ev.Gateway != nil && l.Assurance == verify.AssuranceGateway
+	if key.owner != l.Agent && !(forToken && (key.node && !(call && accepted(l)) || key.service && call)) {
 		return fmt.Errorf("key of %s signed for %s", key.owner, l.Agent)
 	}
 	if !s.Batch {
@@ -109,6 +114,9 @@ func (a *audit) key(id nhi.KeyID) (signer, error) {
 			s.node = true
 		}
 		s.owner = k.Owner
+		if who, err := registry.ResolveIdentity(ledger.RegistryView(v), k.Owner, math.MaxUint64); err == nil {
+			s.service = !s.node && who.Type == registry.Service
+		}
 		s.key, err = nhi.ParsePublicKey(k.Suite, k.Public)
 		return err
 	})

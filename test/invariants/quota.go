@@ -38,6 +38,7 @@ type quotas struct {
 	accounts map[uint64]nhi.ID             // of those requests' events
 	claims   map[uint64]*claim             // of sandboxes, by leaf
 	reports  map[uint64]*report            // that can still be reversed, by leaf
+	calls    map[uint64]*openCall          // by ID
 	index    uint64                        // of the leaf that is walked
 }
 
@@ -133,7 +134,7 @@ func newQuotas(t ledger.Tenant) (*quotas, error) {
 		loc: loc, tenant: t.ID, parents: make(map[nhi.ID]nhi.ID), closed: make(map[nhi.ID]bool), limits: make(map[level][]quota),
 		links: make(map[nhi.LinkID]*registry.Link), leases: make(map[uint64]*lease), counters: make(map[counterID]*counter),
 		requests: make(map[uint64]*okind.RequestBody), accounts: make(map[uint64]nhi.ID), claims: make(map[uint64]*claim),
-		reports: make(map[uint64]*report),
+		reports: make(map[uint64]*report), calls: make(map[uint64]*openCall),
 	}, nil
 }
 
@@ -325,6 +326,10 @@ func (q *quotas) leaf(e *ledger.StoredEvent) error {
 		}
 		c := q.claims[b.Claim]
 		return q.spend(l, c.account, c.link, true)
+	case kind.CallReserve:
+		return q.reserveCall(body, l)
+	case kind.CallSettle, kind.CallResolved:
+		return q.endCall(body, l)
 	case kind.LeaseExpired:
 		// Returns nothing.
 	default:
