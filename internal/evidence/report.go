@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -50,6 +51,7 @@ type Verified struct {
 	Fingerprint string  `json:"trust_fingerprint"` // of the trust file, to be compared over another channel
 	Caution     string  `json:"caution,omitempty"` // with OwnKeys
 	*verify.Report
+	Call *modelcall.Summary `json:"call,omitempty"`
 }
 
 // NewReport starts a report. The caution is shown with results that rely on a bundled trust file.
@@ -64,7 +66,7 @@ func NewReport(program string, t *Trust, caution string, o verify.Options) *Repo
 
 // Add records the result for one file. The report fails if any of its files does.
 func (r *Report) Add(file string, res Result) {
-	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report}
+	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call}
 	if v.Verdict == OwnKeys {
 		v.Caution = r.Caution
 	}

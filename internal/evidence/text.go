@@ -37,6 +37,9 @@ func (v Verified) Text() string {
 		}
 	}
 	if r.OK {
+		if v.Call != nil {
+			section("call:", v.Call.Lines())
+		}
 		section("proved:", r.Statement)
 		if p := r.Period; p != nil {
 			section("totals:", periodLines(p))

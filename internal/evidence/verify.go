@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -31,14 +32,17 @@ type Options struct {
 	// HashAll reads a proof file to its end even after a failure, so that a report can identify
 	// it by hash. It has no effect on files of an unknown kind.
 	HashAll bool
+	// Bodies, if set, requires the evidence of a model call with this request or response.
+	Bodies modelcall.Bodies
 }
 
 // Result is the outcome of verifying one input.
 type Result struct {
 	Report   *verify.Report
-	Bytes    int64    // number of bytes read
-	SHA256   string   // empty unless the whole input was read
-	Document Document // what the input appears to be, if it is not a proof
+	Call     *modelcall.Summary // set for the valid evidence of a model call
+	Bytes    int64              // number of bytes read
+	SHA256   string             // empty unless the whole input was read
+	Document Document           // what the input appears to be, if it is not a proof
 }
 
 // VerifyFile verifies a proof, export or backup. If the file is invalid, the error is a
@@ -86,7 +90,13 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	first, _ := b.Peek(identifySize) // the verifier reports short or unreadable input
 	document := identify(first)
 	check := verify.VerifyAny
+	var call *modelcall.Summary
 	switch {
+	case bytes.HasPrefix(first, []byte(modelcall.Magic)), o.Bodies != modelcall.Bodies{}:
+		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
+			report, call, err = modelcall.Verify(r, t, options, o.Bodies)
+			return report, err
+		}
 	case bytes.HasPrefix(first, []byte(backup.Magic)):
 		check = verifyBackup
 	case bytes.HasPrefix(first, []byte(invoice.ProofMagic)):
@@ -102,7 +112,7 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	if ctx.Err() != nil { // an interrupted read says nothing about the file
 		return Result{}, ctx.Err()
 	}
-	res := Result{Report: report, Bytes: in.read, SHA256: in.sum()}
+	res := Result{Report: report, Call: call, Bytes: in.read, SHA256: in.sum()}
 	if report.Kind == verify.KindUnknown {
 		res.Document = document
 	}

@@ -51,11 +51,7 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if e.head, err = verify.DecodeHeadLeaf(e.proof.Head); err != nil {
 		return nil, badEvidence(err)
 	}
-	text, err := decompress(e.header.Book, maxEvidenceBook)
-	if err == nil {
-		e.Book, err = price.ParseBook(text)
-	}
-	if err != nil {
+	if e.Book, err = UnpackBook(e.header.Book); err != nil {
 		return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
 	}
 	// This check comes before the amounts, so that a mix-up of files is named as such.

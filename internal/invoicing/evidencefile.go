@@ -47,6 +47,15 @@ type EvidenceHeader struct {
 // PackBook encodes a price book for an EvidenceHeader.
 func PackBook(book *price.Book) []byte { return compress(book.Canonical()) }
 
+// UnpackBook decodes the result of PackBook.
+func UnpackBook(packed []byte) (*price.Book, error) {
+	text, err := decompress(packed, maxEvidenceBook)
+	if err != nil {
+		return nil, err
+	}
+	return price.ParseBook(text)
+}
+
 // AppendEvidenceHeader appends the start of an evidence file to dst.
 func AppendEvidenceHeader(dst []byte, h *EvidenceHeader) ([]byte, error) {
 	raw, err := canon.Marshal(h)

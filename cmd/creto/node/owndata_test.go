@@ -190,6 +190,9 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	lane.Integration(t)
 	s := startStrictTenant(t)
 	own, foreign := s.requestsFor(s.me), s.requestsFor(s.other)
+	g := s.newCallSigner()
+	own["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.me)}
+	foreign["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.other)}
 	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0

@@ -906,9 +906,12 @@ func (x *EvidenceChunk) GetRead() *ReadInfo {
 }
 
 type GetBookTextRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Sha256        []byte                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Sha256 []byte                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// The ID of a model call that was reserved with this book. A caller with only the agent role
+	// must name one of its own calls. It is ignored for other callers.
+	Call          uint64 `protobuf:"varint,3,opt,name=call,proto3" json:"call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -955,6 +958,13 @@ func (x *GetBookTextRequest) GetSha256() []byte {
 		return x.Sha256
 	}
 	return nil
+}
+
+func (x *GetBookTextRequest) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
 }
 
 type GetBookTextResponse struct {
@@ -1092,10 +1102,11 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x122\n" +
 	"\aproblem\x18\x04 \x01(\v2\x18.creto.v1.InvoiceProblemR\aproblem\x12.\n" +
 	"\bprogress\x18\x05 \x01(\v2\x12.creto.v1.ProgressR\bprogress\x12&\n" +
-	"\x04read\x18\x06 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"V\n" +
+	"\x04read\x18\x06 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"j\n" +
 	"\x12GetBookTextRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1f\n" +
-	"\x06sha256\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x06sha256\"Q\n" +
+	"\x06sha256\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x06sha256\x12\x12\n" +
+	"\x04call\x18\x03 \x01(\x04R\x04call\"Q\n" +
 	"\x13GetBookTextResponse\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\xda\x03\n" +

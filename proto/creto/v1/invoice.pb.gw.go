@@ -212,6 +212,8 @@ func local_request_InvoiceService_GetInvoiceDocument_0(ctx context.Context, mars
 	return msg, metadata, err
 }
 
+var filter_InvoiceService_GetBookText_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "sha256": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
+
 func request_InvoiceService_GetBookText_0(ctx context.Context, marshaler runtime.Marshaler, client InvoiceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq GetBookTextRequest
@@ -233,6 +235,12 @@ func request_InvoiceService_GetBookText_0(ctx context.Context, marshaler runtime
 	protoReq.Sha256, err = runtime.Bytes(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "sha256", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_InvoiceService_GetBookText_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	if req.Body != nil {
 		_, _ = io.Copy(io.Discard, req.Body)
@@ -262,6 +270,12 @@ func local_request_InvoiceService_GetBookText_0(ctx context.Context, marshaler r
 	protoReq.Sha256, err = runtime.Bytes(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "sha256", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_InvoiceService_GetBookText_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	msg, err := server.GetBookText(ctx, &protoReq)
 	return msg, metadata, err

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -42,13 +44,18 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 		maxAge   time.Duration
 		leaf     string
 		audits   []string
+
+		request, response, salt string
 	}
 	c := &cobra.Command{
 		Use:   "verify FILE…",
 		Short: "Verify proofs offline against a trust file",
 		Long: `Verify event proofs, receipts, checkpoints, tlog-proofs, consistency proofs, completeness files,
-cost proofs, fork evidence, audit statements and backups. The file type is detected automatically,
-and no network is used. For invoices, use creto invoice verify.
+cost proofs, the evidence of model calls, fork evidence, audit statements and backups. The file type
+is detected automatically, and no network is used. For invoices, use creto invoice verify.
+
+For a model call (creto inference proof), the command recomputes the cost from the price book in the
+file. With --salt, it also checks the exact bytes of the call's --request and --response bodies.
 
 The report states what was and was not proved, as of when, and with which keys. A failure names
 the step, the likely cause and what to do next.
@@ -66,6 +73,7 @@ files, the first failure sets the code.`,
 		Example: `  creto verify leaf-42.creto-proof --trust trust.txt
   creto verify november.creto-complete --trust trust.txt --report november.html
   creto verify november.creto-complete --audit node1.creto-proof --trust trust.txt
+  creto verify call-42.creto-call --trust trust.txt --response response.json --salt "$SALT"
   creto verify --index 42 --tenant TENANT leaf.creto-proof -o json`,
 		Args:        cmdenv.MinOneArg("FILE"),
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
@@ -78,6 +86,9 @@ files, the first failure sets the code.`,
 	f.DurationVar(&o.maxAge, "max-age", 0, "maximum age of the proof's checkpoint")
 	f.StringVar(&o.leaf, "leaf", "", "file containing the entry for a bare tlog-proof")
 	f.StringArrayVar(&o.audits, "audit", nil, "audit statement to check completeness files against (repeatable)")
+	f.StringVar(&o.request, "request", "", "require a model call whose request body is this file")
+	f.StringVar(&o.response, "response", "", "require a model call whose response body is this file")
+	f.StringVar(&o.salt, "salt", "", "the call's Creto-Salt response header, for --request and --response")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		opts := verify.Options{Now: time.Now(), MaxAge: o.maxAge}
 		if o.maxAge < 0 {
@@ -123,12 +134,48 @@ files, the first failure sets the code.`,
 			}
 			opts.Audits = append(opts.Audits, b)
 		}
-		return verifyFiles(c.Context(), env, files, o.report, opts)
+		bodies, err := digestBodies(o.request, o.response, o.salt)
+		if err != nil {
+			return err
+		}
+		return verifyFiles(c.Context(), env, files, o.report, evidence.Options{Options: opts, Bodies: bodies, HashAll: o.report != ""})
 	}
 	return c
 }
 
-func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report string, o verify.Options) error {
+// digestBodies hashes the files of --request and --response with --salt.
+func digestBodies(request, response, saltHex string) (b modelcall.Bodies, err error) {
+	if request == "" && response == "" {
+		if saltHex != "" {
+			return b, cmdenv.UsageError(errors.New("--salt requires --request or --response"))
+		}
+		return b, nil
+	}
+	salt, err := hex.DecodeString(strings.TrimSpace(saltHex))
+	if err != nil || len(salt) != modelcall.SaltSize {
+		return b, cmdenv.UsageError(fmt.Errorf("--salt must have %d hex digits", 2*modelcall.SaltSize), "pass the call's Creto-Salt response header")
+	}
+	digest := func(path string) (nhi.Digest, error) {
+		if path == "" {
+			return nhi.Digest{}, nil
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return nhi.Digest{}, err
+		}
+		defer f.Close()
+		return modelcall.Digest([modelcall.SaltSize]byte(salt), f)
+	}
+	if b.Request, err = digest(request); err != nil {
+		return b, cmdenv.LocalError(fmt.Errorf("read --request: %w", err))
+	}
+	if b.Response, err = digest(response); err != nil {
+		return b, cmdenv.LocalError(fmt.Errorf("read --response: %w", err))
+	}
+	return b, nil
+}
+
+func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report string, o evidence.Options) error {
 	switch filepath.Ext(report) {
 	case "", ".html", ".htm", ".json":
 	default:
@@ -144,10 +191,10 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report st
 		return err
 	}
 	v := cmdenv.BuildVersion()
-	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, cmdenv.TrustCaution(trust), o)
+	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, cmdenv.TrustCaution(trust), o.Options)
 	var first *verify.Failure
 	for _, name := range files {
-		res, err := env.Verify(ctx, name, trust.Trust, evidence.Options{Options: o, HashAll: report != ""})
+		res, err := env.Verify(ctx, name, trust.Trust, o)
 		if err != nil {
 			failure, ok := errors.AsType[*verify.Failure](err)
 			if !ok {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -45,6 +46,8 @@ var rules = map[string]rule{
 
 	cretov1.CostService_QueryCost_FullMethodName:  typed(Owner.queryCost),
 	cretov1.CostService_StreamCost_FullMethodName: typed(Owner.queryCost),
+
+	cretov1.InvoiceService_GetBookText_FullMethodName: typed(Owner.getBookText),
 
 	cretov1.OversightService_GetApproval_FullMethodName:   typed(Owner.getApproval),
 	cretov1.OversightService_AwaitApproval_FullMethodName: typed(Owner.getApproval),
@@ -180,6 +183,20 @@ func (o Owner) queryCost(_ State, r *cretov1.QueryCostRequest) bool {
 func (o Owner) getLease(s State, r *cretov1.GetLeaseRequest) bool {
 	lease, ok := meter.LookupLease(s.View, r.GetLeaseId())
 	return ok && o.owns(lease.Holder, lease.Account)
+}
+
+// getBookText lets an agent read the prices of its own model call, which the call's proof needs.
+func (o Owner) getBookText(s State, r *cretov1.GetBookTextRequest) bool {
+	e, err := s.Snapshot.Event(s.Tenant().Slot, r.GetCall())
+	if err != nil || e.Leaf.Kind != kind.CallReserve || !e.Leaf.Outcome.Code.Accepted() || !o.owns(e.Leaf.Agent, e.Leaf.Account) {
+		return false
+	}
+	ev, err := nhi.DecodeEvent(e.Payload)
+	if err != nil {
+		return false
+	}
+	b, err := kind.DecodeCallReserveBody(ev.Body)
+	return err == nil && bytes.Equal(b.Book[:], r.GetSha256())
 }
 
 func (o Owner) watchRecalls(_ State, r *cretov1.WatchRecallsRequest) bool { return o.is(r.GetHolder()) }

@@ -1,0 +1,98 @@
+package inference
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/modelcall"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type callView struct {
+	ID         cmdenv.Count            `json:"id"`
+	Agent      string                  `json:"agent" table:"identity"`
+	Account    string                  `json:"account" table:"-"`
+	Gateway    string                  `json:"gateway" table:"-"`
+	Deployment string                  `json:"deployment"`
+	Provider   string                  `json:"provider" table:"-"`
+	Model      string                  `json:"model"`
+	MaxCost    string                  `json:"max_cost"`
+	Currency   string                  `json:"currency"`
+	Bounds     map[string]cmdenv.Count `json:"bounds" table:"-"`
+	Reserved   cmdenv.Instant          `json:"reserved"`
+	Deadline   cmdenv.Instant          `json:"deadline" table:"-"`
+	Unresolved bool                    `json:"unresolved"`
+	RequestID  string                  `json:"request_id"`
+	Reason     string                  `json:"reason"`
+}
+
+func (v callView) QuietID() string { return v.ID.String() }
+
+func viewCall(c *cretov1.OpenCall) callView {
+	v := callView{
+		ID: cmdenv.Count(c.GetId()), Agent: cmdenv.IDOf(c.GetAgent()), Account: cmdenv.IDOf(c.GetAccount()), Gateway: cmdenv.IDOf(c.GetGateway()),
+		Deployment: c.GetDeployment(), Provider: c.GetProvider(), Model: c.GetModel(), MaxCost: c.GetMaxCost(), Currency: c.GetCurrency(),
+		Bounds: map[string]cmdenv.Count{}, Reserved: cmdenv.InstantNs(c.GetReservedNs()), Deadline: cmdenv.InstantNs(c.GetDeadlineNs()),
+		Unresolved: c.GetUnresolved(), RequestID: c.GetRequestId(), Reason: c.GetReason(),
+	}
+	for meter, n := range c.GetBounds() {
+		v.Bounds[meter] = cmdenv.Count(n)
+	}
+	return v
+}
+
+func newCallsCmd(env *cmdenv.Env) *cobra.Command {
+	var filter modelcall.Filter
+	var agent string
+	c := &cobra.Command{
+		Use: "calls", Short: "List running and unresolved model calls",
+		Long: `List the model calls whose maximum cost is still held against a budget, oldest first.
+
+A call is unresolved if its gateway did not learn the usage or did not settle it before the deadline.
+Look up its request ID in the provider's records, then end it with creto inference resolve.`,
+		Example: "  creto inference calls --unresolved\n  creto inference calls --agent bot -o json",
+		Args:    cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if agent != "" {
+				if filter.Agent, err = env.ResolveIdentity(c.Context(), agent); err != nil {
+					return err
+				}
+			}
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				var rows []callView
+				for call, err := range modelcall.ListOpen(ctx, cl, nhi.ID(tenant), filter) {
+					if err != nil {
+						return err
+					}
+					rows = append(rows, viewCall(call))
+				}
+				return cmdenv.PrintList(env, rows)
+			})
+		},
+	}
+	c.Flags().BoolVar(&filter.Unresolved, "unresolved", false, "only unresolved calls")
+	c.Flags().StringVar(&agent, "agent", "", "only calls of this agent (name or id)")
+	return c
+}
+
+// callError adds an exit code and a hint to the errors of package modelcall.
+func callError(id uint64, err error) error {
+	failure := func(code int, hint string) error { return &cmdenv.Failure{Code: code, Err: err, Hints: []string{hint}} }
+	switch {
+	case errors.Is(err, modelcall.ErrNotCall):
+		return failure(cmdenv.ExitNotFound, "pass the Creto-Call-Id header of a response, or an id from `creto inference calls`")
+	case errors.Is(err, modelcall.ErrEnded):
+		return failure(cmdenv.ExitRefused, "`creto inference proof "+strconv.FormatUint(id, 10)+"` and `creto verify` show how it ended")
+	case errors.Is(err, modelcall.ErrRunning):
+		return failure(cmdenv.ExitRefused, "wait for the gateway, or pass --force; the gateway's own settlement is then refused")
+	case errors.Is(err, modelcall.ErrAboveHold):
+		return failure(cmdenv.ExitRefused, "check the counts, and pass --force if the provider billed them")
+	}
+	return err
+}

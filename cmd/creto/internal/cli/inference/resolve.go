@@ -1,0 +1,152 @@
+package inference
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/modelcall"
+	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// maxAnswer bounds the file of --answer, in bytes.
+const maxAnswer = 16 << 20
+
+type resolvedView struct {
+	ID       cmdenv.Count `json:"id"`
+	Index    cmdenv.Count `json:"index"` // of the inference.resolve event
+	Agent    string       `json:"agent" table:"identity"`
+	Model    string       `json:"model"`
+	MaxCost  string       `json:"max_cost"`
+	Cost     string       `json:"cost"`
+	Currency string       `json:"currency"`
+}
+
+func (v resolvedView) QuietID() string { return v.Index.String() }
+
+type resolveOptions struct {
+	modelcall.Resolution
+	unbilled bool
+	answer   string
+	dims     []string
+}
+
+func newResolveCmd(env *cmdenv.Env) *cobra.Command {
+	var o resolveOptions
+	c := &cobra.Command{
+		Use: "resolve ID [METER=N…]", Short: "End an unresolved model call and release its hold",
+		Long: `State what an unresolved call used, with exactly one of:
+
+  --unbilled      the provider did not charge for the call
+  --reserved      charge the whole hold: the maximum cost and the token bounds
+  METER=N…        the provider's token counts
+  --answer FILE   the provider's response, including its usage
+
+Counts are priced with the price book of the reservation, and charged to the budget period in which
+the call began. The call's evidence shows that it was resolved by hand.
+
+The tenant's authority signs, or with --as an identity whose delegation names inference.resolve.`,
+		Example: `  creto inference resolve 42 --unbilled --reason "not on the provider's bill"
+  creto inference resolve 42 llm_tokens_input=1200 llm_tokens_output=85
+  creto inference resolve 42 --reserved`,
+		Args: cmdenv.MinOneArg("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseIndex("call", args[0])
+			if err != nil {
+				return err
+			}
+			if err := o.readUsage(env, args[1:]); err != nil {
+				return err
+			}
+			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				return callError(id, resolve(ctx, env, w, id, o.Resolution))
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&o.unbilled, "unbilled", false, "charge nothing")
+	f.BoolVar(&o.Reserved, "reserved", false, "charge the whole hold")
+	f.StringVar(&o.answer, "answer", "", "read token counts from a provider response in this file (- for stdin)")
+	f.StringArrayVar(&o.dims, "dim", nil, "NAME=VALUE that selects a price, such as service_tier=priority (repeatable)")
+	f.BoolVar(&o.Force, "force", false, "resolve a call that is still running, or charge more than it reserved")
+	cmdenv.ReasonFlag(c, &o.Reason)
+	return c
+}
+
+// readUsage checks the choice of flags and fills in the usage and its dimensions.
+func (o *resolveOptions) readUsage(env *cmdenv.Env, counts []string) (err error) {
+	choices := 0
+	for _, given := range []bool{o.unbilled, o.Reserved, len(counts) > 0, o.answer != ""} {
+		if given {
+			choices++
+		}
+	}
+	if choices != 1 {
+		return cmdenv.UsageError(errors.New("pass exactly one of --unbilled, --reserved, METER=N arguments and --answer"))
+	}
+	if len(o.dims) > 0 && (o.unbilled || o.Reserved) {
+		return cmdenv.UsageError(errors.New("--dim requires METER=N arguments or --answer"))
+	}
+	if o.Usage, err = cmdenv.ParseQuantities(counts); err != nil {
+		return err
+	}
+	o.Dims = make(map[string]string)
+	if o.answer != "" {
+		text, err := env.ReadText(o.answer, maxAnswer)
+		if err != nil {
+			return cmdenv.LocalError(fmt.Errorf("read --answer: %w", err))
+		}
+		call, err := genai.ParseResponse(text)
+		if err == nil && len(call.Quantities()) == 0 {
+			err = errors.New("all token counts are zero")
+		}
+		if err != nil {
+			return cmdenv.UsageError(fmt.Errorf("%s: %w", cmdenv.InputName(o.answer), err), "pass the provider's JSON response with its usage field, METER=N arguments or --unbilled")
+		}
+		o.Usage, o.Dims[kind.DimPromptAbove] = call.Quantities(), "" // the response decides the prompt size
+		for _, d := range call.Dims() {
+			o.Dims[d.Name] = d.Value
+		}
+	}
+	for _, dim := range o.dims {
+		name, value, ok := strings.Cut(dim, "=")
+		if !ok || name == "" || name == kind.DimModel || name == kind.DimProvider {
+			return cmdenv.UsageError(fmt.Errorf("--dim %q: pass NAME=VALUE for a dimension other than model and provider", dim))
+		}
+		o.Dims[name] = value
+	}
+	return nil
+}
+
+func resolve(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64, r modelcall.Resolution) error {
+	call, err := modelcall.GetOpen(ctx, w.Client, w.Tenant(), id)
+	if err != nil {
+		return err
+	}
+	body, err := modelcall.Resolve(ctx, w.Client, w.Tenant(), call, r)
+	if err != nil {
+		return err
+	}
+	raw, err := body.Encode()
+	if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	var account nhi.ID
+	copy(account[:], call.GetAccount())
+	result, err := w.Do(ctx, kind.CallResolve, raw, creto.WithAccount(account))
+	if err != nil {
+		return err
+	}
+	return env.PrintObject(resolvedView{
+		ID: cmdenv.Count(id), Index: cmdenv.Count(result.Index), Agent: cmdenv.IDOf(call.GetAgent()), Model: call.GetModel(),
+		MaxCost: call.GetMaxCost(), Cost: money.Amount(body.Cost).String(), Currency: call.GetCurrency(),
+	})
+}
