@@ -29,6 +29,6 @@ func lookupWithMoney(v ledger.View, name string, index uint64) (Definition, bool
 	}
 	return Definition{Standard: true, MeterBody: kind.MeterBody{
 		Name: name, Version: d.Version, Unit: code, Scale: kind.MoneyScale, Aggregation: kind.Sum,
-		Description: "money charged to budgets",
+		Description: "cost of model calls, and money that clients report",
 	}}, true
 }

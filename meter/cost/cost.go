@@ -162,7 +162,7 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 	var leaves uint64
 	add := func(book *price.Book, from, to int64) error {
 		part := q
-		part.Book, part.From, part.To = book, from, to
+		part.Book, part.BookID, part.Currency, part.From, part.To = book, "", "", from, to
 		w, err := begin(s, t, part, now)
 		if err != nil {
 			return err

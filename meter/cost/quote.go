@@ -159,7 +159,7 @@ func (q *Quoter) newEstimator(book *price.Book, moneyMeter string, version uint6
 	// A tenant may count cents or credits under this name from before money meters existed. It has
 	// then defined another scale, or its book values one unit far above a billionth.
 	d, defined := catalog.Lookup(q.view, moneyMeter, versions.Latest)
-	own := defined && d.Scale != kind.MoneyScale || !inner.Unit(moneyMeter)[moneyMeter].Less(money.Amount(1000))
+	own := defined && !d.Retired && d.Scale != kind.MoneyScale || !inner.Unit(moneyMeter)[moneyMeter].Less(money.Amount(1000))
 	return &estimator{inner, version, own}, nil
 }
 

@@ -191,11 +191,21 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 		return err
 	}
 	for _, u := range uses {
+		if u.of == nil && d.costs == nil && settlesBudget(leaf, u.meter) {
+			continue
+		}
 		if err := d.count(leaf, from, e.dims, u); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// settlesBudget reports whether a quantity is money that a token's holder settled against a budget,
+// which needs no price. Money in other leaves may be a meter that issued invoices list as unpriced.
+func settlesBudget(leaf *verify.Leaf, meter string) bool {
+	_, money := kind.MoneyCurrency(meter)
+	return money && leaf.Lease != nil && leaf.Assurance == verify.AssuranceGateway
 }
 
 // takenBack is the leaf that a leaf makes void, whether that has quantities or not.

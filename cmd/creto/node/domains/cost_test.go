@@ -139,7 +139,9 @@ func TestCostUsesTheBookInForce(t *testing.T) {
 	change := s.publish("list", "USD", `{"id":"calls","meter":"calls","tiers":[{"price":"1"}]}`)
 	s.Accepted(s.reverse(wrong.Index, s.team))
 	s.Accepted(s.do(kind.Usage, usage("calls", 3, "a")))
-	s.Accepted(s.submit(s.Under(nil, s.ada, kind.Usage, s.org, usage("calls", 4, ""))))
+	direct := s.Event(s.ada, kind.Usage, usage("calls", 4, ""))
+	direct.Event.Account = s.org
+	s.Accepted(s.submit(direct))
 
 	by := []string{"model", "region"}
 	a := s.wantGroups(cost.Question{GroupBy: by}, "7.02", ",=4", "a,=3.02", "early,=0!")

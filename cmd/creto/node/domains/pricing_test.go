@@ -373,7 +373,16 @@ func TestApprovedReservationHoldsMoney(t *testing.T) {
 	s := newShop(t, level.PricedUsage)
 	s.publish("list", "USD", testCharges)
 	s.budget(s.team, usd, 10*cent)
+	boss := s.Register("boss", registry.Human)
+	chains, err := oversightkind.EncodeChains([]oversightkind.Chain{{
+		Name: "ops", Steps: []oversightkind.Step{{Eligible: []nhi.ID{boss.ID}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.admin(oversightkind.Publish, oversightkind.PublishBody{Hard: `@id("all") permit (principal, action, resource);`, Chains: chains})
 	claim := func() ledger.EventResult {
+		s.Verdict = ledger.Verdict{Outcome: ledger.VerdictNeedsOversight, Chains: []string{"ops"}, Policies: []string{"deploys"}}
 		a, err := oversightkind.NewAction(s.bot.ID, "deploy", "account:"+s.team.String(), "", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -383,6 +392,10 @@ func TestApprovedReservationHoldsMoney(t *testing.T) {
 		})).Index
 		var approval *oversight.Approval
 		s.WithView(s.Tenant, func(v ledger.View) { approval, _ = oversight.GetApproval(v, id) })
+		s.Verdict = ledger.Verdict{Outcome: ledger.VerdictAllow}
+		s.Accepted(s.Submit(s.Event(boss, oversightkind.Vote, &oversightkind.VoteBody{
+			Request: id, Choice: oversightkind.Approve, ActionDigest: approval.ActionDigest, RequestDigest: approval.RequestDigest,
+		}))...)
 		return s.do(oversightkind.Claim, &oversightkind.ClaimBody{Request: id, ActionDigest: approval.ActionDigest})
 	}
 	s.Accepted(claim())
