@@ -31,7 +31,7 @@ type Spec struct {
 }
 
 // Create creates the parts of an agent that do not exist yet, and sets its quotas. It returns an
-// error if the agent exists with another parent, owner, parent account or scope.
+// error if the agent exists with another parent, owner, parent account, scope or data class.
 func (m *Manager) Create(ctx context.Context, spec Spec) (*Profile, error) {
 	if err := cmp.Or(CheckName(spec.Name), spec.check()); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (*Profile, error) {
 	if accountExists && account.Parent != parentAccount && (p.Link.IsZero() || !spec.ParentAccount.IsZero()) {
 		return nil, fmt.Errorf("agent %q already has the account %s; move that account to change its parent", p.Name, account.Path)
 	}
-	p.Parent = spec.Parent
+	p.Parent, p.DataClass = spec.Parent, cmp.Or(spec.DataClass, p.DataClass)
 	if err := m.Store.save(p); err != nil {
 		return nil, err
 	}
@@ -155,6 +155,8 @@ func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, iss
 		return &RenewError{p.Name, "it already exists with a different owner"}
 	case len(spec.Scopes) > 0 && !sameScopes(link.Scopes, issuer.scopesFor(p.Account, spec.Scopes)):
 		return &RenewError{p.Name, "it already exists with a different scope"}
+	case spec.DataClass != "" && spec.DataClass != cmp.Or(p.DataClass, kind.DataRestricted.String()):
+		return &RenewError{p.Name, "it already exists with a different data class"}
 	}
 	tokens, err := m.tokens(ctx)
 	if err != nil {

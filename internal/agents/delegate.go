@@ -24,11 +24,23 @@ import (
 // DefaultTTL is the usual lifetime of an agent's delegation and token.
 const DefaultTTL = 90 * 24 * time.Hour
 
-// defaultActions lets an agent spend and ask for approval. It has no wildcard, so that kinds
+// InferenceActions allows model calls. It does not allow inference.resolve, which must be named.
+const InferenceActions = "inference.*"
+
+// defaultActions lets an agent spend and ask for approval. It has no other wildcard, so that kinds
 // added by later releases are not granted implicitly.
 var defaultActions = []string{
 	oversight.Cancel, oversight.Claim, oversight.Report, oversight.Request,
-	meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage,
+	InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage,
+}
+
+// tokenActions returns the sorted actions of an agent's token. The delegation can narrow them.
+func tokenActions(p *Profile) []string {
+	actions := []string{InferenceActions, meter.Close, meter.Reserve, meter.Usage}
+	if class, err := meter.ParseDataClass(p.DataClass); err == nil {
+		return slices.Insert(actions, 0, class.Action())
+	}
+	return actions
 }
 
 // ErrNoOwner reports that a top-level agent has nobody to delegate to it.
@@ -44,11 +56,16 @@ type Delegation struct {
 	Owner  Signer           // the delegating human or service; unused if there is a parent agent
 	Scopes []registry.Scope // replaces the default; an empty resource means the agent's account
 	TTL    time.Duration
+	// DataClass names the class of the token. Empty keeps the current class, or means restricted.
+	DataClass string
 }
 
 func (d Delegation) check() error {
 	if d.TTL < time.Minute || d.TTL > registry.MaxTokenLife {
 		return fmt.Errorf("lifetime %s is out of range: use 1m to %.0fh", d.TTL, time.Duration(registry.MaxTokenLife).Hours())
+	}
+	if _, err := meter.ParseDataClass(d.DataClass); err != nil && d.DataClass != "" {
+		return err
 	}
 	for _, s := range d.Scopes {
 		// Encoding a placeholder link validates the scope before anything is written.
@@ -182,7 +199,7 @@ func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *is
 	}
 	if err := submit(ctx, authority, registry.KindTokenCreate, &registry.TokenCreateBody{
 		Token: sha256.Sum256([]byte(token)), Agent: p.ID, Link: id, Account: p.Account,
-		Actions: []string{meter.Usage}, Expires: time.UnixMilli(link.Expires).UnixNano(),
+		Actions: tokenActions(p), Expires: time.UnixMilli(link.Expires).UnixNano(),
 	}); err != nil {
 		return fmt.Errorf("create token: %w", err)
 	}

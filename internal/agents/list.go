@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -22,6 +23,8 @@ type Info struct {
 	Revoked bool   // the identity itself is revoked
 	Account nhi.ID
 	Chain   []*cretov1.Link // root first
+
+	DataClass kind.DataClass // of the newest token; zero without one
 }
 
 // List returns the tenant's agents in order of name. It does not use the store.
@@ -81,7 +84,7 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, tokens []*creto
 		return err
 	}
 	copy(info.Account[:], newest.GetAccount())
-	info.Chain = chain.GetLinks()
+	info.Chain, info.DataClass = chain.GetLinks(), kind.TokenDataClass(newest.GetActions())
 	if info.Status == registry.Active.String() && !chain.GetLive() {
 		info.Status = chain.GetReason()
 	}

@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,7 @@ func (m *Manager) Renew(ctx context.Context, name string, r Renewal) (*Profile, 
 	if len(r.Scopes) == 0 {
 		r.Scopes = old.Scopes
 	}
+	p.DataClass = cmp.Or(r.DataClass, p.DataClass)
 	authority, err := m.connect(ctx, m.Authority, nhi.LinkID{})
 	if err != nil {
 		return nil, err

@@ -47,6 +47,8 @@ type Profile struct {
 	Account nhi.ID     `json:"account"`
 	Link    nhi.LinkID `json:"link_id,omitzero"` // zero until creation has finished
 	Parent  string     `json:"parent,omitempty"` // name of the delegating agent
+
+	DataClass string `json:"data_class,omitempty"` // of the stored token; empty means restricted
 }
 
 // KeyFile returns the path of the signing key for a valid name.

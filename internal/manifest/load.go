@@ -85,6 +85,11 @@ func (spec *Manifest) add(part *Manifest) error {
 	if slices.Contains(part.Quotas, nil) || slices.Contains(part.Customers, nil) || slices.Contains(part.Prices, nil) {
 		return errors.New("a list has an empty entry")
 	}
+	for _, q := range part.Quotas {
+		if err := q.expandBudget(); err != nil {
+			return err
+		}
+	}
 	spec.Quotas = append(spec.Quotas, part.Quotas...)
 	spec.Customers = append(spec.Customers, part.Customers...)
 	spec.Prices = append(spec.Prices, part.Prices...)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -56,7 +57,8 @@ type Quota struct {
 	Meter      string   `json:"meter"`
 	Period     string   `json:"period"`
 	Limit      *uint64  `json:"limit"`
-	Mode       string   `json:"mode,omitempty"` // default block
+	Budget     string   `json:"budget,omitempty"` // such as 5USD/day, instead of meter, period and limit
+	Mode       string   `json:"mode,omitempty"`   // default block
 	Anchor     uint8    `json:"anchor,omitempty"`
 	Thresholds []uint16 `json:"thresholds,omitempty"`
 	Burst      uint64   `json:"burst,omitempty"`
@@ -148,6 +150,23 @@ func parseDigest(text string) (nhi.Digest, error) {
 		return nhi.Digest{}, fmt.Errorf("digest %q is not 64 hexadecimal digits", text)
 	}
 	return nhi.Digest(b), nil
+}
+
+// expandBudget sets the meter, period and limit of a quota that is written as a budget.
+func (q *Quota) expandBudget() error {
+	if q.Budget == "" {
+		return nil
+	}
+	b, err := money.ParseBudget(q.Budget)
+	if err != nil {
+		return err
+	}
+	// These are stored integers, so 1 would mean a billionth.
+	if q.Meter != "" || q.Period != "" || q.Limit != nil || q.Each != nil || q.Burst|q.Beyond|q.Carry|q.CarryLeast != 0 {
+		return fmt.Errorf("budget %q cannot be combined with meter, period, limit, each, burst, beyond or carry", q.Budget)
+	}
+	q.Meter, q.Period, q.Limit = b.Meter, b.Period.Span(b.Last), &b.Limit
+	return nil
 }
 
 func (q *Quota) name() string { return q.Account + ":" + q.Meter + "/" + q.Period }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -47,6 +48,15 @@ func planQuotas(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		b, err := q.body(nhi.ID{1})
 		if err != nil {
 			return nil, err
+		}
+		if q.Budget != "" {
+			r, err := cretov1.NewCatalogServiceClient(conn).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: q.Meter})
+			if err != nil {
+				return nil, fmt.Errorf("budget %q: read money meter %s, which requires feature level %d: %w", q.Budget, q.Meter, level.Budgets, err)
+			}
+			if !r.GetMeter().GetStandard() || spec.Meters[q.Meter] != nil {
+				return nil, fmt.Errorf("budget %q: the tenant defines its own meter %s; use meter, period and limit instead", q.Budget, q.Meter)
+			}
 		}
 		b.Reason = reason
 		if err := b.Check(); err != nil {

@@ -32,7 +32,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		agent.NewAgentCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env),
 		identity.NewDelegationCmd(env), identity.NewTokenCmd(env), identity.NewRoleCmd(env))
 	add("Usage and quotas",
-		meter.NewAccountCmd(env), meter.NewMeterCmd(env), meter.NewQuotaCmd(env), meter.NewUsageCmd(env),
+		meter.NewAccountCmd(env), meter.NewMeterCmd(env), meter.NewQuotaCmd(env), meter.NewBudgetCmd(env), meter.NewUsageCmd(env),
 		meter.NewEnforceCmd(env), inference.NewInferenceCmd(env))
 	add("Billing",
 		billing.NewCustomerCmd(env), billing.NewPlanCmd(env), billing.NewSubscriptionCmd(env),

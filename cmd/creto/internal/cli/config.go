@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -112,16 +111,9 @@ key files of a development cluster.`,
 				}
 				return env.PrintObject(vars)
 			}
-			var format func(name, value string) string
-			switch shell {
-			case "sh":
-				format = func(n, v string) string { return "export " + n + "=" + cmdenv.ShellQuote(v) }
-			case "fish":
-				format = func(n, v string) string { return "set -gx " + n + " " + cmdenv.ShellQuote(v) }
-			case "powershell":
-				format = func(n, v string) string { return "$env:" + n + " = '" + strings.ReplaceAll(v, "'", "''") + "'" }
-			default:
-				return cmdenv.UsageError(fmt.Errorf("--shell %q is not sh, fish or powershell", shell))
+			format, err := cmdenv.ShellExport(shell)
+			if err != nil {
+				return err
 			}
 			for _, name := range EnvNames {
 				for _, t := range cmdenv.SettingTable {
@@ -133,7 +125,6 @@ key files of a development cluster.`,
 			return nil
 		},
 	}
-	c.Flags().StringVar(&shell, "shell", "sh", "sh, fish or powershell")
-	cmdenv.OneOf(c, "shell", "sh", "fish", "powershell")
+	cmdenv.ShellFlag(c, &shell)
 	return c
 }

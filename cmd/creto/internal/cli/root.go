@@ -31,6 +31,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 		return cmdenv.ExitOK
 	}
 	f := cmdenv.Explain(err)
+	env.ExplainBudget(f)
 	if h := cmp.Or(env.Settings.HintOfLink(err), env.AgentTokenHint(err)); h != "" {
 		f.Hints = append(f.Hints, h)
 	}

@@ -133,6 +133,7 @@ func TestStoppedCluster(t *testing.T) {
 	}
 	asks := []string{
 		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot",
+		"budget set bot 5USD/day", "budget get", "budget remove bot", "budget raise bot +1USD --for 1h --reason x", "budget request bot +1USD --for 1h --reason x",
 		"account create", "account list", "approval approve 1 --yes", "approval await 1", "approval cancel 1", "approval claim 1", "approval deny 1 --yes",
 		"approval list", "approval report 1 --token " + link[:32], "approval request pay x", "approval show 1", "cluster add " + id + " 127.0.0.1:1", "cluster promote " + id,
 		"cluster remove " + id, "cluster backup --out state-backup", "cluster drain", "cluster finalize", "cluster status", "cluster token", "cluster transfer", "cluster untaint 1", "delegation create --to " + id + " --scope usage:*",
@@ -162,7 +163,7 @@ func TestStoppedCluster(t *testing.T) {
 		"usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,
 	}
 	offline := []string{
-		"agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "role show", "server", "sandbox-node", "verify", "version",
+		"agent env", "agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "role show", "server", "sandbox-node", "verify", "version",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",
 		"monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
 	}

@@ -6,4 +6,6 @@ import (
 	"github.com/creto-systems/creto/test/clitest"
 )
 
-func TestJSONFields(t *testing.T) { clitest.CheckJSONFields(t, agentRow{}, agentView{}, quotaView{}) }
+func TestJSONFields(t *testing.T) {
+	clitest.CheckJSONFields(t, agentRow{}, agentView{}, budgetView{}, quotaView{})
+}

@@ -11,12 +11,13 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 )
 
 type createOptions struct {
 	delegationOptions
 	parent, account string
-	quotas          []string
+	quotas, budgets []string
 }
 
 func newCreateCmd(env *cmdenv.Env) *cobra.Command {
@@ -25,17 +26,18 @@ func newCreateCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "create NAME", Short: "Create an agent with its key, account, delegation and token",
 		Long: `Create an agent: an identity, a signing key, an account with the same name, a delegation and an
 API token. Key and token are stored unencrypted in the key directory (CRETO_KEY_DIR).
-With -o json, the output includes the token.
+The output includes the token, which is also the API key for an inference gateway. If
+CRETO_INFERENCE_URL is set, it includes the settings of OpenAI and Anthropic clients.
 
 The agent acts for the human given by --as or CRETO_OWNER, or for the agent given by --parent.
 The tenant's authority signs too. "creto dev" provides both keys.
 
-By default the agent can record usage, reserve quota, request approvals and run sandboxes on its
-own account. It cannot change quotas. --scope replaces this default.
+By default the agent can call models, record usage, reserve quota, request approvals and run
+sandboxes on its own account. It cannot change budgets or quotas. --scope replaces this default.
 
-The command is safe to repeat. It finishes an interrupted run, applies changed quotas and returns
-the same token.`,
-		Example: `  creto agent create bot --quota tokens=1000/day
+The command is safe to repeat. It finishes an interrupted run, applies changed budgets and quotas,
+and returns the same token.`,
+		Example: `  creto agent create bot --budget 5USD/day --data-class internal
   creto agent create reviewer --parent bot --quota tokens=200/day
   creto agent create payer --account finance --scope 'usage,approval.*,pay' --as owner.key`,
 		Args: cmdenv.ExactArgs("NAME"),
@@ -44,6 +46,7 @@ the same token.`,
 	f := c.Flags()
 	f.StringVar(&o.parent, "parent", "", "agent that delegates to this one and shares its quotas with it")
 	f.StringVar(&o.account, "account", "", "parent of the agent's account (default: the parent agent's account, or the root)")
+	f.StringArrayVar(&o.budgets, "budget", nil, "hard limit in money as `AMOUNT/PERIOD`, such as 5USD/day; repeatable")
 	f.StringArrayVar(&o.quotas, "quota", nil, "hard limit as `METER=N/PERIOD`, such as tokens=1000/day; repeatable")
 	o.addFlags(c)
 	return c
@@ -57,15 +60,35 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 	if spec.Quotas, err = parseQuotas(o.quotas); err != nil {
 		return err
 	}
+	var moneyMeters []string
+	for _, text := range o.budgets {
+		q, err := money.ParseBudget(text)
+		if err == nil && hasQuota(spec.Quotas, q) {
+			err = fmt.Errorf("--budget %q repeats a currency and period", text)
+		}
+		if err != nil {
+			return cmdenv.UsageError(err, cmdenv.BudgetHint)
+		}
+		spec.Quotas, moneyMeters = append(spec.Quotas, q), append(moneyMeters, q.Meter)
+	}
 	if o.account != "" {
 		if spec.ParentAccount, err = env.ResolveAccount(ctx, o.account); err != nil {
 			return err
 		}
 	}
 	return o.issue(ctx, env, o.parent != "", func(ctx context.Context, m *agents.Manager, d agents.Delegation) (*agents.Profile, error) {
+		for _, meter := range slices.Compact(moneyMeters) {
+			if err := env.CheckBudget(ctx, m.Client, m.Tenant, meter); err != nil {
+				return nil, err
+			}
+		}
 		spec.Delegation = d
 		return m.Create(ctx, spec)
 	})
+}
+
+func hasQuota(quotas []kind.QuotaBody, q kind.QuotaBody) bool {
+	return slices.ContainsFunc(quotas, func(p kind.QuotaBody) bool { return p.Meter == q.Meter && p.Period == q.Period })
 }
 
 // parseQuotas parses METER=N/PERIOD flags.
@@ -83,7 +106,7 @@ func parseQuotas(texts []string) ([]kind.QuotaBody, error) {
 			return nil, fmt.Errorf("--quota: %w", err)
 		}
 		q := kind.QuotaBody{Meter: parsed[0].Meter, Limit: parsed[0].N, Period: period, Last: last, Mode: kind.Block}
-		if slices.ContainsFunc(quotas, func(p kind.QuotaBody) bool { return p.Meter == q.Meter && p.Period == q.Period }) {
+		if hasQuota(quotas, q) {
 			return nil, cmdenv.UsageError(fmt.Errorf("--quota %q repeats a meter and period", text))
 		}
 		quotas = append(quotas, q)
@@ -96,8 +119,8 @@ func newRenewCmd(env *cmdenv.Env) *cobra.Command {
 	var revokeOld bool
 	c := &cobra.Command{
 		Use: "renew NAME", Short: "Issue a new delegation and token to an agent",
-		Long: `Issue a new delegation and a new token. The agent keeps its identity, key, account and quotas.
-With -o json, the output includes the new token.
+		Long: `Issue a new delegation and a new token. The agent keeps its identity, key, account, budgets and
+quotas, and by default its scope and data class. The output includes the new token.
 
 The old delegation and token work until they expire, so you can roll out the new token first.
 Use --revoke-old after a token has leaked, or when you narrow the scope or change the owner (--as).

@@ -13,12 +13,14 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // delegationOptions are the flags that create and renew share.
 type delegationOptions struct {
 	authority string
+	dataClass string
 	scopes    []string
 	ttl       time.Duration
 }
@@ -28,6 +30,7 @@ func (o *delegationOptions) addFlags(c *cobra.Command) {
 	f.StringVar(&o.authority, "authority", "", "key file of the tenant's authority [CRETO_AUTHORITY]")
 	f.StringArrayVar(&o.scopes, "scope", nil, "allowed `ACTION[,ACTION…][:RESOURCE]`, by default on the agent's account; repeatable")
 	f.DurationVar(&o.ttl, "ttl", agents.DefaultTTL, "lifetime of a new delegation and token")
+	cmdenv.DataClassFlag(c, &o.dataClass)
 }
 
 type issueFunc func(context.Context, *agents.Manager, agents.Delegation) (*agents.Profile, error)
@@ -64,12 +67,25 @@ func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParen
 		if view.Token, err = store.Token(p.Name); err != nil {
 			return err
 		}
-		return env.PrintObject(view)
+		view.InferenceURL = inferenceURL(env)
+		if view.InferenceURL == "" || env.Settings.Quiet || env.Settings.Output != "table" {
+			return env.PrintObject(view)
+		}
+		vars := clientVariables(view.InferenceURL, view.Token)
+		view.InferenceURL, view.Token = "", ""
+		if err := env.PrintObject(view); err != nil {
+			return err
+		}
+		fmt.Fprintf(env.Stdout(), "\n# For OpenAI and Anthropic clients. To set these: eval \"$(creto agent env %s)\"\n", p.Name)
+		return vars.print(env, "sh")
 	})
 }
 
 func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, hasParent bool) (d agents.Delegation, err error) {
-	d.TTL = o.ttl
+	d.TTL, d.DataClass = o.ttl, o.dataClass
+	if _, err := kind.ParseDataClass(d.DataClass); err != nil && d.DataClass != "" {
+		return d, cmdenv.UsageError(err)
+	}
 	for _, text := range o.scopes {
 		scopes := []registry.Scope{{Actions: strings.Split(text, ",")}}
 		if strings.Contains(text, ":") {
@@ -103,7 +119,7 @@ func readSigner(ctx context.Context, env *cmdenv.Env, path string, types ...stri
 
 func withHint(err error) error {
 	if e, ok := errors.AsType[*agents.RenewError](err); ok {
-		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`; add --scope or --as to change the scope or owner")
+		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`; add --scope, --as or --data-class to change the scope, owner or data class")
 	}
 	switch {
 	case errors.Is(err, agents.ErrNoOwner):

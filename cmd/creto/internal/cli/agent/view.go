@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -24,12 +25,27 @@ func (r agentRow) QuietID() string { return r.ID }
 
 type agentView struct {
 	agentRow
-	Link      string      `json:"link_id"`
-	Scopes    []string    `json:"scopes" table:"account"`
-	Quotas    []quotaView `json:"quotas"`
-	KeyFile   string      `json:"key_file,omitempty"`
-	TokenFile string      `json:"token_file,omitempty"`
-	Token     string      `json:"token,omitempty" table:"-"`
+	Link      string       `json:"link_id"`
+	Scopes    []string     `json:"scopes" table:"account"`
+	DataClass string       `json:"data_class,omitempty"`
+	Budgets   []budgetView `json:"budgets"`
+	Quotas    []quotaView  `json:"quotas"`
+	KeyFile   string       `json:"key_file,omitempty"`
+	TokenFile string       `json:"token_file,omitempty"`
+	Token     string       `json:"token,omitempty"`
+
+	InferenceURL string `json:"inference_url,omitempty"`
+}
+
+type budgetView struct {
+	Currency  string `json:"currency"`
+	Period    string `json:"period"`
+	Limit     string `json:"limit"`
+	Remaining string `json:"remaining"`
+}
+
+func (b budgetView) String() string {
+	return fmt.Sprintf("%s %s/%s (%s remaining)", b.Limit, b.Currency, b.Period, b.Remaining)
 }
 
 type quotaView struct {
@@ -61,13 +77,14 @@ func describe(ctx context.Context, env *cmdenv.Env, m *agents.Manager, id nhi.ID
 	if err != nil {
 		return agentView{}, err
 	}
-	view := agentView{agentRow: rowOf(info), Scopes: []string{}, Quotas: []quotaView{}}
+	view := agentView{agentRow: rowOf(info), Scopes: []string{}, Budgets: []budgetView{}, Quotas: []quotaView{}}
 	if n := len(info.Chain); n > 0 {
 		link, err := registry.DecodeLink(info.Chain[n-1].GetBody())
 		if err != nil {
 			return view, fmt.Errorf("read delegation: %w", err)
 		}
 		view.Link, view.Scopes = cmdenv.HashOf(info.Chain[n-1].GetLinkId()), cmdenv.Map(link.Scopes, cmdenv.FormatScope)
+		view.DataClass = info.DataClass.String()
 	}
 	if !info.Account.IsZero() {
 		counters, err := m.Quotas(ctx, info.Account)
@@ -75,6 +92,10 @@ func describe(ctx context.Context, env *cmdenv.Env, m *agents.Manager, id nhi.ID
 			return view, err
 		}
 		for _, c := range counters {
+			if code := env.Currency(c.GetMeter()); code != "" {
+				view.Budgets = append(view.Budgets, budgetView{code, c.GetPeriod(), money.Number(c.GetLimit(), code), money.Number(c.GetRemaining(), code)})
+				continue
+			}
 			view.Quotas = append(view.Quotas, quotaView{c.GetMeter(), c.GetPeriod(), cmdenv.Count(c.GetLimit()), cmdenv.Count(c.GetRemaining())})
 		}
 	}

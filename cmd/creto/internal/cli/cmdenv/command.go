@@ -56,6 +56,12 @@ func MinOneArg(name string) cobra.PositionalArgs {
 	}
 }
 
+// DataClassFlag adds --data-class.
+func DataClassFlag(c *cobra.Command, class *string) {
+	c.Flags().StringVar(class, "data-class", "", "sensitivity of the token's prompts: public, internal, confidential or restricted (default: restricted)")
+	OneOf(c, "data-class", "public", "internal", "confidential", "restricted")
+}
+
 func StaleFlag(c *cobra.Command, stale *bool) {
 	c.Flags().BoolVar(stale, "stale", false, "read from the node's local state, which may be out of date")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -113,7 +114,7 @@ func describeDetail(r *creto.RefusedError) []string {
 		return nil
 	}
 	if q, err := meter.DecodeRefusal(d); err == nil && q.Meter != "" {
-		return describeQuota(q)
+		return describeQuota(q, "")
 	}
 	if p := policiesOf(r); p != nil && r.Result.Outcome == verify.OutcomeDenied {
 		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; see `creto policy show`"}
@@ -169,7 +170,8 @@ func describeRetention(d []byte) []string {
 	return nil
 }
 
-func describeQuota(q *meter.Refusal) []string {
+// describeQuota describes a refusal by a quota or, if currency is not empty, by a budget in money.
+func describeQuota(q *meter.Refusal, currency string) []string {
 	level := "account " + q.Account.String()
 	if !q.Link.IsZero() {
 		level = "the budget of delegation " + q.Link.String()
@@ -181,20 +183,25 @@ func describeQuota(q *meter.Refusal) []string {
 	if q.Period.Rolling() {
 		span = "the last " + q.Period.Span(q.Last)
 	}
-	s := fmt.Sprintf("%s has %d of %d %s left for %s (%d charged, %d reserved)", level, q.Remaining, q.Limit, q.Meter, span, q.Charged, q.Open)
+	noun, unit, amount := "quota", q.Meter, func(n uint64) string { return Count(n).String() }
+	if currency != "" {
+		noun, unit, amount = "budget", currency, func(n uint64) string { return money.Number(n, currency) }
+	}
+	s := fmt.Sprintf("%s has %s of %s %s left for %s (%s charged, %s reserved)",
+		level, amount(q.Remaining), amount(q.Limit), unit, span, amount(q.Charged), amount(q.Open))
 	if q.Want != 0 {
-		s += fmt.Sprintf("; requested %d", q.Want)
+		s += "; requested " + amount(q.Want)
 	}
 	out := []string{s}
 	if q.ResetsAt != 0 {
-		what := "the quota resets at "
+		what := "the " + noun + " resets at "
 		if q.Mode == meter.Throttle || q.Period.Rolling() {
 			what = "retry at "
 		}
 		out = append(out, what+time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339))
 	}
 	if q.Hint != "" {
-		out = append(out, storedHints.Replace(q.Hint))
+		out = append(out, strings.ReplaceAll(storedHints.Replace(q.Hint), "creto quota", "creto "+noun))
 	}
 	return out
 }

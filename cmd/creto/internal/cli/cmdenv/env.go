@@ -30,6 +30,8 @@ type Env struct {
 	agent     *agents.Profile // selected by --agent
 	names     nameCache
 	labels    func(names.Kind) *names.Directory
+
+	currencies func(meter string) string
 }
 
 // Infof writes one line to stderr.

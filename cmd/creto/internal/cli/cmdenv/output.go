@@ -60,7 +60,8 @@ type Identified interface{ QuietID() string }
 // PrintObject prints one value: a table is "name  value" lines, one for each field.
 //
 // Names come from the json tags; a field tagged table:"-" is left out of tables. In a field
-// tagged table:"account", "identity" or "customer", tables show names instead of IDs.
+// tagged table:"account", "identity" or "customer", tables show names instead of IDs. A Count
+// tagged table:"quantity" is shown as money if the field Meter beside it names a money meter.
 func (env *Env) PrintObject(v Identified) error {
 	if env.Settings.Quiet {
 		_, err := fmt.Fprintln(env.Stdout(), v.QuietID())
@@ -210,12 +211,15 @@ func (f field) text(env *Env, v any) string {
 	if f.omit && x.IsZero() {
 		return ""
 	}
+	if f.kind == "quantity" {
+		return env.Quantity(reflect.Indirect(reflect.ValueOf(v)).FieldByName("Meter").String(), x.Uint())
+	}
 	return short(f.cell(env, x))
 }
 
 // cell is the text of the field's value x, with IDs replaced by names if the field is tagged.
 func (f field) cell(env *Env, x reflect.Value) string {
-	if f.kind == "" {
+	if f.kind == "" || f.kind == "quantity" {
 		return cell(env, x)
 	}
 	return env.Label(f.kind, cell(env, x))

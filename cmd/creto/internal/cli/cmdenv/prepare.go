@@ -34,6 +34,7 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 		return nil
 	}
 	env.enableLabels(c.Context())
+	env.enableCurrencies(c.Context())
 	if account := s.Values["account"]; account != "" {
 		if s.Account, err = env.ResolveAccount(c.Context(), account); err != nil {
 			return fmt.Errorf("%s: %w", s.From["account"], err)
@@ -99,7 +100,7 @@ func (env *Env) AgentTokenHint(err error) string {
 	if c := status.Code(err); !usesStoredToken || c != codes.NotFound && c != codes.Unauthenticated && c != codes.PermissionDenied {
 		return ""
 	}
-	return fmt.Sprintf("connected with the token of agent %q, which needs a strict tenant and a valid delegation; "+
+	return fmt.Sprintf("connected with the token of agent %q, which reads only its own data and needs a valid delegation; "+
 		"if it has expired or was replaced, copy the files that `creto agent renew` writes", env.agent.Name)
 }
 

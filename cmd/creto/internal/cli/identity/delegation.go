@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -61,7 +63,7 @@ operation name. A resource is "*", "account:ACCOUNT" (including its descendants)
 METER=MAX caps a single event. With an account scope, each command must pass --account.
 Requesting an approval needs both "approval.*" and the operation.
 
---budget caps total usage per hour, day, week, month or total.`,
+--budget caps money (5USD/day) or usage (tokens:100000:day) per hour, day, week, month or total.`,
 		Example: `  creto delegation create --as team-lead --to bot --scope 'usage:account:research' --ttl 8h
   creto delegation create --as team-lead --to bot --scope 'pay,approval.*:account:finance'
   creto delegation create --as bot.key --parent LINK --to reviewer --budget tokens:100000:day`,
@@ -73,7 +75,7 @@ Requesting an approval needs both "approval.*" and the operation.
 	f.StringVar(&o.parent, "parent", "", "id of the parent delegation")
 	f.StringVar(&o.authority, "authority", "", "key file of the tenant's authority, which countersigns a root link [CRETO_AUTHORITY]")
 	f.StringArrayVar(&o.scopes, "scope", nil, "ACTION[,ACTION…]:RESOURCE[:METER=MAX…]; repeatable")
-	f.StringArrayVar(&o.budgets, "budget", nil, "METER:LIMIT:WINDOW; repeatable")
+	f.StringArrayVar(&o.budgets, "budget", nil, "AMOUNT/WINDOW in money, such as 5USD/day, or METER:LIMIT:WINDOW; repeatable")
 	f.StringArrayVar(&o.oversight, "oversight", nil, "approval chain that every action requires; repeatable")
 	f.StringVar(&o.guard, "guard", "", "file of forbid-only Cedar policies that apply under this delegation")
 	f.StringVar(&o.purpose, "purpose", "", "label of up to 64 plain characters, never personal data")
@@ -95,7 +97,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	if err != nil {
 		return err
 	}
-	budgets, err := parseBudgets(o.budgets)
+	budgets, moneyMeters, err := parseBudgets(o.budgets)
 	if err != nil {
 		return err
 	}
@@ -121,6 +123,11 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		w, err := env.ActAs(ctx, cl, k, key)
 		if err != nil {
 			return err
+		}
+		for _, name := range moneyMeters {
+			if err := env.CheckBudget(ctx, cl, w.Tenant(), name); err != nil {
+				return err
+			}
 		}
 		l, err := newLink(ctx, env, w, to, o, scopes, budgets)
 		if err != nil {
@@ -252,25 +259,36 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 	})
 }
 
-// parseBudgets parses METER:LIMIT:WINDOW.
-func parseBudgets(texts []string) ([]registry.Budget, error) {
-	var out []registry.Budget
+// parseBudgets parses METER:LIMIT:WINDOW and AMOUNT/WINDOW. It also returns the meters of the latter.
+func parseBudgets(texts []string) (out []registry.Budget, moneyMeters []string, err error) {
 	for _, t := range texts {
+		if !strings.Contains(t, ":") {
+			q, err := money.ParseBudget(t)
+			if err == nil && q.Period.Rolling() {
+				err = fmt.Errorf("invalid budget %q: a delegation cannot have a rolling window", t)
+			}
+			if err != nil {
+				return nil, nil, cmdenv.UsageError(err, "--budget takes money, as in 5USD/day, or METER:LIMIT:WINDOW")
+			}
+			out = append(out, registry.Budget{Meter: q.Meter, Unit: "1", Limit: q.Limit, Window: registry.Window(q.Period)})
+			moneyMeters = append(moneyMeters, q.Meter)
+			continue
+		}
 		p, err := cmdenv.SplitColons("--budget", t, "METER", "LIMIT", "WINDOW")
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		limit, err := cmdenv.ParseAmount("limit", p[1])
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		period, ok := meter.ParsePeriod(p[2])
 		if !ok {
-			return nil, cmdenv.UsageError(fmt.Errorf("window %q is not hour, day, week, month or total", p[2]))
+			return nil, nil, cmdenv.UsageError(fmt.Errorf("window %q is not hour, day, week, month or total", p[2]))
 		}
 		out = append(out, registry.Budget{Meter: p[0], Unit: "1", Limit: limit, Window: registry.Window(period)})
 	}
-	return out, nil
+	return out, slices.Compact(moneyMeters), nil
 }
 
 func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {
@@ -296,7 +314,7 @@ func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				v := chainView{Link: id.String(), Live: r.GetLive(), Reason: r.GetReason(), Read: cmdenv.ReadOf(r.GetRead())}
 				for _, p := range r.GetLinks() {
-					l, err := linkOf(p)
+					l, err := linkOf(env, p)
 					if err != nil {
 						return err
 					}

@@ -409,7 +409,7 @@ type linkView struct {
 
 func (l linkView) QuietID() string { return l.ID }
 
-func linkOf(p *cretov1.Link) (linkView, error) {
+func linkOf(env *cmdenv.Env, p *cretov1.Link) (linkView, error) {
 	v := linkView{
 		ID: cmdenv.HashOf(p.GetLinkId()), Depth: p.GetDepth(), Issuer: cmdenv.IDOf(p.GetIssuer()), Subject: cmdenv.IDOf(p.GetSubject()), Parent: cmdenv.HashOf(p.GetParent()),
 		NotBefore: cmdenv.InstantNs(p.GetNotBeforeMs() * 1e6), Expires: cmdenv.InstantNs(p.GetExpiresMs() * 1e6), Index: cmdenv.Count(p.GetRegisteredIndex()),
@@ -426,7 +426,11 @@ func linkOf(p *cretov1.Link) (linkView, error) {
 		v.Scopes = append(v.Scopes, cmdenv.FormatScope(s))
 	}
 	for _, b := range l.Budgets {
-		v.Budgets = append(v.Budgets, fmt.Sprintf("%d %s per %s", b.Limit, b.Meter, windowName(b.Window)))
+		limit := fmt.Sprintf("%d %s", b.Limit, b.Meter)
+		if env.Settings.Output == "table" && env.Currency(b.Meter) != "" {
+			limit = env.Quantity(b.Meter, b.Limit)
+		}
+		v.Budgets = append(v.Budgets, limit+" per "+windowName(b.Window))
 	}
 	v.Oversight, v.Redelegate, v.MaxDepth, v.Purpose = l.Oversight, l.Redelegate, cmdenv.Count(l.MaxDepth), l.Purpose.Label
 	return v, nil

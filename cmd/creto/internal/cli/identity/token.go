@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -70,6 +71,7 @@ func NewTokenCmd(env *cmdenv.Env) *cobra.Command {
 func newTokenCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
 		out, agent, under, account string
+		dataClass                  string
 		kinds, held                []string
 		ttl                        time.Duration
 	}
@@ -82,8 +84,12 @@ With --agent, the token records usage for that agent or service, and the node si
 An agent also needs a delegation (--under). The token expires after --ttl (at most a year) or
 with its delegation, whichever is first. Events of kind "usage" name an account; events of kind
 "usage.external" name a customer or subscription by external ID. If the identity has the agent
-role, the token can also submit signed events and read that identity's own data. Otherwise it
-cannot read.
+role, the token can also submit signed events and read that identity's own data. So can a token
+of a developer that names quota.reserve, quota.set or inference.*. Other tokens cannot read.
+
+--kind 'inference.*' allows model calls, and --kind quota.reserve,quota.close reservations.
+--data-class says how sensitive the token's prompts are. Without --kind, it adds inference.* to
+the default kinds.
 
 Without --agent, the token reads the tenant's log and submits events signed by others. Limit it
 with --role (see "creto role show"). A strict tenant requires --role.`,
@@ -99,6 +105,9 @@ with --role (see "creto role show"). A strict tenant requires --role.`,
 				return cmdenv.UsageError(fmt.Errorf("--ttl %s is negative", o.ttl))
 			}
 			if o.agent == "" {
+				if o.dataClass != "" {
+					return cmdenv.UsageError(errors.New("--data-class requires --agent"), "pass --agent NAME to create an agent token")
+				}
 				if o.under != "" || o.account != "" || len(o.kinds) > 0 {
 					return cmdenv.UsageError(errors.New("--under, --account and --kind require --agent"), "pass --agent NAME to create an agent token")
 				}
@@ -128,6 +137,11 @@ with --role (see "creto role show"). A strict tenant requires --role.`,
 					b.Actions = append(b.Actions, kind.ExternalUsage)
 				}
 			}
+			if o.dataClass != "" {
+				if b.Actions, err = withDataClass(b.Actions, o.dataClass, len(o.kinds) == 0); err != nil {
+					return cmdenv.UsageError(err)
+				}
+			}
 			slices.Sort(b.Actions)
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				v, err := createAgentToken(ctx, env, w, b, o.out, o.ttl)
@@ -148,9 +162,24 @@ with --role (see "creto role show"). A strict tenant requires --role.`,
 	f.StringVar(&o.under, "under", "", "ID of the agent's delegation link")
 	f.StringVar(&o.account, "account", "", "restrict the token to this account (default: each event names its account)")
 	f.StringSliceVar(&o.kinds, "kind", nil, "allowed event kind; repeatable (default: usage and usage.external; with --account or --under, usage)")
+	cmdenv.DataClassFlag(c, &o.dataClass)
 	f.StringSliceVar(&o.held, "role", nil, "role of a read token; repeatable (default: full read access)")
 	f.DurationVar(&o.ttl, "ttl", 0, "lifetime (default: 90 days for an agent token, unlimited for a read token)")
 	return c
+}
+
+// withDataClass adds a data class to a token's actions, and model calls to the default actions.
+func withDataClass(actions []string, name string, isDefault bool) ([]string, error) {
+	class, err := kind.ParseDataClass(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case isDefault:
+		actions = append(actions, agents.InferenceActions)
+	case !(&registry.Token{Actions: actions}).Covers(kind.CallReserve):
+		return nil, errors.New("--data-class applies only to model calls; add --kind 'inference.*'")
+	}
+	return append(actions, class.Action()), nil
 }
 
 func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []string, ttl time.Duration) error {

@@ -124,6 +124,19 @@ func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter 
 	return nil
 }
 
+// resolveLeaseAmount is resolveAmounts for the meter of a lease.
+func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a amount) error {
+	if a.plain() {
+		return nil
+	}
+	tenant := w.Tenant()
+	r, err := cretov1.NewMeterServiceClient(w.Client).GetLease(ctx, &cretov1.GetLeaseRequest{Tenant: tenant[:], LeaseId: lease})
+	if err != nil {
+		return fmt.Errorf("read the meter of lease %d: %w", lease, err)
+	}
+	return resolveAmounts(ctx, w.Client, tenant, r.GetMeter(), a)
+}
+
 // echoAmounts repeats amounts in the meter's unit if the meter has a scale.
 func echoAmounts(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, meter string, amounts ...amount) {
 	if env.Settings.Quiet {
@@ -144,7 +157,7 @@ func echoLimits(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, meter str
 	switch m, err := getMeter(ctx, w.Client, w.Tenant(), meter); {
 	case status.Code(err) == codes.NotFound:
 		env.Infof("warning: no meter %s is defined; the quota counts only usage recorded under that name, not the cost of other meters; check the name with `creto meter list`", meter)
-		env.Infof("  hint: to limit what an agent spends, set budgets on the meters that it uses: creto delegation create --budget")
+		env.Infof("  hint: to limit spending in money, set a budget: creto budget set ACCOUNT 5USD/day")
 	case err == nil:
 		for _, a := range amounts {
 			env.Infof("%s", a.describe(m))
@@ -164,7 +177,7 @@ func explainScales(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenan
 			m, _ = getMeter(ctx, cl, tenant, c.GetMeter()) // the table is complete without it
 			meters[c.GetMeter()] = m
 		}
-		if m.GetScale() > 0 {
+		if m.GetScale() > 0 && env.Currency(m.GetName()) == "" { // the table shows money as money
 			env.Infof("%s has scale %d: the limit %d (%s) is %s, and %s remain", m.GetName(), m.GetScale(), c.GetLimit(), c.GetPeriod(), inUnit(c.GetLimit(), m), inUnit(c.GetRemaining(), m))
 		}
 	}

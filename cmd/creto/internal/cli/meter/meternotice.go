@@ -57,7 +57,7 @@ func sayEarlier(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.Q
 	if err != nil || len(u.GetRows()) == 0 || u.GetRows()[0].GetSum() == 0 {
 		return
 	}
-	env.Infof("the quota starts now: %d %s used earlier in this period do not count against it", u.GetRows()[0].GetSum(), b.Meter)
+	env.Infof("the quota starts now: %s %s used earlier in this period do not count against it", env.Quantity(b.Meter, u.GetRows()[0].GetSum()), b.Meter)
 }
 
 // warnUnpriced names the meters of accepted usage that a money budget could not count.

@@ -3,7 +3,6 @@ package meter
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -22,13 +21,13 @@ type counterView struct {
 	Meter     string         `json:"meter"`
 	Period    string         `json:"period"`
 	Mode      string         `json:"mode"`
-	Limit     cmdenv.Count   `json:"limit"`
+	Limit     cmdenv.Count   `json:"limit" table:"quantity"`
 	LimitSet  cmdenv.Count   `json:"limit_set" table:"-"`
-	Charged   cmdenv.Count   `json:"charged"`
-	Open      cmdenv.Count   `json:"open"`
-	Excess    cmdenv.Count   `json:"excess"`
-	Over      cmdenv.Count   `json:"over"`
-	Remaining cmdenv.Count   `json:"remaining"`
+	Charged   cmdenv.Count   `json:"charged" table:"quantity"`
+	Open      cmdenv.Count   `json:"open" table:"quantity"`
+	Excess    cmdenv.Count   `json:"excess" table:"quantity"`
+	Over      cmdenv.Count   `json:"over" table:"quantity"`
+	Remaining cmdenv.Count   `json:"remaining" table:"quantity"`
 	Start     cmdenv.Instant `json:"period_start" table:"-"`
 	ResetsAt  cmdenv.Instant `json:"resets_at"`
 
@@ -74,7 +73,7 @@ func counterOf(p *cretov1.Counter) counterView {
 type leaseView struct {
 	Lease   cmdenv.Count   `json:"lease_id"`
 	Meter   string         `json:"meter"`
-	Granted cmdenv.Count   `json:"granted"`
+	Granted cmdenv.Count   `json:"granted" table:"quantity"`
 	Expires cmdenv.Instant `json:"expires"`
 	Index   cmdenv.Count   `json:"index"`
 }
@@ -103,11 +102,8 @@ reserves part of a quota, so that its holder can spend without contacting the cl
 }
 
 func newQuotaSetCmd(env *cmdenv.Env) *cobra.Command {
-	var o struct {
-		period, mode, until, each, burst, carry, carryLeast, beyond, reason string
-		anchor                                                              uint8
-		thresholds                                                          []uint
-	}
+	var o quotaOptions
+	var period string
 	c := &cobra.Command{
 		Use: "set ACCOUNT METER LIMIT", Short: "Set an account's quota for a meter",
 		Long: `Set an account's quota for a meter and period. A new quota counts usage from now on. Updating a
@@ -136,33 +132,22 @@ Sign as the tenant authority (--as), or use a delegation that allows quota.set o
 			if err != nil {
 				return err
 			}
-			b := kind.QuotaBody{Account: id, Meter: args[1], Anchor: o.anchor, Reason: o.reason}
+			b := kind.QuotaBody{Account: id, Meter: args[1]}
 			limit, err := parseAmount("limit", args[2], &b.Limit)
 			if err != nil {
 				return err
 			}
 			amounts := []amount{limit}
-			if b.Period, b.Last, err = parsePeriod("--period", o.period); err != nil {
+			if b.Period, b.Last, err = parsePeriod("--period", period); err != nil {
 				return err
 			}
-			var ok bool
-			if b.Mode, ok = kind.ParseMode(o.mode); !ok {
-				return cmdenv.UsageError(fmt.Errorf("--mode %q is not block, overage, notify, observe or throttle", o.mode))
-			}
-			var each uint64
-			var carry kind.Carry
-			for _, n := range []struct {
-				flag, text string
-				to         *uint64
-			}{{"--each", o.each, &each}, {"--burst", o.burst, &b.Burst}, {"--carry", o.carry, &carry.Max}, {"--carry-least", o.carryLeast, &carry.Min}, {"--beyond", o.beyond, &b.Beyond}} {
-				if n.text == "" {
-					continue
-				}
-				a, err := parseAmount(n.flag, n.text, n.to)
-				if err != nil {
-					return err
-				}
+			err = o.parse(&b, func(flag, text string, to *uint64) error {
+				a, err := parseAmount(flag, text, to)
 				amounts = append(amounts, a)
+				return err
+			})
+			if err != nil {
+				return err
 			}
 			if slices.ContainsFunc(amounts, func(a amount) bool { return !a.plain() }) {
 				err := env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -172,29 +157,9 @@ Sign as the tenant authority (--as), or use a delegation that allows quota.set o
 					return err
 				}
 			}
-			if o.each != "" {
-				b.Each = &each
-			}
-			if carry != (kind.Carry{}) {
-				b.Carry = &carry
-			}
-			for _, t := range o.thresholds {
-				if t > kind.MaxThreshold {
-					return cmdenv.UsageError(fmt.Errorf("--threshold %d is more than %d percent", t, kind.MaxThreshold))
-				}
-				b.Thresholds = append(b.Thresholds, uint16(t))
-			}
-			slices.Sort(b.Thresholds)
-			if o.until != "" {
-				t, err := time.Parse(time.RFC3339, o.until)
-				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--until %q is not an RFC 3339 time", o.until))
-				}
-				b.Until = t.UnixNano()
-			}
-			body, err := b.Encode()
+			body, err := encodeQuota(&b)
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				r, err := w.Do(ctx, kind.Set, body, creto.WithAccount(id))
@@ -210,20 +175,9 @@ Sign as the tenant authority (--as), or use a delegation that allows quota.set o
 			})
 		},
 	}
-	f := c.Flags()
-	f.StringVar(&o.period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
-	f.StringVar(&o.mode, "mode", "block", "block, overage, notify, observe or throttle")
+	c.Flags().StringVar(&period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
 	cmdenv.OneOf(c, "period", cmdenv.Periods...)
-	cmdenv.OneOf(c, "mode", "block", "overage", "notify", "observe", "throttle")
-	f.Uint8Var(&o.anchor, "anchor", 0, "day of the month on which a monthly period starts (default 1)")
-	f.UintSliceVar(&o.thresholds, "threshold", nil, "record a notice when usage reaches this percentage of the limit (repeatable)")
-	f.StringVar(&o.until, "until", "", "with --mode observe, start blocking at this time (RFC 3339)")
-	f.StringVar(&o.each, "each", "", "default limit for each direct subaccount without a quota (default: none)")
-	f.StringVar(&o.burst, "burst", "", "with --mode throttle, the maximum burst (default: the limit)")
-	f.StringVar(&o.carry, "carry", "", "maximum unused amount to carry over to the next period")
-	f.StringVar(&o.carryLeast, "carry-least", "", "minimum amount to carry over to the next period")
-	cmdenv.ReasonFlag(c, &o.reason)
-	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default: none)")
+	o.addFlags(c)
 	return c
 }
 
@@ -318,11 +272,15 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			n, err := cmdenv.ParseAmount("amount", args[1])
+			var n uint64
+			spent, err := parseAmount("amount", args[1], &n)
 			if err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				if err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
+					return err
+				}
 				r, err := w.Settle(ctx, lease, n, from, to)
 				if err != nil {
 					return err
@@ -346,11 +304,15 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			n, err := cmdenv.ParseAmount("amount", args[1])
+			var n uint64
+			spent, err := parseAmount("amount", args[1], &n)
 			if err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				if err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
+					return err
+				}
 				r, err := w.CloseLease(ctx, lease, n)
 				if err != nil {
 					return err

@@ -92,8 +92,9 @@ func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) 
 
 type raisedView struct {
 	Index cmdenv.Count   `json:"index"`
-	Limit cmdenv.Count   `json:"limit"`
+	Limit cmdenv.Count   `json:"limit" table:"quantity"`
 	Until cmdenv.Instant `json:"until"`
+	Meter string         `json:"-"`
 }
 
 func (v raisedView) QuietID() string { return v.Index.String() }
@@ -135,7 +136,7 @@ the account. Without that permission, use "creto quota request".` + quotaPathHel
 					return fmt.Errorf("decode response: %w", err)
 				}
 				echoAmounts(ctx, env, w, q.meter, by)
-				return env.PrintObject(raisedView{cmdenv.Count(r.Index), cmdenv.Count(d.Limit), cmdenv.InstantNs(d.Until)})
+				return env.PrintObject(raisedView{cmdenv.Count(r.Index), cmdenv.Count(d.Limit), cmdenv.InstantNs(d.Until), q.meter})
 			})
 		},
 	}
@@ -216,8 +217,8 @@ func sayRaises(env *cmdenv.Env, counters []*cretov1.Counter) {
 	}
 	for _, k := range counters {
 		for _, r := range k.GetRaises() {
-			env.Infof("the %s quota of %s (%s) is raised by %d until %s, by %s: %s",
-				k.GetMeter(), env.Label(names.Account, cmdenv.IDOf(k.GetAccount())), k.GetPeriod(), r.GetBy(), cmdenv.InstantNs(r.GetUntilNs()), env.Label(names.Identity, cmdenv.IDOf(r.GetWho())), r.GetReason())
+			env.Infof("the %s quota of %s (%s) is raised by %s until %s, by %s: %s",
+				k.GetMeter(), env.Label(names.Account, cmdenv.IDOf(k.GetAccount())), k.GetPeriod(), env.Quantity(k.GetMeter(), r.GetBy()), cmdenv.InstantNs(r.GetUntilNs()), env.Label(names.Identity, cmdenv.IDOf(r.GetWho())), r.GetReason())
 		}
 	}
 }

@@ -25,7 +25,7 @@ type usageRow struct {
 	Agent   string         `json:"agent,omitempty" table:"identity"`
 	Link    string         `json:"link_id,omitempty"`
 	Meter   string         `json:"meter,omitempty"`
-	Sum     cmdenv.Count   `json:"sum"`
+	Sum     cmdenv.Count   `json:"sum" table:"quantity"`
 	Count   cmdenv.Count   `json:"count"`
 	Exact   bool           `json:"exact" table:"-"`
 	AsOf    asOf           `json:"as_of" table:"-"`

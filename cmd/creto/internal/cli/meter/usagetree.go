@@ -16,8 +16,8 @@ import (
 type delegatedRow struct {
 	Who         string       `json:"who" table:"identity"` // drawn as a tree in tables, the subject's id otherwise
 	Meter       string       `json:"meter"`
-	Direct      cmdenv.Count `json:"direct"`
-	Total       cmdenv.Count `json:"total"`
+	Direct      cmdenv.Count `json:"direct" table:"quantity"`
+	Total       cmdenv.Count `json:"total" table:"quantity"`
 	TotalEvents cmdenv.Count `json:"total_events"`
 	Depth       uint32       `json:"depth"`
 	Issuer      string       `json:"issuer" table:"identity"`

@@ -10,6 +10,8 @@ func TestJSONFields(t *testing.T) {
 	clitest.CheckJSONFields(t,
 		accountCreated{},
 		accountView{},
+		budgetChange{},
+		budgetView{},
 		closedView{},
 		correctedView{},
 		reversalView{},

@@ -132,7 +132,7 @@ func newUsageWatchCmd(env *cmdenv.Env) *cobra.Command {
 type usedRow struct {
 	Account string         `json:"account" table:"account"`
 	Meter   string         `json:"meter"`
-	Used    cmdenv.Count   `json:"used"`
+	Used    cmdenv.Count   `json:"used" table:"quantity"`
 	Events  cmdenv.Count   `json:"events"`
 	Last    cmdenv.Instant `json:"last"`
 }
@@ -170,10 +170,10 @@ account.
 				}
 				v := watchedOf(p)
 				if r := v.Refused; r != nil {
-					b.note(fmt.Sprintf("%s  refused: %s of %s, with %s left at %s", v.Time, r.Want, r.Meter, r.Remaining, env.Label(names.Account, r.Account)))
+					b.note(fmt.Sprintf("%s  refused: %s of %s, with %s left at %s", v.Time, env.Quantity(r.Meter, uint64(r.Want)), r.Meter, env.Quantity(r.Meter, uint64(r.Remaining)), env.Label(names.Account, r.Account)))
 				}
 				if t := v.Threshold; t != nil {
-					b.note(fmt.Sprintf("%s  %d%% of %s of %s reached at %s", v.Time, t.Percent, t.Limit, t.Meter, env.Label(names.Account, t.Account)))
+					b.note(fmt.Sprintf("%s  %d%% of %s of %s reached at %s", v.Time, t.Percent, env.Quantity(t.Meter, uint64(t.Limit)), t.Meter, env.Label(names.Account, t.Account)))
 				}
 			})
 		},
