@@ -63,7 +63,7 @@ func ClassOf(kind string) RetentionClass {
 		prefix string
 		class  RetentionClass
 	}{
-		{"system.lease.", RetainUsage}, {"system.quota.", RetainUsage},
+		{"system.lease.", RetainUsage}, {"system.quota.", RetainUsage}, {"inference.", RetainUsage}, {"system.inference.", RetainUsage},
 		{"approval.", RetainApprovals}, {"system.approval.", RetainApprovals},
 		{"sandbox.", RetainActivity}, {"attestation.", RetainActivity}, {"message.", RetainActivity}, {"system.sandbox.", RetainActivity},
 	} {

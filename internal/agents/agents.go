@@ -87,7 +87,10 @@ func (m *Manager) EnsureHuman(ctx context.Context, name string) error {
 
 // ensureIdentity registers the store's key of that name. If there is none, it creates one for id.
 func (m *Manager) ensureIdentity(ctx context.Context, authority *creto.Agent, name string, typ registry.Type, id nhi.ID) error {
-	path := m.Store.KeyFile(name)
+	return m.ensureIdentityAt(ctx, authority, m.Store.KeyFile(name), name, typ, id)
+}
+
+func (m *Manager) ensureIdentityAt(ctx context.Context, authority *creto.Agent, path, name string, typ registry.Type, id nhi.ID) error {
 	signer, readErr := readSigner(path)
 	if readErr == nil {
 		id = signer.ID

@@ -1,6 +1,8 @@
 package inference
 
 import (
+	"slices"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -18,6 +20,9 @@ const (
 	HintBook     = "the price book is not in force"
 	HintDisabled = "the deployment is disabled for this model because a call exceeded its reservation"
 )
+
+// countedDetail, {1: true}, tells the gateway that a quota counts the tokens of a free call.
+var countedDetail = []byte{0xa1, 0x01, 0xf5}
 
 // Calls is the handler of model calls.
 type Calls struct{ meter *meter.Meter }
@@ -99,7 +104,11 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		Reservation: *b, Agent: ev.Agent, Link: ev.Link, Account: ev.Account, Token: token.ID, Gateway: ev.Relay,
 		Reserved: at.Time, Hold: hold,
 	}
-	return ledger.Decision{Writes: append(writes, call.write(v.NextIndex()))}
+	d := ledger.Decision{Writes: append(writes, call.write(v.NextIndex()))}
+	if b.MaxCost == 0 && slices.ContainsFunc(hold, func(h meter.HeldMeter) bool { return len(h.Lease) > 0 }) {
+		d.Detail = countedDetail
+	}
+	return d
 }
 
 func (h Calls) settle(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Call, b *kind.CallSettleBody) ledger.Decision {

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
@@ -119,6 +120,13 @@ func Dial(_ context.Context, o Options) (*Client, error) {
 	return c, nil
 }
 
+// reconnect bounds the pause between connection attempts. With gRPC's default, a client can take two
+// minutes to notice that a cluster is back.
+var reconnect = grpc.ConnectParams{
+	Backoff:           grpcbackoff.Config{BaseDelay: 250 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxBackoff},
+	MinConnectTimeout: 20 * time.Second,
+}
+
 func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client, error) {
 	c := &Client{token: o.Token, attempts: o.Attempts, timeout: o.AttemptTimeout}
 	if c.attempts <= 0 {
@@ -132,6 +140,7 @@ func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client,
 			grpc.WithTransportCredentials(tlsConfig),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithDefaultServiceConfig(streamRetries),
+			grpc.WithConnectParams(reconnect),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 30 * time.Second, Timeout: 5 * time.Second}),
 		)
 		if err != nil {

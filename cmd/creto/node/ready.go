@@ -42,6 +42,10 @@ type ReadyFile struct {
 	OwnerKey    string `json:"owner_key,omitempty"`    // key file of the human who owns new agents
 	ApproverKey string `json:"approver_key,omitempty"` // key file of a second human
 
+	// Set by "creto dev --upstream".
+	InferenceURL     string `json:"inference_url,omitempty"`     // base URL of the gateway, ending in /v1
+	InferenceMetrics string `json:"inference_metrics,omitempty"` // URL of its metrics
+
 	APIURLs []string `json:"api_urls,omitempty"` // HTTP API of each node, in the order of GRPC
 }
 

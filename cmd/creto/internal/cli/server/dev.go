@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,49 +16,63 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/price"
 )
 
+type devOptions struct {
+	dir      string
+	port     int
+	logLevel string
+	prices   string
+	upstream upstreamOptions
+}
+
 func NewDevCmd(env *cmdenv.Env) *cobra.Command {
-	var o struct {
-		dir      string
-		port     int
-		logLevel string
-		prices   string
-	}
+	var o devOptions
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
 		Long: `Run a three-node cluster in this process, on loopback, with one tenant and two humans:
-dev-owner and dev-approver.
+dev-owner and dev-approver. With --upstream, it also runs an inference gateway that passes every
+model in --prices to that server.
 
 For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
 clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
 written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C or SIGTERM.`,
 		Example: `  creto dev
   creto dev --dir ./data --port 0 --ready dev.json
+  creto dev --upstream https://api.openai.com/v1 --upstream-key-env OPENAI_API_KEY --prices prices.json
   eval "$(creto env --ready dev.json)"`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
-			return dev(c.Context(), env, o.dir, o.port, o.logLevel, o.prices)
+			return dev(c.Context(), env, &o)
 		},
 	}
 	c.Flags().StringVar(&o.dir, "dir", "", "persistent data directory (default: a temporary one)")
 	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first port to listen on; 0 picks free ports")
 	c.Flags().StringVar(&o.logLevel, "log-level", "", "log to stderr at this level: debug, info, warn or error")
 	c.Flags().StringVar(&o.prices, "prices", "", "price book or LiteLLM price list to activate; dev-owner gets the billing role")
+	c.Flags().StringVar(&o.upstream.url, "upstream", "", "base `URL` of an OpenAI- or Anthropic-compatible server")
+	c.Flags().StringVar(&o.upstream.keyFile, "upstream-key-file", "", "file with the upstream server's API key")
+	c.Flags().StringVar(&o.upstream.keyEnv, "upstream-key-env", "", "`NAME` of the environment variable with the upstream server's API key")
+	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
 	c.AddCommand(newDevClockCmd(env))
 	return c
 }
 
-func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel, prices string) error {
+func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
+	dir, port, logLevel, prices := o.dir, o.port, o.logLevel, o.prices
 	if port < 0 || port > 65535-30 {
 		return cmdenv.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
 	}
+	upstream, err := o.upstream.deployment(prices != "")
+	if err != nil {
+		return err
+	}
 	var book *price.Book
 	if prices != "" {
-		var err error
 		if book, err = readDevPrices(env, prices); err != nil {
 			return err
 		}
@@ -81,7 +96,7 @@ func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel, p
 		env.Infof("warning: overwriting %s, the ready file of a cluster running as process %d", env.Settings.ReadyFile, r.PID)
 	}
 	stopped := make(chan error, 1)
-	err = func() error {
+	err = func() (err error) {
 		r, err := d.Ready()
 		if err != nil {
 			return err
@@ -94,6 +109,15 @@ func dev(ctx context.Context, env *cmdenv.Env, dir string, port int, logLevel, p
 			if err := activateDevPrices(ctx, env, d, r, book); err != nil {
 				return fmt.Errorf("activate %s: %w", prices, err)
 			}
+		}
+		if upstream != nil {
+			log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
+			config := &inference.Config{PriceBook: book.ID, Deployments: []inference.DeploymentConfig{*upstream}}
+			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
+			if startErr != nil {
+				return fmt.Errorf("start the inference gateway: %w", startErr)
+			}
+			defer func() { err = errors.Join(err, stopDevGateway(ctx, gateway)) }()
 		}
 		ready := env.Settings.ReadyFile
 		if ready == "" {
@@ -153,11 +177,22 @@ func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took t
 	if !kept {
 		data += "  (deleted on exit; --dir keeps it)"
 	}
+	gateway, try := "", `  creto agent create bot --quota tokens=1000/day
+  creto usage add tokens=900 --agent bot
+  creto usage add tokens=200 --agent bot   # refused
+  creto event list
+  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
+  creto load --ready `+cmdenv.ShellQuote(ready)+" --events 2000"
+	if r.InferenceURL != "" {
+		gateway, try = "\n  inference  "+r.InferenceURL, `  creto agent create bot --budget 5USD/day
+  eval "$(creto agent env bot)"   # then run a program that uses an OpenAI or Anthropic client
+  creto usage cost --agent bot --group-by model`
+	}
 	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
 For development only: the clock can be moved, keys have no passphrase.
 
   grpc       %s
-  http       %s/v1
+  http       %s/v1%s
   tenant     %s  (demo)
   humans     `+devOwner+`, `+devApprover+`
   tiles      %s
@@ -171,16 +206,11 @@ For development only: the clock can be moved, keys have no passphrase.
 Try, in another shell:
 
   eval "$(creto env --ready %s)"
-  creto agent create bot --quota tokens=1000/day
-  creto usage add tokens=900 --agent bot
-  creto usage add tokens=200 --agent bot   # refused
-  creto event list
-  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
-  creto load --ready %s --events 2000
+%s
 
 Press Ctrl-C to stop.
-`, took.Seconds(), strings.Join(r.GRPC, " "), r.API, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
-		data, ready, cmdenv.ShellQuote(ready), cmdenv.ShellQuote(ready))
+`, took.Seconds(), strings.Join(r.GRPC, " "), r.API, gateway, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
+		data, ready, cmdenv.ShellQuote(ready), try)
 	return err
 }
 

@@ -1,0 +1,124 @@
+package inference
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// book is a price book and the rates that were computed from it.
+type book struct {
+	*price.Book
+	hash nhi.Digest
+
+	mu    sync.Mutex
+	rates map[string]rates // see highestRates
+}
+
+// lists reports whether the book has an input price for a model.
+func (b *book) lists(provider, model string) bool {
+	_, err := money.UnitPrice(b.Book, kind.TokensInput, map[string]string{kind.DimProvider: provider, kind.DimModel: model})
+	return err == nil
+}
+
+// models returns the priced models that the book names, without the provider's prefix.
+func (b *book) models(provider string) []string {
+	var names []string
+	for i := range b.Charges {
+		names = append(names, b.Charges[i].Where[kind.DimModel]...)
+	}
+	if b.ModelTable != nil {
+		for _, m := range b.ModelTable.Models {
+			names = append(names, m.Names...)
+		}
+	}
+	var out []string
+	for _, name := range names {
+		if _, short, ok := strings.Cut(name, "/"); ok && b.lists(provider, short) {
+			name = short
+		} else if ok && provider != "" {
+			continue
+		}
+		if b.lists(provider, name) {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// books keeps the price book that is in force. The ledger checks the book of every reservation, so
+// a stale one is noticed at once.
+type books struct {
+	conn    grpc.ClientConnInterface
+	tenant  nhi.ID
+	current atomic.Pointer[book]
+
+	mu      sync.Mutex
+	id      string    // configured, or that of the first book that was loaded
+	checked time.Time // when the last refresh started
+}
+
+// refresh loads the book in force, unless another refresh has started since a given time.
+func (s *books) refresh(ctx context.Context, since time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.checked.After(since) {
+		return nil
+	}
+	started := time.Now()
+	found, err := s.inForce(ctx)
+	if err != nil {
+		return err
+	}
+	hash := nhi.Digest(found.GetSha256())
+	if old := s.current.Load(); old == nil || old.hash != hash {
+		b, err := invoicing.FetchBook(ctx, s.conn, s.tenant, hash)
+		if err != nil {
+			return err
+		}
+		s.current.Store(&book{Book: b, hash: hash, rates: map[string]rates{}})
+	}
+	s.id, s.checked = found.GetId(), started
+	return nil
+}
+
+func (s *books) inForce(ctx context.Context) (*cretov1.PriceBook, error) {
+	var found []*cretov1.PriceBook
+	req := &cretov1.ListBooksRequest{Tenant: s.tenant[:], PageSize: 1000}
+	for {
+		r, err := cretov1.NewBillingServiceClient(s.conn).ListBooks(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		now := r.GetRead().GetTimeNs()
+		found = append(found, slices.DeleteFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
+			return s.id != "" && b.GetId() != s.id || b.ActivatedIndex == nil || now < b.GetEffectiveNs() || b.UntilNs != nil && now >= b.GetUntilNs()
+		})...)
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			break
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return nil, fmt.Errorf("price books %q and %q are both in force; set price_book to one of them", found[0].GetId(), found[1].GetId())
+	case s.id != "":
+		return nil, fmt.Errorf("no price book with the ID %q is in force; see `creto price list`", s.id)
+	}
+	return nil, errors.New("no price book is in force; activate one with `creto price publish` and `creto price approve`")
+}

@@ -1,0 +1,149 @@
+package inference
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/textfile"
+)
+
+// The circuit breaker opens after this many failures in a row, for this long after the last one.
+const (
+	breakerFailures = 3
+	breakerPause    = 10 * time.Second
+)
+
+// deployment is a provider endpoint.
+type deployment struct {
+	DeploymentConfig
+	base      *url.URL
+	limits    wire.Limits
+	allowed   uint64 // the allowance
+	revision  [8]byte
+	transport *http.Transport
+
+	failures    atomic.Int64
+	lastFailure atomic.Int64 // Unix ns
+}
+
+// newDeployment takes a configuration that is complete.
+func newDeployment(c DeploymentConfig) (*deployment, error) {
+	d := &deployment{DeploymentConfig: c, limits: wire.Limits{
+		ContextWindow: c.ContextWindow, DefaultOutput: c.DefaultOutput, TemplateOverhead: *c.TemplateOverhead,
+		ImageTokens: c.ImageTokens, LimitField: c.LimitField, AllowFields: c.AllowFields,
+	}}
+	var urlErr, allowanceErr error
+	d.base, urlErr = url.Parse(c.URL)
+	d.allowed, allowanceErr = c.allowance()
+	_, keyErr := c.Key()
+	if err := errors.Join(urlErr, allowanceErr, keyErr); err != nil {
+		return nil, fmt.Errorf("deployment %q: %w", c.Name, err)
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %d %q %q", c.Revision, c.ContextWindow, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
+	d.revision = [8]byte(sum[:])
+
+	// A request on a connection that the server has just closed leaves an unresolved call. Local
+	// model servers close idle connections after 5 s, and load balancers after 60 s.
+	idle := 4 * time.Second
+	if d.base.Scheme == "https" {
+		idle = 50 * time.Second
+	}
+	d.transport = &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true, DisableCompression: true,
+		MaxIdleConnsPerHost: 256, IdleConnTimeout: idle,
+	}
+	return d, nil
+}
+
+// Key returns the provider key, or "" if there is none. It reads the key file on every call, so a
+// new key takes effect at once.
+func (d *DeploymentConfig) Key() (string, error) {
+	var key, source string
+	switch {
+	case d.KeyFile != "":
+		text, err := textfile.Read(d.KeyFile, 16<<10)
+		if err != nil {
+			return "", fmt.Errorf("read provider key: %w", err)
+		}
+		key, source = string(text), "the file "+d.KeyFile
+	case d.KeyEnv != "":
+		key, source = os.Getenv(d.KeyEnv), "the named environment variable" // the name could be a pasted key
+	default:
+		return "", nil
+	}
+	if key = strings.TrimSpace(key); key == "" || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", fmt.Errorf("%s must contain the provider key and nothing else", source)
+	}
+	return key, nil
+}
+
+func (d *deployment) serves(api wire.API) bool {
+	if api == wire.CountTokens {
+		api = wire.Messages
+	}
+	return slices.Contains(d.APIs, api.String())
+}
+
+// unbilled reports whether the provider charges nothing for a response with a status.
+func (d *deployment) unbilled(status int) bool {
+	return status/100 == 3 || slices.Contains(d.UnbilledStatuses, status)
+}
+
+// report tells the circuit breaker about an attempt.
+func (d *deployment) report(healthy bool) {
+	if healthy {
+		d.failures.Store(0)
+		return
+	}
+	d.failures.Add(1)
+	d.lastFailure.Store(time.Now().UnixNano())
+}
+
+func (d *deployment) breakerOpen() bool {
+	return d.failures.Load() >= breakerFailures && time.Since(time.Unix(0, d.lastFailure.Load())) < breakerPause
+}
+
+// post sends a request body, and follows no redirect. If it fails, connected reports whether the
+// provider may have received the request.
+func (d *deployment) post(ctx context.Context, api wire.API, key string, caller http.Header, body []byte) (resp *http.Response, connected bool, err error) {
+	// The transport takes another connection only if the server did not process the request.
+	var hasConn atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { hasConn.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) { hasConn.Store(true) },
+	})
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, d.base.JoinPath(api.Path()).String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, false, err
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"creto"}}
+	keyHeader := "Authorization"
+	if api.Anthropic() {
+		keyHeader = "X-Api-Key"
+		req.Header.Set("Anthropic-Version", cmp.Or(caller.Get("Anthropic-Version"), "2023-06-01"))
+		req.Header["Anthropic-Beta"] = caller["Anthropic-Beta"]
+	}
+	if keyHeader = cmp.Or(d.KeyHeader, keyHeader); key != "" {
+		if strings.EqualFold(keyHeader, "Authorization") {
+			key = "Bearer " + key
+		}
+		req.Header.Set(keyHeader, key)
+	}
+	resp, err = d.transport.RoundTrip(req)
+	return resp, hasConn.Load(), err
+}

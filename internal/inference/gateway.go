@@ -1,0 +1,214 @@
+package inference
+
+import (
+	"bytes"
+	"context"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/creto-systems/creto/internal/inference/telemetry"
+	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Gateway is a running inference gateway.
+type Gateway struct {
+	id        nhi.ID
+	config    *Config
+	log       *slog.Logger
+	router    *router
+	ledger    *ledgerClient
+	books     *books
+	spool     *spool
+	telemetry *telemetry.Telemetry
+	callers   callers
+	idKey     []byte
+	listeners listeners
+
+	upstream       context.Context // of provider calls
+	cancelUpstream context.CancelFunc
+	stopped        <-chan struct{} // closed when the gateway stops talking to the ledger
+	stop           context.CancelFunc
+	background     sync.WaitGroup
+	freed          chan struct{} // see wakeWaiter
+
+	requests    atomic.Int64 // being served
+	bodyBytes   atomic.Int64 // of those requests
+	unsettled   atomic.Int64 // settlements and abandoned reservations that the ledger has not decided
+	lastWarning atomic.Int64 // Unix seconds
+}
+
+// Start starts a gateway and returns once it serves requests. It waits for the cluster until ctx
+// ends. The gateway then runs until [Gateway.Close].
+func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err error) {
+	if err := c.complete(); err != nil {
+		return nil, err
+	}
+	g := &Gateway{config: c, log: log, freed: make(chan struct{})}
+	if g.router, err = newRouter(c); err != nil {
+		return nil, err
+	}
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	g.stopped, g.stop = running.Done(), stop
+	g.upstream, g.cancelUpstream = context.WithCancel(running)
+	defer func() {
+		if err != nil {
+			_ = g.release()
+		}
+	}()
+	var left []spooled
+	if g.spool, left, err = openSpool(c.DataDir, log); err != nil {
+		return nil, fmt.Errorf("open data_dir: %w", err)
+	}
+	if err := g.listeners.listen(c); err != nil {
+		return nil, err
+	}
+	if g.telemetry, err = telemetry.New(running, c.OTLPEndpoint); err != nil {
+		return nil, err
+	}
+	g.telemetry.Gauge("creto_inference_open_requests", "Requests that the gateway is serving.", func() float64 { return float64(g.requests.Load()) })
+	g.telemetry.Gauge("creto_inference_pending_settlements", "Settlements that the ledger has not confirmed.", func() float64 { return float64(g.unsettled.Load()) })
+	if err := g.dial(ctx); err != nil {
+		return nil, err
+	}
+	if err := retry(ctx, func() error { return g.load(ctx, left) }); err != nil {
+		return nil, err
+	}
+	for range submitters {
+		g.background.Go(func() { g.ledger.run(running) })
+	}
+	g.listeners.serve(g, g.telemetry.Handler(), log)
+	return g, nil
+}
+
+// dial reads the gateway's credentials and prepares its connections to the cluster.
+func (g *Gateway) dial(ctx context.Context) error {
+	c := &g.config.Cluster
+	file, _, err := keyfile.Read(c.KeyFile, nil)
+	if err != nil {
+		return fmt.Errorf("read cluster.key_file: %w", err)
+	}
+	key, err := file.Private()
+	if err != nil {
+		return fmt.Errorf("read cluster.key_file: %w", err)
+	}
+	g.id = file.ID
+	// Replicas share the signing key, so each opens the IDs that another has sealed.
+	if g.idKey, err = hkdf.Key(sha256.New, key.Seed(), nil, "creto/inference/ids/v1", sha256.Size); err != nil {
+		return err
+	}
+	text, err := textfile.Read(c.TokenFile, 4<<10)
+	if err != nil {
+		return fmt.Errorf("read cluster.token_file: %w", err)
+	}
+	token := strings.TrimSpace(string(text))
+	tenant, _, ok := registry.ParseToken(token)
+	if !ok {
+		return fmt.Errorf("%s does not contain a gateway token; create one with `creto inference register`", c.TokenFile)
+	}
+	client, err := creto.Dial(ctx, creto.Options{Addrs: c.Addresses, CA: c.CAFile, Token: token, Attempts: len(c.Addresses), AttemptTimeout: 3 * time.Second})
+	if err != nil {
+		return err
+	}
+	g.books = &books{conn: client, tenant: tenant, id: g.config.PriceBook}
+	g.ledger = &ledgerClient{client: client, key: key, tenant: tenant, wake: make(chan struct{}, 1), failed: func(err error) {
+		g.warnLedger(errors.Join(err, g.spool.sync()))
+	}}
+	rand.Read(g.ledger.instance[:]) // never fails
+	return nil
+}
+
+// load reads what the gateway needs from the cluster.
+func (g *Gateway) load(ctx context.Context, left []spooled) (err error) {
+	defer func() {
+		if creto.Unavailable(err) {
+			g.warnLedger(err)
+		}
+	}()
+	if g.ledger.ledgerID, err = g.checkCredentials(ctx); err != nil {
+		return err
+	}
+	if err := g.books.refresh(ctx, time.Now()); err != nil {
+		return err
+	}
+	b := g.books.current.Load()
+	for _, d := range g.router.all {
+		if d.Model != "" && !b.lists(d.Provider, d.Model) {
+			g.log.Warn("the price book cannot price a deployment, so its calls are refused", "deployment", d.Name, "model", d.Model, "book", b.ID)
+		}
+	}
+	return g.recover(ctx, left)
+}
+
+// checkCredentials checks the gateway's token and key, and returns the ledger's ID.
+func (g *Gateway) checkCredentials(ctx context.Context) (nhi.Digest, error) {
+	rpc, tenant := cretov1.NewIdentityServiceClient(g.ledger.client), g.ledger.tenant[:]
+	t, err := rpc.GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
+	if err != nil && !creto.Unavailable(err) {
+		err = fmt.Errorf("the cluster does not accept %s as a gateway's token; renew it with `creto inference register`", g.config.Cluster.TokenFile)
+	}
+	if err != nil {
+		return nhi.Digest{}, err
+	}
+	who, err := rpc.GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant, Id: g.id[:]})
+	if key := g.ledger.key.Public().ID(); !creto.Unavailable(err) && !bytes.Equal(who.GetIdentity().GetKeyId(), key[:]) {
+		err = fmt.Errorf("%s is not the current key of a gateway in tenant %s", g.config.Cluster.KeyFile, g.ledger.tenant)
+	}
+	var id nhi.Digest
+	copy(id[:], t.GetLedgerId())
+	return id, err
+}
+
+// URL returns the base URL for OpenAI clients. It ends in /v1.
+func (g *Gateway) URL() string { return g.listeners.apiURL() }
+
+// MetricsURL returns the URL of the Prometheus metrics, or "" if they are not served.
+func (g *Gateway) MetricsURL() string { return g.listeners.metricsURL() }
+
+// Close stops accepting requests and lets running calls finish until ctx ends. Calls that are still
+// running then become unresolved. Settlements that the ledger does not confirm stay in the spool.
+func (g *Gateway) Close(ctx context.Context) error {
+	g.listeners.shutdown(ctx)
+	g.cancelUpstream()
+	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.config.Wait)
+	defer cancel()
+	for g.requests.Load()+g.unsettled.Load() > 0 && sleep(drain, linger) {
+	}
+	if n := g.unsettled.Load(); n > 0 {
+		g.log.Warn("stopping with unconfirmed settlements; the next start sends them", "count", n)
+	}
+	if err := g.telemetry.Close(drain); err != nil {
+		g.log.Warn("cannot export the last spans", "err", err)
+	}
+	return g.release()
+}
+
+// release frees whatever Start has acquired.
+func (g *Gateway) release() (err error) {
+	g.listeners.close()
+	g.cancelUpstream()
+	g.stop()
+	g.background.Wait()
+	for _, d := range g.router.all {
+		d.transport.CloseIdleConnections()
+	}
+	if g.ledger != nil {
+		err = g.ledger.client.Close()
+	}
+	if g.spool != nil {
+		err = errors.Join(err, g.spool.close())
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package inference
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/ledger/verify"
+	calls "github.com/creto-systems/creto/meter/inference"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// refusal returns an error that clients must not retry.
+func refusal(status int, code, format string, args ...any) *wire.Error {
+	return &wire.Error{Status: status, Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// temporary returns an error that clients may retry.
+func temporary(status int, code, format string, args ...any) *wire.Error {
+	e := refusal(status, code, format, args...)
+	e.Retry = true
+	return e
+}
+
+// unavailable logs why the ledger cannot be used. Callers do not see the cause.
+func (g *Gateway) unavailable(cause error) *wire.Error {
+	if !errors.Is(cause, context.Canceled) {
+		g.warnLedger(cause)
+	}
+	e := temporary(http.StatusServiceUnavailable, "ledger_unavailable", "The gateway cannot check the budget now. Nothing was sent to the provider. Try again.")
+	e.RetryAfter = time.Second
+	return e
+}
+
+// warnLedger logs at most one ledger error per second.
+func (g *Gateway) warnLedger(err error) {
+	if now := time.Now().Unix(); g.lastWarning.Swap(now) != now {
+		g.log.Warn("cannot use the ledger", "err", err)
+	}
+}
+
+// explain converts a refused reservation to an API error. detail is nil unless the meter refused it.
+func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.Result, detail *kind.Refusal) *wire.Error {
+	switch {
+	case r.Outcome == verify.OutcomeQuotaExhausted && detail != nil:
+		return exhausted(detail, r.Time)
+	case r.Outcome == verify.OutcomeDenied || r.Outcome == verify.OutcomeNeedsApproval:
+		x.caller.noteDenial(denial{t, x.class})
+		return refusal(http.StatusForbidden, "policy_denied", "The tenant's policy does not allow sending %s data to model %q on deployment %q.", x.class, t.model, t.Name)
+	case r.Outcome == verify.OutcomeTimeQuality || detail != nil && detail.Hint == calls.HintBook:
+		return g.unavailable(r.Err())
+	case detail != nil && detail.Hint == calls.HintDisabled:
+		return refusal(http.StatusServiceUnavailable, "no_deployment",
+			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits or change its revision.", t.Name, t.model)
+	case detail != nil && detail.Hint != "":
+		return refusal(http.StatusForbidden, "permission_denied", "The ledger refused the call: %s.", detail.Hint)
+	}
+	if _, e := g.lookUpCaller(ctx, x.caller.token); e != nil && !e.Retry {
+		return e
+	}
+	return refusal(http.StatusForbidden, "permission_denied",
+		"The ledger refused the call (%s). The agent's delegation must allow inference.* on its account.", cmp.Or(r.Reason, r.Outcome.String()))
+}
+
+// exhausted explains a budget or quota without room. The status is 400, the only one that no
+// common client retries, unless waiting can help.
+func exhausted(r *kind.Refusal, now time.Time) *wire.Error {
+	what, code := "budget", "budget_exceeded"
+	currency, isMoney := kind.MoneyCurrency(r.Meter)
+	text := func(n uint64) string { return money.Format(n, currency) }
+	value := func(n uint64) string { return money.Amount(n).String() }
+	if !isMoney {
+		what, code = "quota", "quota_exceeded"
+		value = func(n uint64) string { return strconv.FormatUint(n, 10) }
+		text = func(n uint64) string { return value(n) + " " + r.Meter }
+	}
+	level, advice := "account "+r.Account.String(), fmt.Sprintf("ask the account's owner to run `creto %s raise`", what)
+	details := map[string]any{
+		"meter": r.Meter, "period": r.Period.String(),
+		"limit": value(r.Limit), "remaining": value(r.Remaining), "held": value(r.Open), "needed": value(r.Want),
+	}
+	if r.Link.IsZero() {
+		details["account"] = r.Account.String()
+	} else {
+		level, advice = "delegation "+r.Link.String(), "ask the delegation's issuer for a larger budget"
+		details["link"] = r.Link.String()
+	}
+	if isMoney {
+		details["currency"] = currency
+	}
+	var message strings.Builder
+	fmt.Fprintf(&message, "The %s of %s (%s/%s) has %s left, and this call can use up to %s.", what, level, text(r.Limit), r.Period, text(r.Remaining), text(r.Want))
+	resets := time.Unix(0, r.ResetsAt).UTC()
+	if r.ResetsAt != 0 {
+		details["resets_at"] = resets.Format(time.RFC3339)
+	}
+
+	var e *wire.Error
+	switch {
+	case r.Mode == kind.Throttle && r.ResetsAt != 0:
+		e = temporary(http.StatusTooManyRequests, "rate_limited", "The rate limit of %s (%s/%s) is reached. Try again later.", level, text(r.Limit), r.Period)
+		e.RetryAfter = max(resets.Sub(now), time.Second)
+	case blockedByHolds(r):
+		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or see `creto inference calls`.", &message, text(r.Open))
+		e.RetryAfter = time.Second
+	default:
+		if r.ResetsAt != 0 {
+			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])
+		}
+		e = refusal(http.StatusBadRequest, code, "%s Lower the output limit, or %s.", &message, advice)
+	}
+	e.Details = details
+	return e
+}

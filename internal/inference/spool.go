@@ -1,0 +1,188 @@
+package inference
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/gofrs/flock"
+	"github.com/google/renameio/v2/maybe"
+
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	segmentSize   = 128 << 10
+	segmentSuffix = ".spool"
+)
+
+// spool keeps settlements on disk until the ledger has them. Each line of a segment file is one
+// event in base64. Sending an event twice is harmless, so a segment is deleted only as a whole.
+//
+// A write survives a crash of the process. It is synced only while the ledger cannot be reached:
+// a lost settlement leaves its call held and unresolved, so the budget still holds.
+type spool struct {
+	dir     string
+	lock    *flock.Flock
+	replica [8]byte // identifies the directory
+
+	mu      sync.Mutex
+	current *segment
+	dirty   map[*segment]bool
+}
+
+type segment struct {
+	file    *os.File
+	size    int
+	pending int
+}
+
+// spooled is an event in a segment.
+type spooled struct {
+	event   *nhi.Event
+	segment *segment
+}
+
+// openSpool locks a directory and returns the events that an earlier process left in it.
+func openSpool(dir string, log *slog.Logger) (_ *spool, left []spooled, err error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, nil, err
+	}
+	s := &spool{dir: dir, lock: flock.New(filepath.Join(dir, "lock")), dirty: map[*segment]bool{}}
+	if locked, err := s.lock.TryLock(); err != nil {
+		return nil, nil, err
+	} else if !locked {
+		return nil, nil, fmt.Errorf("another gateway is using %s; each replica needs its own data_dir", dir)
+	}
+	defer func() {
+		if err != nil {
+			s.close()
+		}
+	}()
+	if s.replica, err = replicaID(filepath.Join(dir, "replica")); err != nil {
+		return nil, nil, err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), segmentSuffix) {
+			events, err := readSegment(filepath.Join(dir, entry.Name()), log)
+			if err != nil {
+				return nil, nil, err
+			}
+			left = append(left, events...)
+		}
+	}
+	return s, left, nil
+}
+
+func replicaID(path string) (id [8]byte, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		rand.Read(id[:]) // never fails
+		return id, maybe.WriteFile(path, fmt.Appendf(nil, "%x\n", id), 0o600)
+	}
+	if err != nil {
+		return id, err
+	}
+	raw, err := hex.DecodeString(strings.TrimSpace(string(text)))
+	if err != nil || len(raw) != len(id) {
+		return id, fmt.Errorf("%s is damaged; delete it to get a new replica ID", path)
+	}
+	return [8]byte(raw), nil
+}
+
+func readSegment(path string, log *slog.Logger) ([]spooled, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var events []spooled
+	seg := new(segment)
+	for line := range bytes.FieldsSeq(text) {
+		payload, _ := base64.StdEncoding.AppendDecode(nil, line) // the event's decoder finds the damage
+		if ev, err := nhi.DecodeEvent(payload); err == nil {
+			events = append(events, spooled{ev, seg})
+		} else {
+			log.Warn("skipping a damaged settlement; its call becomes unresolved", "file", path)
+		}
+	}
+	if seg.pending = len(events); seg.pending == 0 {
+		return nil, os.Remove(path)
+	}
+	seg.file, err = os.Open(path)
+	return events, err
+}
+
+// add appends an encoded event. Call done with the segment once the ledger has decided it.
+func (s *spool) add(payload []byte) (*segment, error) {
+	// The leading newline separates the record from one that was written in part.
+	line := base64.StdEncoding.AppendEncode([]byte{'\n'}, payload)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil {
+		file, err := os.CreateTemp(s.dir, "*"+segmentSuffix)
+		if err != nil {
+			return nil, err
+		}
+		s.current = &segment{file: file}
+	}
+	seg := s.current
+	if _, err := seg.file.Write(line); err != nil {
+		return nil, err
+	}
+	seg.pending++
+	s.dirty[seg] = true
+	if seg.size += len(line); seg.size >= segmentSize {
+		s.current = nil
+	}
+	return seg, nil
+}
+
+func (s *spool) done(seg *segment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seg.pending--
+	s.removeIfDone(seg)
+}
+
+func (s *spool) removeIfDone(seg *segment) {
+	if seg != nil && seg != s.current && seg.pending == 0 {
+		delete(s.dirty, seg)
+		_ = seg.file.Close()
+		_ = os.Remove(seg.file.Name()) // if it stays, the next start sends its events again
+	}
+}
+
+// sync makes the pending events durable.
+func (s *spool) sync() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for seg := range s.dirty {
+		if err := seg.file.Sync(); err != nil {
+			return err
+		}
+		delete(s.dirty, seg)
+	}
+	return nil
+}
+
+func (s *spool) close() error {
+	s.mu.Lock()
+	last := s.current
+	s.current = nil
+	s.removeIfDone(last)
+	s.mu.Unlock()
+	return errors.Join(s.sync(), s.lock.Unlock())
+}

@@ -1,0 +1,27 @@
+package inference
+
+import (
+	"encoding/json"
+	"fmt"
+)
+
+// StarterConfig returns a configuration file for a directory that has the gateway's credentials.
+func StarterConfig(addresses []string) []byte {
+	list, _ := json.Marshal(addresses) // strings always encode
+	return fmt.Appendf(nil, `listen: %s
+data_dir: data
+cluster:
+  addresses: %s
+  ca_file: ca.pem
+  key_file: gateway.key
+  token_file: gateway.token
+
+# Add at least one deployment. This one would pass every priced model to OpenAI:
+#
+# deployments:
+#   - name: openai
+#     url: https://api.openai.com/v1
+#     provider: openai
+#     key_file: openai.key
+`, DefaultListen, list)
+}

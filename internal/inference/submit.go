@@ -1,0 +1,188 @@
+package inference
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	submitters    = 2 // batches in flight
+	maxBatch      = 128
+	maxBatchBytes = 96 << 10
+	// linger is how long a settlement waits to share a signature and a commit with other events.
+	linger     = 5 * time.Millisecond
+	retryPause = 100 * time.Millisecond
+)
+
+// The states of a submission.
+const (
+	queued = iota
+	sent
+	withdrawn
+)
+
+// submission is an event on its way to the ledger.
+type submission struct {
+	payload []byte
+	state   atomic.Int32
+	alone   bool // send it in its own envelope
+	// done receives the ledger's final answer. It must not block.
+	done func(*creto.Result)
+}
+
+// withdraw reports whether the event was never sent, and now never will be.
+func (s *submission) withdraw() bool { return s.state.CompareAndSwap(queued, withdrawn) }
+
+// ledgerClient signs events in batches and sends each until the ledger has decided it.
+type ledgerClient struct {
+	client   *creto.Client
+	key      *nhi.PrivateKey
+	ledgerID nhi.Digest
+	tenant   nhi.ID
+	instance [8]byte
+	seq      atomic.Uint64
+	// failed is told why a batch must be sent again.
+	failed func(error)
+
+	wake chan struct{}
+	mu   sync.Mutex
+	// queue is ordered by arrival.
+	queue []*submission
+}
+
+// event returns a new event that the gateway signs for a caller.
+func (l *ledgerClient) event(by attribution, kind string, body []byte) *nhi.Event {
+	ev := &nhi.Event{
+		V: 1, LedgerID: l.ledgerID, Tenant: l.tenant, Kind: kind, Agent: by.agent, Link: by.link, Account: by.account, Body: body,
+		Seq: nhi.Seq{Instance: l.instance, N: l.seq.Add(1)}, ClientTime: time.Now().UnixNano(),
+	}
+	// IDs that ascend are cheaper for the ledger to store.
+	binary.BigEndian.PutUint64(ev.ID[:], uint64(time.Now().UnixMilli())<<16)
+	rand.Read(ev.ID[6:]) // never fails
+	rand.Read(ev.Nonce[:])
+	ev.Gateway = &nhi.Gateway{Token: by.token, Intent: sha256.Sum256(slices.Concat(ev.Nonce[:], body))}
+	return ev
+}
+
+// submit queues an event. It is sent after at most delay, or with an earlier batch.
+func (l *ledgerClient) submit(s *submission, delay time.Duration) {
+	l.mu.Lock()
+	// While the ledger is down, abandoned reservations would otherwise pile up.
+	if len(l.queue) == cap(l.queue) {
+		l.queue = slices.DeleteFunc(l.queue, func(s *submission) bool { return s.state.Load() == withdrawn })
+	}
+	l.queue = append(l.queue, s)
+	l.mu.Unlock()
+	if delay == 0 {
+		l.signal()
+	} else {
+		time.AfterFunc(delay, func() {
+			if s.state.Load() == queued {
+				l.signal()
+			}
+		})
+	}
+}
+
+func (l *ledgerClient) signal() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// take removes the next batch from the queue.
+func (l *ledgerClient) take() (batch []*submission) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	size, n := 0, 0
+	for _, s := range l.queue {
+		if len(batch) > 0 && (len(batch) == maxBatch || size+len(s.payload) > maxBatchBytes || s.alone || batch[0].alone) {
+			l.signal()
+			break
+		}
+		if n++; s.state.CompareAndSwap(queued, sent) || s.state.Load() == sent {
+			batch, size = append(batch, s), size+len(s.payload)
+		}
+	}
+	l.queue = slices.Delete(l.queue, 0, n)
+	return batch
+}
+
+// run sends batches until ctx ends.
+func (l *ledgerClient) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.wake:
+		}
+		for batch := l.take(); len(batch) > 0; {
+			var err error
+			if batch, err = l.send(ctx, batch); len(batch) == 0 {
+				break
+			}
+			if l.failed(err); !sleep(ctx, retryPause) {
+				return
+			}
+		}
+	}
+}
+
+// send submits a batch once, and returns the events that the ledger has not decided.
+func (l *ledgerClient) send(ctx context.Context, batch []*submission) (undecided []*submission, err error) {
+	payloads := make([][]byte, len(batch))
+	for i, s := range batch {
+		payloads[i] = s.payload
+	}
+	envelope, err := nhi.SignBatch(l.key, l.ledgerID, l.tenant, payloads)
+	if err != nil {
+		return batch, err
+	}
+	message := (&creto.Signed{Envelope: envelope}).Message()
+	results, err := l.client.Submit(ctx, &cretov1.SubmitRequest{Tenant: l.tenant[:], Envelopes: []*cretov1.Envelope{message}})
+	if err != nil {
+		return batch, err
+	}
+	for i, r := range results {
+		switch s := batch[i]; {
+		case r.State == creto.StateStale:
+			undecided, err = append(undecided, s), r.Err()
+		case r.State == creto.StateInvalid && len(batch) > 1: // one invalid event fails its whole envelope
+			s.alone = true
+			l.submit(s, 0)
+		default:
+			s.done(r)
+		}
+	}
+	return undecided, err
+}
+
+// retry calls fn again while the cluster is unavailable, until ctx ends.
+func retry(ctx context.Context, fn func() error) error {
+	for {
+		if err := fn(); !creto.Unavailable(err) || !sleep(ctx, retryPause) {
+			return err
+		}
+	}
+}
+
+// sleep reports false if ctx ended first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,162 @@
+package inference
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const (
+	maxCachedTokens = 1 << 16
+
+	// Every refused reservation is a leaf. These limit how fast one token can add them.
+	refusalInterval = 50 * time.Millisecond
+	refusalBurst    = 200
+
+	// denialMemory is how long routing tries a target last after policy has denied it.
+	denialMemory = 10 * time.Second
+)
+
+// attribution names the caller in an event.
+type attribution struct {
+	token          nhi.Digest
+	agent, account nhi.ID
+	link           nhi.LinkID
+}
+
+func attributionOf(token, agent, account, link []byte) (a attribution) {
+	copy(a.token[:], token)
+	copy(a.agent[:], agent)
+	copy(a.account[:], account)
+	copy(a.link[:], link)
+	return a
+}
+
+// caller is the holder of a token. The ledger checks the token again for every reservation, so a
+// cached caller has no authority of its own.
+type caller struct {
+	attribution
+	class kind.DataClass
+
+	mu       sync.Mutex
+	refusals time.Time            // when the whole refusal burst is available again
+	denied   map[denial]time.Time // until when
+}
+
+type denial struct {
+	target
+	class kind.DataClass
+}
+
+// noteRefusal counts a refused reservation.
+func (c *caller) noteRefusal() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refusals = time.Now().Add(max(time.Until(c.refusals), 0) + refusalInterval)
+}
+
+// pause returns how long the caller must wait because of its refusals.
+func (c *caller) pause() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(time.Until(c.refusals), refusalBurst*refusalInterval) - refusalBurst*refusalInterval
+}
+
+func (c *caller) noteDenial(d denial) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.denied == nil || len(c.denied) >= 64 {
+		c.denied = map[denial]time.Time{}
+	}
+	c.denied[d] = time.Now().Add(denialMemory)
+}
+
+func (c *caller) recentlyDenied(d denial) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Before(c.denied[d])
+}
+
+// callers caches the tokens that were valid when last seen.
+type callers struct {
+	mu      sync.Mutex
+	byToken map[nhi.Digest]*caller
+}
+
+func (s *callers) get(token nhi.Digest) *caller {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byToken[token]
+}
+
+// add returns the cached caller with the same token if there is one, and otherwise caches c.
+func (s *callers) add(c *caller) *caller {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byToken == nil || len(s.byToken) >= maxCachedTokens {
+		s.byToken = map[nhi.Digest]*caller{}
+	}
+	s.byToken[c.token] = cmp.Or(s.byToken[c.token], c)
+	return s.byToken[c.token]
+}
+
+func (s *callers) forget(token nhi.Digest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byToken, token)
+}
+
+// authenticate returns the caller of a request. If fresh is set, it asks the ledger in any case.
+func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Error) {
+	text := r.Header.Get("X-Api-Key")
+	if scheme, bearer, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && !strings.HasPrefix(text, registry.TokenPrefix) {
+		text = strings.TrimSpace(bearer)
+	}
+	tenant, id, ok := registry.ParseToken(text)
+	if !ok || tenant != g.ledger.tenant {
+		return nil, invalidKey("missing or invalid")
+	}
+	if c := g.callers.get(id); c != nil && !fresh {
+		return c, nil
+	}
+	return g.lookUpCaller(r.Context(), id)
+}
+
+func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wire.Error) {
+	ctx, cancel := context.WithTimeout(ctx, g.config.Wait)
+	defer cancel()
+	var t *cretov1.Token
+	err := retry(ctx, func() error {
+		r, err := cretov1.NewInferenceServiceClient(g.ledger.client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: g.ledger.tenant[:], Id: id[:]})
+		t = r.GetToken()
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, g.unavailable(err)
+	case t == nil:
+		return nil, invalidKey("missing or invalid")
+	case t.GetStatus() != authn.Live:
+		g.callers.forget(id)
+		return nil, invalidKey(strings.TrimSuffix(t.GetStatus()+": "+t.GetReason(), ": "))
+	case len(t.GetAccount()) == 0 || !(&registry.Token{Actions: t.GetActions()}).Covers(kind.CallReserve):
+		return nil, refusal(http.StatusForbidden, "permission_denied",
+			"The API key must be bound to an account and allow inference.*. Issue one with `creto agent create` or `creto agent renew`.")
+	}
+	c := &caller{attribution: attributionOf(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
+	return g.callers.add(c), nil
+}
+
+func invalidKey(why string) *wire.Error {
+	return refusal(http.StatusUnauthorized, "invalid_api_key", "The API key is %s. Use an agent's Creto token, not a provider's key.", why)
+}
