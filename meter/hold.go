@@ -129,7 +129,8 @@ func (m *Meter) Release(v ledger.View, at ledger.Stamp, hold Hold, u Usage) (wri
 	for _, h := range hold {
 		var used uint64
 		if i := slices.IndexFunc(rest, func(q verify.Quantity) bool { return q.Meter == h.Meter }); i >= 0 {
-			used, rest = rest[i].N, slices.Delete(rest, i, i+1)
+			used = rest[i].N
+			rest = slices.Delete(rest, i, i+1)
 		}
 		if len(h.Lease) > 0 {
 			overran = c.settleHold(readLease(0, h.Lease), used) || overran
