@@ -15,11 +15,12 @@ from ._hold import Hold
 from ._responses import JSON, state
 from ._transport import Nodes, Steps
 from ._values import Money
-from ._writer import Grant, KeyWriter, TokenWriter
+from ._writer import Grant, KeyWriter, TokenWriter, Unit
 from .errors import ConflictError, CretoError, InvalidRequestError
 from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
 
 _MAX_TTL = 86400
+_FAR_FUTURE = 2**62  # nanoseconds; a usage query must have an end
 
 
 @contextmanager
@@ -129,9 +130,11 @@ class Operations:
     def reserve(
         self, meter: str, amount: int, *, ttl: int = 600, idempotency_key: str | None = None
     ) -> Steps[Hold[int]]:
-        """Reserve all of `amount` for `ttl` seconds, or raise QuotaExceededError."""
+        """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError."""
         units = values.quantity("amount", amount)
-        grant = yield from self._reserve(values.meter_name(meter), units, ttl, idempotency_key)
+        grant = yield from self._reserve(
+            Unit(values.meter_name(meter)), units, ttl, idempotency_key
+        )
         return Hold(self._writer, grant, units, lambda spent: values.quantity("spent", spent))
 
     def reserve_budget(
@@ -143,17 +146,17 @@ class Operations:
         idempotency_key: str | None = None,
     ) -> Steps[Hold[Decimal]]:
         """Reserve an amount of money for `ttl` seconds, or raise BudgetExceededError."""
-        units = values.to_units(amount)
-        grant = yield from self._reserve(values.money_meter(currency), units, ttl, idempotency_key)
+        unit, units = Unit(values.money_meter(currency), currency), values.to_units(amount)
+        grant = yield from self._reserve(unit, units, ttl, idempotency_key)
         return Hold(self._writer, grant, values.from_units(units), values.to_units)
 
-    def _reserve(self, meter: str, units: int, ttl: int, given_key: str | None) -> Steps[Grant]:
+    def _reserve(self, unit: Unit, units: int, ttl: int, given_key: str | None) -> Steps[Grant]:
         if units == 0:
             raise InvalidRequestError("the amount to reserve must be positive")
         if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
             raise InvalidRequestError(f"ttl must be from 1 to {_MAX_TTL} seconds")
         with _idempotent(given_key) as key:
-            grant = yield from self._writer.reserve(meter, units, ttl, key)
+            grant = yield from self._writer.reserve(unit, units, ttl, key)
             if grant.duplicate:  # a settled reservation must not authorize spending again
                 lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
                 if lease["state"] != "open":
@@ -220,12 +223,13 @@ class Operations:
         window: Literal["hour", "day"] | None = None,
         group_by: str | Sequence[str] = (),
     ) -> Steps[list[UsageRow]]:
-        """Sum usage per meter. `group_by` takes "account", "agent" and "link"."""
+        """Sum usage per meter, in whole hours. `group_by` takes "account", "agent" and "link"."""
         params = {
             **self._selection(start, end),
+            **({} if end else {"to_time_ns": _FAR_FUTURE}),
             "meter": meter or "",
             "window": window or "",
-            "group_by": list(dict.fromkeys(["meter", *_names(group_by)])),
+            "group_by": _names(group_by),
         }
         answer = yield from self._nodes.call("GET", f"{self._tenant}/usage", params=params)
         return [
@@ -233,8 +237,8 @@ class Operations:
                 meter=row["meter"],
                 total=int(row["sum"]),
                 count=int(row["count"]),
-                start=values.optional_time(row["from_time_ns"]),
-                end=values.optional_time(row["to_time_ns"]),
+                start=values.from_ns(row["from_time_ns"]) if start or window else None,
+                end=values.from_ns(row["to_time_ns"]) if end or window else None,
                 account=values.format_json_id(row["account"]),
                 agent=values.format_json_id(row["agent"]),
                 link_id=values.format_json_id(row["link_id"]),

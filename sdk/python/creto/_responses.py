@@ -88,6 +88,12 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
         error = _limit_error(problem["refusal"])
     elif problem.get("results"):
         error = result_error(problem["results"][0])
+    elif status == 404 and problem.get("detail") == "not found":
+        # Nodes answer like this so that a caller without access cannot probe for tenants.
+        error = errors.AuthenticationError(
+            "the token is invalid, expired or revoked, or has no access to this tenant or account"
+        )
+        error.kind = "unauthenticated"
     if error is None:
         error = _BY_STATUS.get(status, errors.CretoError)(problem.get("detail") or f"HTTP {status}")
         error.kind = problem.get("kind", "")

@@ -13,13 +13,24 @@ from . import _signing as signing
 from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
-from ._values import from_ns, from_units, id_bytes, meter_currency
+from ._values import from_ns, from_units, id_bytes
+
+
+@dataclass(frozen=True)
+class Unit:
+    """What a reservation counts: a meter's units, or billionths of a currency."""
+
+    meter: str
+    currency: str = ""
+
+    def format(self, units: int) -> str:
+        return f"{from_units(units):f}" if self.currency else str(units)
 
 
 @dataclass(frozen=True)
 class Grant:
     lease: int
-    meter: str
+    unit: Unit
     units: int
     expires_at: datetime
     duplicate: bool
@@ -40,26 +51,21 @@ class TokenWriter:
         result: JSON = answer["results"][0]
         return result
 
-    def reserve(self, meter: str, units: int, ttl: int, key: str) -> Steps[Grant]:
-        currency = meter_currency(meter)
+    def reserve(self, unit: Unit, units: int, ttl: int, key: str) -> Steps[Grant]:
         body = {
             "idempotency_key": key,
-            "amount": _amount(meter, units),
+            "amount": unit.format(units),
             "ttl_seconds": ttl,
-            **({"currency": currency} if currency else {"meter": meter}),
+            **({"currency": unit.currency} if unit.currency else {"meter": unit.meter}),
             **self._account,
         }
         answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
         expires_at = from_ns(answer["expires_at_ns"])
-        return Grant(int(answer["reservation_id"]), meter, units, expires_at, answer["duplicate"])
+        return Grant(int(answer["reservation_id"]), unit, units, expires_at, answer["duplicate"])
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         path = f"{self._tenant}/reservations/{grant.lease}/settle"
-        yield from self._nodes.call("POST", path, body={"amount": _amount(grant.meter, units)})
-
-
-def _amount(meter: str, units: int) -> str:
-    return f"{from_units(units):f}" if meter_currency(meter) else str(units)
+        yield from self._nodes.call("POST", path, body={"amount": grant.unit.format(units)})
 
 
 class KeyWriter:
@@ -72,11 +78,12 @@ class KeyWriter:
     def record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
         return self._submit("usage", signing.usage_body(quantities, dims), key)
 
-    def reserve(self, meter: str, units: int, ttl: int, key: str) -> Steps[Grant]:
-        body = signing.reserve_body(meter, units, ttl * 10**9)
-        result = yield from self._submit("quota.reserve", body, key)
+    def reserve(self, unit: Unit, units: int, ttl: int, key: str) -> Steps[Grant]:
+        body = signing.reserve_body(unit.meter, units, ttl * 10**9)
+        # As with a token, a reservation and a usage record can have the same key.
+        result = yield from self._submit("quota.reserve", body, f"quota.reserve\0{key}")
         grant = detail(result)
-        return Grant(grant[1], meter, grant[2], from_ns(grant[3]), state(result) == "duplicate")
+        return Grant(grant[1], unit, grant[2], from_ns(grant[3]), state(result) == "duplicate")
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         key = f"{self._settle_prefix}/{grant.lease}/{units}"

@@ -28,7 +28,7 @@ class ConfigurationError(CretoError):
 
 
 class AuthenticationError(CretoError):
-    """The token is invalid, expired or revoked."""
+    """The token is invalid, expired or revoked, or has no access to the tenant or account."""
 
 
 class DeniedError(CretoError):
@@ -36,7 +36,7 @@ class DeniedError(CretoError):
 
 
 class NotFoundError(CretoError):
-    """The object does not exist, or the token cannot read it."""
+    """The account, reservation or route does not exist."""
 
 
 class ConflictError(CretoError):

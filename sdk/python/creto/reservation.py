@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Generic, TypeVar
 
+import anyio
 import httpx
 
 from ._hold import Amount, Hold
@@ -17,7 +18,7 @@ class _Base(Generic[_HTTP, Amount]):
         self._http: _HTTP = http
         self._hold: Hold[Amount] = hold
         self.id = hold.grant.lease
-        self.meter = hold.grant.meter
+        self.meter = hold.grant.unit.meter
         self.amount: Amount = hold.amount
         self.expires_at = hold.grant.expires_at
         """Do not start spending after this time. Expiry releases nothing, so still settle."""
@@ -53,4 +54,5 @@ class AsyncReservation(_Base[httpx.AsyncClient, Amount]):
         return self
 
     async def __aexit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
-        await run_async(self._http, self._hold.exit(error))
+        with anyio.CancelScope(shield=True):  # a cancelled scope would cancel this request too
+            await run_async(self._http, self._hold.exit(error))

@@ -1,6 +1,7 @@
 import asyncio
 from decimal import Decimal
 
+import anyio
 import pytest
 
 import creto
@@ -61,10 +62,14 @@ def test_cancelled_task_is_charged_in_full(agent):
             task.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await task
+            with anyio.CancelScope() as scope:
+                async with await client.reserve_budget("1"):
+                    scope.cancel()
+                    await anyio.sleep_forever()
             return await client.budgets()
 
     (budget,) = asyncio.run(main())
-    assert (budget.used, budget.reserved) == (2, 0)
+    assert (budget.used, budget.reserved) == (3, 0)
 
 
 def test_key_of_a_settled_reservation_cannot_be_reused(connect):
@@ -73,6 +78,7 @@ def test_key_of_a_settled_reservation_cannot_be_reused(connect):
     assert client.reserve_budget("1", idempotency_key="job").id == first.id
     assert spending(client) == (0, 1)
     first.settle(1)
+    assert not client.record({"tokens": 1}, idempotency_key="job").duplicate
     with pytest.raises(creto.ConflictError, match="closed"):
         client.reserve_budget("1", idempotency_key="job")
 
