@@ -60,7 +60,7 @@ def result_error(result: JSON) -> errors.CretoError | None:
         meter = fields[2]
         amounts = {"limit": 3, "remaining": 6, "requested": 12}
         currency = meter_currency(meter)
-        return _limit_error(
+        exceeded = _limit_error(
             {
                 "account": format_id(fields.get(1, b"")),
                 "link_id": format_id(fields.get(11, b"")),
@@ -74,6 +74,8 @@ def result_error(result: JSON) -> errors.CretoError | None:
                 },
             }
         )
+        exceeded.hint = fields.get(8, "")
+        return exceeded
     # A refusal by the meter has its reason in field 8.
     reason = result.get("reason") or (fields[8] if isinstance(fields.get(8), str) else "")
     error = _BY_OUTCOME.get(kind, errors.DeniedError)(f"{kind}: {reason}" if reason else kind)
@@ -97,7 +99,7 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
     if error is None:
         error = _BY_STATUS.get(status, errors.CretoError)(problem.get("detail") or f"HTTP {status}")
         error.kind = problem.get("kind", "")
-    error.status, error.hint = status, problem.get("hint", "")
+    error.status, error.hint = status, error.hint or problem.get("hint", "")
     return error
 
 

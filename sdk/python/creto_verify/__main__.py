@@ -6,7 +6,7 @@ import argparse
 import json
 import re
 import sys
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta, timezone
 
 from . import __version__, load_trust, verify_file
 from .errors import EXIT_LOCAL, EXIT_OK, EXIT_UNTRUSTED, CretoError, DecodeError, TrustError
@@ -14,7 +14,7 @@ from .page import ENDINGS, asked_for, file_hash, write_report
 from .text import parse_id
 
 _UNITS = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)\Z", re.ASCII)
 _MAX_ENTRY = 1 << 20
 _MAX_AUDIT = 1 << 20

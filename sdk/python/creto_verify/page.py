@@ -10,7 +10,7 @@ import hashlib
 import json
 import os
 import unicodedata
-from datetime import UTC, datetime
+from datetime import datetime, timezone
 from html import escape
 
 from .errors import CretoError
@@ -108,7 +108,7 @@ def write_report(
     if ending not in ENDINGS:
         raise CretoError(f"--report {path} is neither .html nor .json")
     content = {
-        "made": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        "made": datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ"),
         "program": program,
         "ledger_id": trust.ledger_id.hex(),
         "trust_file": trust_path,

@@ -50,7 +50,9 @@ class Differential(unittest.TestCase):
     def setUp(self):
         self.program = binary(self)
         self.v = json.loads(vectors(self, "ledger.json").read_text())
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = Path(folder.name)
         self.trust_path = self.folder / "trust.txt"
         self.trust_path.write_text(self.v["trust"])
         self.trust = load_trust(self.trust_path)
