@@ -64,10 +64,7 @@ func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSe
 	}
 	switch {
 	case r.Reserved:
-		b.Quantities, b.Cost, b.Dims = maps.Clone(call.GetBounds()), held, callDims(call, nil, nil)
-		if len(b.Quantities) == 0 {
-			b.Quantities = map[string]uint64{kind.TokensInput: 0} // a cost requires a quantity
-		}
+		b.Quantities, b.Cost, b.Dims = heldTokens(call.GetBounds()), held, callDims(call, nil, nil)
 	case len(r.Usage) > 0:
 		b.Quantities = make(map[string]uint64)
 		for _, q := range r.Usage {
@@ -86,6 +83,12 @@ func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSe
 		}
 	}
 	return b, b.Check()
+}
+
+// heldTokens returns the quantities for charging a whole hold. The other bounds, such as cached or
+// reasoning tokens, are alternatives to these two, so invoices would count them twice.
+func heldTokens(bounds map[string]uint64) map[string]uint64 {
+	return map[string]uint64{kind.TokensInput: bounds[kind.TokensInput], kind.TokensOutput: bounds[kind.TokensOutput]}
 }
 
 // promptMeters count toward the prompt size that selects long-context prices.

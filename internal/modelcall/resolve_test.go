@@ -15,7 +15,7 @@ import (
 func TestResolutionBody(t *testing.T) {
 	call := &cretov1.OpenCall{
 		Id: 9, Model: "large", Provider: "acme", Currency: "USD", MaxCost: "2", RequestId: "req", Unresolved: true,
-		Bounds: map[string]uint64{kind.TokensInput: 300_000},
+		Bounds: map[string]uint64{kind.TokensInput: 300_000, kind.TokensCacheRead: 300_000, kind.TokensOutput: 9, kind.TokensReasoning: 9},
 	}
 	use := func(meter string, n uint64) []verify.Quantity { return []verify.Quantity{{Meter: meter, N: n}} }
 	for name, c := range map[string]struct {
@@ -34,8 +34,8 @@ func TestResolutionBody(t *testing.T) {
 		if err != nil || b.Cost != c.cost || b.Call != 9 || b.RequestID != "req" || c.cost > 0 && b.Dims[kind.DimModel] != "large" {
 			t.Errorf("%s: got %+v, %v, want cost %d", name, b, err, c.cost)
 		}
-		if c.Reserved && !maps.Equal(b.Quantities, call.Bounds) {
-			t.Errorf("%s: got %v, want the bounds", name, b.Quantities)
+		if c.Reserved && !maps.Equal(b.Quantities, map[string]uint64{kind.TokensInput: 300_000, kind.TokensOutput: 9}) {
+			t.Errorf("%s: got %v, want the input and output bounds", name, b.Quantities)
 		}
 	}
 	if _, err := (Resolution{Usage: use(kind.TokensOutput, 200_000)}).body(call, testBook); !errors.Is(err, ErrAboveHold) {

@@ -252,8 +252,7 @@ func (v *verifier) checkCost() *verify.Failure {
 	}
 	// The bounds have the highest rates that the request could reach, so the book need not give
 	// the same amount for them.
-	v.wholeHold = v.end.Kind == kind.CallResolved && len(u.Quantities) > 0 && u.Cost == r.MaxCost &&
-		slices.Equal(v.end.Quantities, kind.CallQuantities(r.Bounds, r.Currency, r.MaxCost))
+	v.wholeHold = v.end.Kind == kind.CallResolved && u.Cost == r.MaxCost && maps.Equal(u.Quantities, heldTokens(r.Bounds))
 	if v.wholeHold {
 		v.pass(StepCost, "%s is the reserved maximum", money.Format(u.Cost, r.Currency))
 		return nil

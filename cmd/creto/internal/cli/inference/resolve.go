@@ -46,7 +46,7 @@ func newResolveCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `State what an unresolved call used, with exactly one of:
 
   --unbilled      the provider did not charge for the call
-  --reserved      charge the whole hold: the maximum cost and the token bounds
+  --reserved      charge the whole hold: the maximum cost, input tokens and output tokens
   METER=N…        the provider's token counts
   --answer FILE   the provider's response, including its usage
 
