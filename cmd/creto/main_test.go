@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/test/clitest"
+	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -90,6 +91,17 @@ func TestScripts(t *testing.T) {
 				}
 				ts.Setenv("READY", path)
 				ts.Setenv("DATA", r.DataDir)
+			},
+			// provider FILE: starts a fake model provider, writes its prices to FILE and sets UPSTREAM.
+			"provider": func(ts *testscript.TestScript, neg bool, args []string) {
+				if len(args) != 1 {
+					ts.Fatalf("usage: provider FILE")
+				}
+				s, err := provider.Start(provider.Options{})
+				ts.Check(err)
+				ts.Defer(func() { s.Close() })
+				ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(provider.PriceList()), 0o600))
+				ts.Setenv("UPSTREAM", s.URL)
 			},
 			// capture VAR: keeps what the last command wrote to stdout, without the last newline.
 			"capture": func(ts *testscript.TestScript, neg bool, args []string) {
