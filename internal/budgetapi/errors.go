@@ -94,10 +94,6 @@ func cause(detail []byte, outcome verify.OutcomeCode) string {
 }
 
 func exhausted(r *kind.Refusal, u unit) error {
-	if r.Meter != u.meter { // a budget refused the price of the quantity
-		u.meter = r.Meter
-		u.currency, _ = kind.MoneyCurrency(r.Meter)
-	}
 	d := &cretov1.LimitRefusal{
 		Account: text(r.Account), LinkId: text(r.Link), Currency: u.currency, Meter: r.Meter, Period: r.Period.Span(r.Last),
 		Limit: u.format(r.Limit), Held: u.format(r.Open), Remaining: u.format(r.Remaining), Requested: u.format(r.Want), ResetsAtNs: r.ResetsAt,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
+	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -56,6 +57,7 @@ type approvalView struct {
 	Read          *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 
 	Reserves []string `json:"-" table:"-"` // each reservation, with the account that pays
+	Raise    string   `json:"-" table:"-"` // a budget raise, in money
 }
 
 func (v approvalView) QuietID() string { return v.Request.String() }
@@ -253,8 +255,23 @@ func showApproval(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		return env.PrintObject(v)
 	}
+	v.Raise = budgetRaise(env, v)
 	_, err = io.WriteString(env.Stdout(), approvalText(v, env.Label))
 	return err
+}
+
+// budgetRaise describes a request to raise a budget, whose parameters are in billionths. It returns
+// "" for any other request.
+func budgetRaise(env *cmdenv.Env, v approvalView) string {
+	params, err := kind.ParseParameters(v.Parameters)
+	if err != nil || v.Operation != meter.Raise {
+		return ""
+	}
+	p, err := meter.ParseRaiseParams(params)
+	if err != nil || env.Currency(p.Meter) == "" {
+		return ""
+	}
+	return fmt.Sprintf("+%s/%s for %s", env.Quantity(p.Meter, p.By), p.Period, p.For)
 }
 
 // labeler replaces the IDs in a text with names, as Env.Label does.
@@ -288,6 +305,7 @@ func approvalText(v approvalView, label labeler) string {
 		line("resource", "%s", v.Resource)
 	}
 	line("parameters", "%s", v.Parameters)
+	line("budget raise", "%s", v.Raise)
 	line("agent", "%s", label.withName(names.Identity, v.Agent))
 	line("delegation", "%s", v.Link)
 	line("account", "%s", label.withName(names.Account, v.Account))

@@ -124,17 +124,18 @@ func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter 
 	return nil
 }
 
-// resolveLeaseAmount is resolveAmounts for the meter of a lease.
-func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a amount) error {
+// resolveLeaseAmount is resolveAmounts for the meter of a lease. It returns the meter if it had to
+// read it.
+func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a amount) (meter string, err error) {
 	if a.plain() {
-		return nil
+		return "", nil
 	}
 	tenant := w.Tenant()
 	r, err := cretov1.NewMeterServiceClient(w.Client).GetLease(ctx, &cretov1.GetLeaseRequest{Tenant: tenant[:], LeaseId: lease})
 	if err != nil {
-		return fmt.Errorf("read the meter of lease %d: %w", lease, err)
+		return "", fmt.Errorf("read the meter of lease %d: %w", lease, err)
 	}
-	return resolveAmounts(ctx, w.Client, tenant, r.GetMeter(), a)
+	return r.GetMeter(), resolveAmounts(ctx, w.Client, tenant, r.GetMeter(), a)
 }
 
 // echoAmounts repeats amounts in the meter's unit if the meter has a scale.

@@ -82,9 +82,10 @@ func (l leaseView) QuietID() string { return l.Lease.String() }
 
 type closedView struct {
 	Lease    cmdenv.Count `json:"lease_id"`
-	Settled  cmdenv.Count `json:"settled"`
-	Returned cmdenv.Count `json:"returned"`
-	Over     cmdenv.Count `json:"over"`
+	Settled  cmdenv.Count `json:"settled" table:"quantity"`
+	Returned cmdenv.Count `json:"returned" table:"quantity"`
+	Over     cmdenv.Count `json:"over" table:"quantity"`
+	Meter    string       `json:"-"`
 }
 
 func (c closedView) QuietID() string { return c.Lease.String() }
@@ -278,7 +279,7 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
+				if _, err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
 					return err
 				}
 				r, err := w.Settle(ctx, lease, n, from, to)
@@ -310,14 +311,15 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
+				meter, err := resolveLeaseAmount(ctx, w, lease, spent)
+				if err != nil {
 					return err
 				}
 				r, err := w.CloseLease(ctx, lease, n)
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(closedView{cmdenv.Count(r.Lease), cmdenv.Count(r.Settled), cmdenv.Count(r.Returned), cmdenv.Count(r.Over)})
+				return env.PrintObject(closedView{cmdenv.Count(r.Lease), cmdenv.Count(r.Settled), cmdenv.Count(r.Returned), cmdenv.Count(r.Over), meter})
 			})
 		},
 	}
