@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
@@ -92,6 +93,9 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	book, until, ok := billing.LookupBook(v, b.Book, versions.Latest)
 	if !ok || book.Problem(until, at.Time, at.Time+1) != "" || book.Currency != b.Currency {
 		return meter.Refuse(verify.OutcomeConflict, HintBook)
+	}
+	if d, own := catalog.Lookup(v, kind.MoneyMeter(b.Currency), versions.Latest); own && !d.Retired && d.Scale != kind.MoneyScale {
+		return meter.Refuse(verify.OutcomeInvalid, "the tenant defines the currency's money meter with a scale other than 9")
 	}
 	if _, disabled := v.Get(TableDisabled, disabledKey(b)); disabled {
 		return meter.Refuse(verify.OutcomeClosed, HintDisabled)

@@ -144,7 +144,7 @@ func TestFences(t *testing.T) {
 			switch {
 			case language != "":
 				language = ""
-			case info == "sh", info == "sh quickstart", info == "text", info == "mermaid":
+			case info == "sh", info == "sh quickstart", info == "sh inference", info == "text", info == "mermaid":
 				language = info
 				seen++
 			default:

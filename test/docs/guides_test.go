@@ -53,7 +53,9 @@ func TestGuides(t *testing.T) {
 		t.Fatalf("got guides %v, %v, want at least one", guides, err)
 	}
 	for _, guide := range guides {
-		run("docs/guides/"+filepath.Base(guide), "sh")
+		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide { // it needs a provider
+			run(page, "sh")
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +17,8 @@ import (
 )
 
 type serveOptions struct {
-	config, logLevel string
-	drain            time.Duration
+	config, listen, logLevel string
+	drain                    time.Duration
 }
 
 func newServeCmd(env *cmdenv.Env) *cobra.Command {
@@ -34,6 +35,7 @@ become unresolved.`,
 		RunE:        func(c *cobra.Command, _ []string) error { return serve(c.Context(), env, &o) },
 	}
 	c.Flags().StringVar(&o.config, "config", "", "the gateway's configuration file")
+	c.Flags().StringVar(&o.listen, "listen", "", "address to listen on, in place of the file's")
 	c.Flags().StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	c.Flags().DurationVar(&o.drain, "drain", 30*time.Second, "how long running calls can continue after a signal")
 	cmdenv.OneOf(c, "log-level", "debug", "info", "warn", "error")
@@ -48,6 +50,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
+	config.Listen = cmp.Or(o.listen, config.Listen)
 	log := (&datadir.Config{Log: datadir.LogConfig{Level: o.logLevel}}).NewLogger(env.Err)
 	g, err := inference.Start(ctx, config, log)
 	if err != nil {

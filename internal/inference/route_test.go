@@ -1,0 +1,49 @@
+package inference
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+)
+
+func TestTargets(t *testing.T) {
+	c, err := loadConfig(t, `
+deployments:
+  - {name: a, url: 'http://a', model: m}
+  - {name: b, url: 'http://b', model: m, apis: [messages]}
+  - {name: c, url: 'http://c', model: other}
+  - {name: any, url: 'http://any'}
+aliases:
+  - {name: smart, deployments: [{name: c}, {name: a}, {name: b, weight: 1}]}
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := newRouter(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(api wire.API, model, denied, want string) {
+		t.Helper()
+		got := ""
+		for _, to := range r.targets(api, model, func(to target) bool { return to.Name == denied }) {
+			got += to.Name + ":" + to.model + " "
+		}
+		if got != want {
+			t.Errorf("%s for %s: got %q, want %q", model, api, got, want)
+		}
+	}
+	check(wire.Chat, "m", "", "a:m ")
+	check(wire.CountTokens, "m", "", "a:m b:m ")
+	check(wire.Chat, "c", "", "c:other ")
+	check(wire.Chat, "new", "", "any:new ")
+	check(wire.Chat, "line\nbreak", "", "")
+	check(wire.Messages, "smart", "", "b:m c:other a:m ")
+	check(wire.Messages, "smart", "b", "c:other a:m b:m ")
+	for range breakerFailures {
+		r.all[2].report(false)
+	}
+	check(wire.Messages, "smart", "", "b:m a:m c:other ")
+	r.all[2].report(true)
+	check(wire.Messages, "smart", "", "b:m c:other a:m ")
+}

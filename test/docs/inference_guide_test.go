@@ -1,0 +1,62 @@
+//go:build unix
+
+package docs
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+const inferenceGuide = "docs/guides/inference.md"
+
+// TestInferenceGuide runs the guide and the README's example with the official OpenAI client.
+func TestInferenceGuide(t *testing.T) {
+	lane.System(t)
+	for _, program := range []string{"curl", "jq", "python3"} {
+		lane.Program(t, program)
+	}
+	packages := filepath.Join(os.Getenv("CRETO_MODEL_CLIENTS"), "python")
+	if _, err := os.Stat(filepath.Join(packages, "openai")); err != nil {
+		lane.Missing(t, "CRETO_MODEL_CLIENTS names no directory with the Python clients")
+	}
+	path := binaryDir(t) + ":" + os.Getenv("PATH")
+	guide := fencedScript(read(t, inferenceGuide), "sh")
+	files := regexp.MustCompile(`(?s)cat >(prices\.json|app\.py) .*?\nEOF\n`).FindAllString(guide, -1)
+	if len(files) != 2 {
+		t.Fatalf("the guide writes %d of prices.json and app.py", len(files))
+	}
+	for _, c := range []struct {
+		name, script string
+		calls        int
+	}{
+		{"guide", guide, 6},
+		{"README", files[0] + files[1] + fencedScript(read(t, "README.md"), "sh inference"), 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			upstream, err := provider.Start(provider.Options{Key: "provider-key"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer upstream.Close()
+			// Until the script sets OPENAI_BASE_URL, the client must not fall back to its vendor.
+			settings := fmt.Sprintf("export UPSTREAM_URL=%[1]s OPENAI_BASE_URL=%[1]s UPSTREAM_KEY=provider-key MODEL=small PYTHONPATH=%[2]q\n", upstream.URL, packages)
+			out, err := runScript(t, settings+c.script, path)
+			if err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			// 3 input tokens at 0.15 and 16 output tokens at 0.60 USD per million.
+			if !regexp.MustCompile(`small .*0\.00001005\b`).MatchString(out) {
+				t.Errorf("the output lacks the first call's cost:\n%s", out)
+			}
+			if got := len(upstream.Bill().Calls); got != c.calls {
+				t.Errorf("the provider got %d calls, want %d", got, c.calls)
+			}
+		})
+	}
+}
