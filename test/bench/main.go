@@ -86,7 +86,7 @@ func run(ctx context.Context) (err error) {
 	seconds := flag.Duration("time", envDuration("CRETO_BENCH", 60*time.Second), "length of each load")
 	out := flag.String("o", "", "write the figures as JSON to this file")
 	flag.StringVar(&b.bin, "bin", "", "creto binary (default: bin/creto, else one that is built now)")
-	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload, quotas; or one of large and invoices, which run only if named")
+	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload, quotas; or one of large, invoices and inference, which run only if named")
 	flag.IntVar(&b.lone, "envelopes", 16, "lone envelopes of one request")
 	flag.IntVar(&b.flight, "flight", 32, "requests under way")
 	profile := flag.String("cpuprofile", "", "write a profile of this process to a file")
@@ -95,6 +95,7 @@ func run(ctx context.Context) (err error) {
 	flag.IntVar(&month.customers, "customers", 1000, "customers of the part invoices")
 	flag.IntVar(&month.events, "events", 1_000_000, "events of the part invoices")
 	flag.StringVar(&month.prices, "prices", "", "LiteLLM price list of the part invoices (default: four models)")
+	litellm := flag.String("litellm", "", "directory with the packages of LiteLLM's proxy, for the part inference")
 	dir := flag.String("dir", "", "directory for the nodes, kept (default: a temporary one, deleted)")
 	flag.Parse()
 	b.seconds = *seconds
@@ -133,6 +134,12 @@ func run(ctx context.Context) (err error) {
 	if b.only == "invoices" { // starts its own cluster
 		if err := b.invoices(ctx, *dir, month); err != nil {
 			return fmt.Errorf("invoices: %w", err)
+		}
+		return b.finish(*out)
+	}
+	if b.only == "inference" { // starts its own cluster
+		if err := b.inference(ctx, *dir, *litellm); err != nil {
+			return fmt.Errorf("inference: %w", err)
 		}
 		return b.finish(*out)
 	}
