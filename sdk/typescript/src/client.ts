@@ -1,0 +1,198 @@
+import { randomUUID } from "node:crypto";
+
+import { resolveConfig, type Scope } from "./config.js";
+import { ConflictError, CretoError, InvalidRequestError } from "./errors.js";
+import type { Fields } from "./fields.js";
+import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
+import { Reservation } from "./reservation.js";
+import { accepted, type EventResult, readResult } from "./results.js";
+import { SigningWriter } from "./signing-writer.js";
+import { TokenWriter } from "./token-writer.js";
+import { type Call, Transport } from "./transport.js";
+import type {
+  Budget, CallOptions, ClientOptions, Cost, CostQuery, ModelResponse, Money, Quantity, Quota, QuotaQuery,
+  Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, UsageQuery, UsageRow, WriteOptions,
+} from "./types.js";
+import {
+  currencyOf, formatMoney, moneyMeter, parseMoney, toCurrency, toEntries, toMeter, toQuantity, toText,
+} from "./values.js";
+import type { Unit, Writer } from "./writer.js";
+
+const MAX_QUANTITIES = 32;
+const MAX_DIMS = 16;
+const MAX_DIM_BYTES = 128;
+const MAX_KEY_BYTES = 512;
+const MAX_TTL_SECONDS = 86_400;
+
+/** A client of Creto's HTTP API. Create one and share it; calls may run concurrently. */
+export class Client {
+  readonly #api: Transport;
+  readonly #writer: Writer;
+  readonly #account: string | undefined;
+  #scope: Scope | undefined;
+
+  /** Reads the options, environment and credential files. It sends no request. */
+  constructor(options: ClientOptions = {}) {
+    const config = resolveConfig(options);
+    const { agent } = config;
+    this.#api = new Transport(config);
+    this.#account = config.account;
+    this.#scope = agent;
+    this.#writer = agent?.key
+      ? new SigningWriter(this.#api, agent.key, agent)
+      : new TokenWriter(this.#api, config.account);
+  }
+
+  /** Records usage if every quota and budget allows it. Call it before doing the work. */
+  async record(amounts: Readonly<Record<string, Quantity>>, options: RecordOptions = {}): Promise<Recorded> {
+    const quantities = new Map<string, bigint>();
+    for (const [meter, n] of toEntries(amounts, "quantities", MAX_QUANTITIES)) {
+      quantities.set(toQuantityMeter(meter, "pass cost instead"), toQuantity(n, meter));
+    }
+    if (options.cost !== undefined) {
+      quantities.set(moneyMeter(toCurrency(options.currency)), parseMoney(options.cost, "cost"));
+    }
+    if (quantities.size === 0) throw new InvalidRequestError("usage needs a quantity or a cost");
+    const dims = new Map<string, string>();
+    for (const [name, value] of toEntries(options.dims ?? {}, "dims", MAX_DIMS)) {
+      toText(name, "a dimension name", 1, MAX_DIM_BYTES);
+      dims.set(name, toText(value, `dimension ${name}`, 0, MAX_DIM_BYTES));
+    }
+    return this.#write(options, async (call, key) =>
+      toRecorded(await this.#writer.record(call, { key, quantities, dims }), key));
+  }
+
+  /**
+   * Records the tokens of a model call that has already happened, even beyond a quota. The node
+   * reads the counts and signs the event, also if the client has its own key.
+   */
+  async recordResponse(response: ModelResponse, provider: string, options: WriteOptions = {}): Promise<Recorded> {
+    const { model, usage, service_tier } = response;
+    if (!usage) {
+      throw new InvalidRequestError("the response has no usage", { hint: "for a stream, pass its final response" });
+    }
+    // Web searches are the only output items that have a price.
+    const output = response.output
+      ?.filter(({ type }) => type === "web_search_call")
+      .map(({ type, status, action }) => ({ type, status, action: { type: actionType(action) } }));
+    const data = {
+      "gen_ai.provider.name": toText(provider, "provider", 1, MAX_DIM_BYTES),
+      "gen_ai.response": { model, usage, service_tier, output },
+    };
+    return this.#write(options, async (call, id) => {
+      const event = { specversion: "1.0", id, source: "creto-sdk", type: "gen_ai", subject: this.#account, data };
+      return toRecorded(accepted(readResult(await this.#api.request(call, "/v1/events", event))), id);
+    });
+  }
+
+  /** Reserves the whole amount of a meter, or throws a LimitExceededError. */
+  async reserve(meter: string, amount: Quantity, options: ReserveOptions = {}): Promise<Reservation<bigint, Quantity>> {
+    const unit = { meter: toQuantityMeter(meter, "call reserveBudget instead"), currency: undefined };
+    const parse = (value: unknown): bigint => toQuantity(value, "amount");
+    return this.#reserve(unit, parse(amount), parse, options);
+  }
+
+  /** Reserves the whole amount of money, or throws a BudgetExceededError. */
+  async reserveBudget(amount: Money, options: ReserveBudgetOptions = {}): Promise<Reservation<Money>> {
+    const currency = toCurrency(options.currency);
+    const parse = (value: unknown): bigint => parseMoney(value, "amount");
+    return this.#reserve({ meter: moneyMeter(currency), currency }, formatMoney(parse(amount), currency), parse, options);
+  }
+
+  /** Returns the quotas of the account, its ancestors and the delegation chain. */
+  async quotas(query: QuotaQuery = {}): Promise<Quota[]> {
+    const call = this.#api.begin(query);
+    const parameters = new URLSearchParams(query.meter === undefined ? {} : { meter: toMeter(query.meter) });
+    if (!this.#scope) {
+      // This response names the token's account and delegation, even if there is no budget.
+      const response = (await this.#budgets(call)).require("account");
+      this.#scope = { account: response.text("account"), linkId: response.text("link_id") };
+    }
+    if (this.#scope.linkId) parameters.set("link_id", this.#scope.linkId);
+    const path = this.#api.path(`/accounts/${this.#scope.account}/quotas?${parameters.toString()}`);
+    const quotas = readQuotas(await this.#api.request(call, path));
+    return quotas.filter(({ meter }) => meter === query.meter || currencyOf(meter) === undefined);
+  }
+
+  /** Returns the budgets of the account, its ancestors and the delegation chain. */
+  async budgets(options: CallOptions = {}): Promise<Budget[]> {
+    return readBudgets(await this.#budgets(this.#api.begin(options)));
+  }
+
+  /** Returns sums of usage. An agent sees only its own. */
+  async usage(query: UsageQuery = {}): Promise<UsageRow[]> {
+    const path = this.#api.path(`/usage?${usageParameters(query, this.#account)}`);
+    return readUsage(await this.#api.request(this.#api.begin(query), path));
+  }
+
+  /** Prices usage with the stored price book. An agent sees only its own cost. */
+  async cost(query: CostQuery = {}): Promise<Cost> {
+    const { groupBy = [], currency } = query;
+    const response = await this.#api.request(this.#api.begin(query), this.#api.path("/cost"), {
+      ...timeRange(query),
+      account_text: this.#account,
+      group_by: groupBy,
+      currency: currency === undefined ? undefined : toCurrency(currency),
+    });
+    return readCost(response, groupBy);
+  }
+
+  /** Closes open connections. Idle ones do not keep the process alive, so this is optional. */
+  close(): void {
+    this.#api.close();
+  }
+
+  #budgets(call: Call): Promise<Fields> {
+    const account = this.#account === undefined ? "" : `/accounts/${this.#account}`;
+    return this.#api.request(call, this.#api.path(`${account}/budgets`));
+  }
+
+  async #reserve<Amount, Actual>(
+    unit: Unit, amount: Amount, parse: (amount: unknown) => bigint, options: ReserveOptions,
+  ): Promise<Reservation<Amount, Actual>> {
+    const { ttlSeconds = 600 } = options;
+    if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > MAX_TTL_SECONDS) {
+      throw new InvalidRequestError(`ttlSeconds must be an integer from 1 to ${MAX_TTL_SECONDS}`);
+    }
+    const units = parse(amount);
+    if (units === 0n) throw new InvalidRequestError("amount must be more than zero");
+    return this.#write(options, async (call, key) => {
+      const lease = await this.#writer.reserve(call, { ...unit, key, amount: units, ttlSeconds });
+      // With a random key the lease is this call's own, and the caller needs it to settle.
+      if (lease.state !== "open" && options.idempotencyKey !== undefined) {
+        throw new ConflictError(`the idempotency key belongs to reservation ${lease.id}, which is ${lease.state}`, {
+          hint: "use a new key",
+        });
+      }
+      return new Reservation(lease, unit.meter, amount, {
+        parse,
+        send: (spent, settleOptions) => this.#writer.settle(this.#api.begin(settleOptions), lease.id, unit, spent),
+      });
+    });
+  }
+
+  /** Runs a write under one idempotency key, and adds the key to its error. */
+  async #write<T>(options: WriteOptions, write: (call: Call, key: string) => Promise<T>): Promise<T> {
+    const key = toText(options.idempotencyKey ?? randomUUID(), "idempotencyKey", 1, MAX_KEY_BYTES);
+    try {
+      return await write(this.#api.begin(options), key);
+    } catch (error) {
+      if (error instanceof CretoError) error.idempotencyKey = key;
+      throw error;
+    }
+  }
+}
+
+/** Refuses money meters, where a caller would mistake billionths for whole amounts. */
+function toQuantityMeter(name: string, hint: string): string {
+  if (currencyOf(toMeter(name)) !== undefined) throw new InvalidRequestError(`meter ${name} counts money`, { hint });
+  return name;
+}
+
+function actionType(action: unknown): unknown {
+  return typeof action === "object" && action !== null && "type" in action ? action.type : undefined;
+}
+
+function toRecorded({ index, time, state, unpricedMeters }: EventResult, idempotencyKey: string): Recorded {
+  return { index, time, duplicate: state === "duplicate", idempotencyKey, unpricedMeters };
+}

@@ -1,0 +1,169 @@
+// Resolves client options, environment variables and credential files.
+
+import { readFileSync, statSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+
+import { ConfigurationError } from "./errors.js";
+import { Fields } from "./fields.js";
+import { formatId, ID_PATTERN } from "./ids.js";
+import { parseKeyFile, type SigningKey } from "./key.js";
+import type { ClientOptions } from "./types.js";
+
+const MAX_FILE_BYTES = 1 << 20;
+/** Node fires longer timers at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+/** The account and delegation that a caller spends under. */
+export interface Scope {
+  account: string;
+  linkId: string;
+}
+
+export interface Config {
+  urls: string[];
+  token: string;
+  /** An ID, or "-" for the token's tenant. */
+  tenant: string;
+  account: string | undefined;
+  agent: (Scope & { key: SigningKey | undefined }) | undefined;
+  ca: string | undefined;
+  timeoutMs: number;
+  attemptTimeoutMs: number;
+}
+
+export function resolveConfig(options: ClientOptions): Config {
+  const urls = parseUrls(options.urls ?? env("CRETO_API_URL") ?? []);
+  const account = options.account === undefined ? undefined : checkId(options.account, "account");
+  const tenant = (): string => checkId(options.tenant ?? env("CRETO_TENANT"), "tenant (or CRETO_TENANT)");
+  if (options.sign && options.agent === undefined) {
+    throw new ConfigurationError("sign requires agent, the name of the agent whose key signs");
+  }
+  const files = options.agent === undefined ? undefined : agentFiles(options.agent, tenant(), options.keyDir);
+  const token = checkToken(options.token ?? (files ? readText(`${files}.token`) : tokenFromEnv()));
+  const agent = files === undefined ? undefined : readAgent(files, tenant(), options.sign ?? false);
+  const caFile = options.caFile ?? env("CRETO_CA");
+  const usesTls = urls.some((url) => url.startsWith("https:"));
+  return {
+    urls,
+    token,
+    tenant: token.startsWith("creto-api-") && options.tenant === undefined ? "-" : tenant(),
+    account,
+    agent: agent && { ...agent, account: account ?? agent.account },
+    ca: usesTls && caFile !== undefined ? readText(caFile) : undefined,
+    timeoutMs: checkTimeout(options.timeoutMs ?? 30_000, "timeoutMs"),
+    attemptTimeoutMs: checkTimeout(options.attemptTimeoutMs ?? 10_000, "attemptTimeoutMs"),
+  };
+}
+
+/** Treats an empty variable as unset, as the CLI does. */
+function env(name: string): string | undefined {
+  return process.env[name] || undefined;
+}
+
+function parseUrls(urls: string | readonly string[]): string[] {
+  const list = typeof urls === "string" ? urls.split(",") : urls;
+  if (list.length === 0) {
+    throw new ConfigurationError("no node URL", { hint: "pass urls or set CRETO_API_URL" });
+  }
+  // Errors give the position, because a malformed URL can hold a password.
+  return list.map((text, i) => {
+    const url = URL.canParse(text) ? new URL(text) : undefined;
+    if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash) {
+      throw new ConfigurationError(`node URL ${i + 1} must have the form https://HOST:PORT`);
+    }
+    if (url.protocol === "http:" && !/^(localhost|\[::1\]|127(\.\d+){3})$/.test(url.hostname)) {
+      throw new ConfigurationError(`node URL ${url.origin} would send the token unencrypted`, {
+        hint: "use https, or http on loopback only",
+      });
+    }
+    return url.origin + url.pathname.replace(/\/+$/, "");
+  });
+}
+
+function checkId(id: string | undefined, name: string): string {
+  if (id === undefined || !ID_PATTERN.test(id)) {
+    throw new ConfigurationError(`${name} must be an ID of 26 letters and digits, as the CLI prints it`);
+  }
+  return id;
+}
+
+function checkTimeout(ms: number, name: string): number {
+  if (!Number.isFinite(ms) || ms <= 0 || ms > MAX_TIMEOUT_MS) {
+    throw new ConfigurationError(`${name} must be a number above 0 and at most ${MAX_TIMEOUT_MS}`);
+  }
+  return ms;
+}
+
+function tokenFromEnv(): string {
+  const file = env("CRETO_TOKEN_FILE");
+  const token = env("CRETO_TOKEN") ?? (file && readText(file));
+  if (token === undefined) {
+    throw new ConfigurationError("no token", {
+      hint: "pass token or agent, or set CRETO_TOKEN or CRETO_TOKEN_FILE",
+    });
+  }
+  return token;
+}
+
+function checkToken(text: string): string {
+  const token = text.trim();
+  if (!/^[\x21-\x7e]{1,512}$/.test(token)) {
+    throw new ConfigurationError("the token is empty or malformed", {
+      hint: "use one from creto agent create or creto token create",
+    });
+  }
+  return token;
+}
+
+/** Returns the path of an agent's credential files, without the extension. */
+function agentFiles(name: string, tenant: string, keyDir: string | undefined): string {
+  if (!/^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]{0,59}$/u.test(name)) {
+    throw new ConfigurationError("agent must be a name of up to 60 letters, digits, '.', '_' or '-'");
+  }
+  return join(keyDir ?? env("CRETO_KEY_DIR") ?? join(userConfigDir(), "creto", "keys"), tenant, name);
+}
+
+/** Matches Go's os.UserConfigDir, which the CLI uses. */
+function userConfigDir(): string {
+  if (process.platform === "win32") return env("APPDATA") ?? join(homedir(), "AppData", "Roaming");
+  if (process.platform === "darwin") return join(homedir(), "Library", "Application Support");
+  return env("XDG_CONFIG_HOME") ?? join(homedir(), ".config");
+}
+
+function readAgent(files: string, tenant: string, sign: boolean): Config["agent"] {
+  const { id, ...scope } = readAgentRecord(`${files}.json`);
+  if (!sign) return { ...scope, key: undefined };
+  const path = `${files}.key`;
+  const key = parseKeyFile(readText(path), path);
+  if (process.platform !== "win32" && (statSync(path).mode & 0o077) !== 0) {
+    throw new ConfigurationError(`key file ${path} is readable by other users`, { hint: "run chmod 600 on it" });
+  }
+  if (formatId(key.owner) !== id || formatId(key.tenant) !== tenant) {
+    throw new ConfigurationError(`key file ${path} belongs to another agent or tenant`);
+  }
+  return { ...scope, key };
+}
+
+function readAgentRecord(path: string): Scope & { id: string } {
+  const text = readText(path);
+  try {
+    const record = Fields.fromJson(text);
+    const [id, account, linkId] = [record.text("id"), record.text("account"), record.text("link_id")];
+    if (ID_PATTERN.test(account) && /^[0-9a-f]{64}$/.test(linkId)) return { id, account, linkId };
+  } catch {
+    // Reported below.
+  }
+  throw new ConfigurationError(`${path} is damaged or incomplete`, { hint: "run creto agent create again" });
+}
+
+function readText(path: string): string {
+  let reason = "larger than 1 MiB";
+  try {
+    if (statSync(path).size <= MAX_FILE_BYTES) return readFileSync(path, "utf8").trim();
+  } catch (error) {
+    // The original error is not kept as the cause: its path is not redacted.
+    reason = (error as NodeJS.ErrnoException).code ?? "unknown error";
+  }
+  throw new ConfigurationError(`cannot read ${path}: ${reason}`);
+}

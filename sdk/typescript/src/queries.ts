@@ -1,0 +1,92 @@
+// Builds query requests and reads their responses.
+
+import { InvalidRequestError } from "./errors.js";
+import type { Fields } from "./fields.js";
+import { formatId } from "./ids.js";
+import { levelOf } from "./results.js";
+import type { Budget, Cost, Quota, TimeRange, UsageQuery, UsageRow } from "./types.js";
+import { moneyMeter, toDate, toMeter, toNanoseconds, toResetTime } from "./values.js";
+
+/** A usage query needs an end. The margin covers a client clock that is behind the ledger's. */
+const OPEN_END_MS = 60 * 60 * 1000;
+
+export function timeRange({ start = new Date(0), end }: TimeRange): { from_time_ns: string; to_time_ns: string } {
+  const from = toNanoseconds(start, "start");
+  const to = end === undefined ? undefined : toNanoseconds(end, "end");
+  if (to !== undefined && to <= from) throw new InvalidRequestError("end must be after start");
+  return { from_time_ns: String(from), to_time_ns: String(to ?? 0) };
+}
+
+export function usageParameters(query: UsageQuery, account: string | undefined): string {
+  const { start, end = new Date(Date.now() + OPEN_END_MS), meter, window, groupBy = [] } = query;
+  const parameters = new URLSearchParams(timeRange({ start, end }));
+  if (account !== undefined) parameters.set("account", account);
+  if (meter !== undefined) parameters.set("meter", toMeter(meter));
+  if (window !== undefined) parameters.set("window", window);
+  for (const name of new Set(["meter", ...groupBy])) parameters.append("group_by", name);
+  return parameters.toString();
+}
+
+export function readUsage(response: Fields): UsageRow[] {
+  const id = (bytes: Buffer): string | undefined => (bytes.length > 0 ? formatId(bytes) : undefined);
+  return response.require("read").objects("rows").map((row) => ({
+    meter: row.text("meter"),
+    total: row.integer("sum"),
+    count: row.integer("count"),
+    start: toDate(row.integer("from_time_ns")),
+    end: toDate(row.integer("to_time_ns")),
+    exact: response.flag("exact"),
+    account: id(row.bytes("account")),
+    agent: id(row.bytes("agent")),
+    linkId: row.bytes("link_id").toString("hex") || undefined,
+  }));
+}
+
+export function readQuotas(response: Fields): Quota[] {
+  return response.require("read").objects("counters").map((counter) => ({
+    ...levelOf(formatId(counter.bytes("account")), counter.bytes("link_id").toString("hex")),
+    meter: counter.text("meter"),
+    period: counter.text("period"),
+    mode: counter.text("mode"),
+    limit: counter.integer("limit"),
+    used: ["charged", "excess", "over", "earlier"].reduce((sum, key) => sum + counter.integer(key), 0n),
+    reserved: counter.integer("open"),
+    remaining: counter.integer("remaining"),
+    resetsAt: toResetTime(counter.integer("resets_at_ns")),
+  }));
+}
+
+export function readBudgets(response: Fields): Budget[] {
+  return response.require("read").objects("budgets").map((budget) => ({
+    ...levelOf(budget.text("account"), budget.text("link_id")),
+    meter: moneyMeter(budget.text("currency")),
+    currency: budget.text("currency"),
+    period: budget.text("period"),
+    mode: budget.text("mode"),
+    limit: budget.text("limit"),
+    used: budget.text("spent"),
+    reserved: budget.text("held"),
+    remaining: budget.text("remaining"),
+    resetsAt: toResetTime(budget.integer("resets_at_ns")),
+  }));
+}
+
+export function readCost(response: Fields, groupBy: readonly string[]): Cost {
+  const charges = response.objects("products").flatMap((product) => product.objects("charges"));
+  const unpriced = charges.filter((charge) => charge.text("charge") === "").map((charge) => charge.text("meter"));
+  return {
+    amount: response.require("amount").text("amount"),
+    currency: response.text("currency"),
+    exact: response.flag("exact"),
+    why: response.text("why"),
+    unpricedMeters: [...new Set(unpriced)],
+    groups: response.objects("groups").map((group) => {
+      const values = group.texts("values");
+      return {
+        dims: Object.fromEntries(groupBy.map((name, i) => [name, values[i] ?? ""])),
+        amount: group.text("amount"),
+        unpriced: group.flag("unpriced"),
+      };
+    }),
+  };
+}

@@ -1,0 +1,87 @@
+import { randomBytes, randomUUID } from "node:crypto";
+
+import type { Scope } from "./config.js";
+import { ConflictError, DeniedError } from "./errors.js";
+import { type Body, closeBody, encodeEvent, reserveBody, sameRequest, signEvent, usageBody } from "./event.js";
+import { Fields } from "./fields.js";
+import { parseId } from "./ids.js";
+import type { SigningKey } from "./key.js";
+import { accepted, type EventResult, readResult, readStoredResult } from "./results.js";
+import type { Call, Transport } from "./transport.js";
+import { NS_PER_MS, toDate } from "./values.js";
+import type { Lease, ReserveRequest, Unit, Usage, Writer } from "./writer.js";
+
+/** Writes events that the agent signs with its own key. */
+export class SigningWriter implements Writer {
+  readonly #instance = randomBytes(8);
+  #sequence = 0n;
+  #ledgerId: Buffer | undefined;
+
+  constructor(private readonly api: Transport, private readonly key: SigningKey, private readonly scope: Scope) {}
+
+  async record(call: Call, { key, quantities, dims }: Usage): Promise<EventResult> {
+    return accepted(await this.#submit(call, "usage", key, usageBody(quantities, dims)));
+  }
+
+  async reserve(call: Call, { key, meter, amount, ttlSeconds }: ReserveRequest): Promise<Lease> {
+    const body = reserveBody(meter, amount, BigInt(ttlSeconds * 1000) * NS_PER_MS);
+    // As with a token, the prefix lets one key serve a reservation and the usage of the same job.
+    const result = accepted(await this.#submit(call, "quota.reserve", `quota.reserve\0${key}`, body));
+    const grant = Fields.fromCbor(result.detail).require(1, 3);
+    const id = grant.integer(1);
+    const state = result.state === "duplicate" ? (await this.#lease(call, id)).text("state") : "open";
+    return { id, expiresAt: toDate(grant.integer(3)), state };
+  }
+
+  async settle(call: Call, lease: bigint, _unit: Unit, spent: bigint): Promise<void> {
+    // A lease closes only once. A key derived from the lease would replay a temporary refusal forever.
+    const result = await this.#submit(call, "quota.close", randomUUID(), closeBody(lease, spent));
+    if (result.outcome !== "closed") {
+      accepted(result);
+      return;
+    }
+    const stored = await this.#lease(call, lease);
+    if (stored.integer("settled") + stored.integer("over_claim") !== spent) {
+      throw new ConflictError(`reservation ${lease} is already settled with another amount`);
+    }
+  }
+
+  #lease(call: Call, id: bigint): Promise<Fields> {
+    return this.api.request(call, this.api.path(`/leases/${id}`));
+  }
+
+  /** Signs once; the transport resends the same bytes. */
+  async #submit(call: Call, kind: string, idempotencyKey: string, body: Body): Promise<EventResult> {
+    this.#ledgerId ??= (await this.api.request(call, this.api.path(""))).require("ledger_id").bytes("ledger_id");
+    const payload = encodeEvent(this.key, {
+      ledgerId: this.#ledgerId,
+      idempotencyKey,
+      kind,
+      link: Buffer.from(this.scope.linkId, "hex"),
+      instance: this.#instance,
+      sequence: ++this.#sequence,
+      account: parseId(this.scope.account),
+      timeNs: BigInt(Date.now()) * NS_PER_MS,
+      nonce: randomBytes(16),
+      body,
+    });
+    const envelopes = [signEvent(this.key, payload)];
+    const result = readResult(await this.api.request(call, this.api.path("/events"), { envelopes }));
+    return result.state === "conflict" ? this.#resolveConflict(call, payload, result) : result;
+  }
+
+  /**
+   * A later call with the same key signs a new nonce and time, which the ledger reports as a
+   * conflict. It is a duplicate if the first event made the same request.
+   */
+  async #resolveConflict(call: Call, payload: Buffer, conflict: EventResult): Promise<EventResult> {
+    try {
+      const first = (await this.api.request(call, this.api.path(`/events/${conflict.index}`))).object("event");
+      const original = first.bytes("payload");
+      return original.length > 0 && sameRequest(original, payload) ? readStoredResult(first) : conflict;
+    } catch (error) {
+      if (error instanceof DeniedError) return conflict; // the first event is of another account
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,46 @@
+import { accepted, type EventResult, readResult } from "./results.js";
+import type { Call, Transport } from "./transport.js";
+import { formatMoney, toDate } from "./values.js";
+import type { Lease, ReserveRequest, Unit, Usage, Writer } from "./writer.js";
+
+/** Writes with a token. The node signs the events. */
+export class TokenWriter implements Writer {
+  constructor(private readonly api: Transport, private readonly account: string | undefined) {}
+
+  async record(call: Call, { key, quantities, dims }: Usage): Promise<EventResult> {
+    const usage = {
+      id: key,
+      account: this.account,
+      quantities: [...quantities].map(([meter, n]) => ({ meter, n: String(n) })),
+      dims: Object.fromEntries(dims),
+    };
+    const response = await this.api.request(call, this.api.path("/usage?receipts=false"), { usage: [usage] });
+    return accepted(readResult(response));
+  }
+
+  async reserve(call: Call, request: ReserveRequest): Promise<Lease> {
+    const { key, meter, currency, amount, ttlSeconds } = request;
+    const response = await this.api.request(call, this.api.path("/reservations"), {
+      idempotency_key: key,
+      account: this.account,
+      amount: formatAmount(amount, request),
+      ttl_seconds: ttlSeconds,
+      ...(currency === undefined ? { meter } : { currency }),
+    });
+    response.require("reservation_id", "expires_at_ns", "state");
+    return {
+      id: response.integer("reservation_id"),
+      expiresAt: toDate(response.integer("expires_at_ns")),
+      state: response.text("state"),
+    };
+  }
+
+  async settle(call: Call, lease: bigint, unit: Unit, spent: bigint): Promise<void> {
+    const path = this.api.path(`/reservations/${lease}/settle`);
+    (await this.api.request(call, path, { amount: formatAmount(spent, unit) })).require("spent");
+  }
+}
+
+function formatAmount(amount: bigint, { currency }: Unit): string {
+  return currency === undefined ? String(amount) : formatMoney(amount, currency);
+}

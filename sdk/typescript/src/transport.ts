@@ -1,0 +1,171 @@
+// Sends requests with failover and retries. Every request must be safe to repeat unchanged.
+
+import http from "node:http";
+import https from "node:https";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { TLSSocket } from "node:tls";
+
+import type { Config } from "./config.js";
+import { ConfigurationError, CretoError, UnavailableError } from "./errors.js";
+import { Fields } from "./fields.js";
+import { errorOfProblem } from "./results.js";
+import type { CallOptions } from "./types.js";
+
+const MAX_RESPONSE_BYTES = 64 << 20;
+const FIRST_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2000;
+const RETRYABLE_STATUSES = new Set([408, 429, 502, 503, 504]);
+
+/** The deadline and signal that all requests of one client call share. */
+export interface Call {
+  /** On the clock of performance.now. */
+  deadline: number;
+  signal: AbortSignal | undefined;
+}
+
+interface Response {
+  status: number;
+  retryAfterMs: number;
+  text: string;
+}
+
+/** Why an attempt failed, if another one can succeed. */
+interface Failure {
+  reason: string;
+  status?: number;
+  retryAfterMs?: number;
+  untrusted?: boolean;
+}
+
+export class Transport {
+  readonly #config: Config;
+  readonly #http = new http.Agent({ keepAlive: true });
+  readonly #https: https.Agent;
+  /** Index of the node that answered last. */
+  #preferred = 0;
+
+  constructor(config: Config) {
+    this.#config = config;
+    this.#https = new https.Agent({ keepAlive: true, ca: config.ca });
+  }
+
+  begin({ signal }: CallOptions): Call {
+    return { deadline: performance.now() + this.#config.timeoutMs, signal };
+  }
+
+  /** Returns the path of a resource of the client's tenant. */
+  path(resource: string): string {
+    return `/v1/tenants/${this.#config.tenant}${resource}`;
+  }
+
+  /** Sends a POST if there is a body and a GET otherwise, until a node answers or time runs out. */
+  async request(call: Call, path: string, body?: object): Promise<Fields> {
+    const { urls, attemptTimeoutMs, timeoutMs } = this.#config;
+    const json = body && JSON.stringify(body);
+    const failures = new Map<string, Failure>();
+    let node = this.#preferred;
+    let status: number | undefined;
+    for (let attempt = 1; ; attempt++) {
+      call.signal?.throwIfAborted();
+      const url = urls[node] ?? "";
+      const left = call.deadline - performance.now();
+      if (left < 1) {
+        throw new UnavailableError(`no node completed the call in ${timeoutMs} ms${describe(failures)}`, { status });
+      }
+      const response = await this.#send(url + path, json, Math.min(left, attemptTimeoutMs), call.signal);
+      const result = "reason" in response ? response : this.#read(response);
+      if (result instanceof Fields) {
+        this.#preferred = node;
+        return result;
+      }
+      failures.set(url, result);
+      status = result.status ?? status;
+      if (urls.every((each) => failures.get(each)?.untrusted)) {
+        throw new ConfigurationError(`cannot verify any node's certificate${describe(failures)}`, {
+          hint: "pass the cluster's CA as caFile or CRETO_CA, and use a host name that the certificate lists",
+        });
+      }
+      // All nodes forward to one leader, so another node does not help against a rate limit.
+      const throttled = result.status === 429;
+      if (!throttled) this.#preferred = node = (node + 1) % urls.length;
+      if (throttled || attempt % urls.length === 0) {
+        const backoff = Math.min(FIRST_BACKOFF_MS * 2 ** (attempt / urls.length - 1), MAX_BACKOFF_MS);
+        const delay = Math.max(backoff * (0.5 + Math.random() / 2), result.retryAfterMs ?? 0);
+        const pause = Math.max(0, Math.min(delay, call.deadline - performance.now()));
+        await sleep(Math.ceil(pause), undefined, { signal: call.signal }).catch(() => undefined);
+      }
+    }
+  }
+
+  close(): void {
+    this.#http.destroy();
+    this.#https.destroy();
+  }
+
+  /** Returns the body or a retryable failure, and throws every other error. */
+  #read({ status, retryAfterMs, text }: Response): Fields | Failure {
+    const ok = status === 200;
+    let body = new Fields({});
+    try {
+      // A proxy's error can quote the request's headers.
+      body = Fields.fromJson(ok ? text : text.replaceAll(this.#config.token, "[redacted]"));
+    } catch {
+      if (ok) return { reason: "the response is not a JSON object" };
+    }
+    if (RETRYABLE_STATUSES.has(status)) {
+      const reason = `HTTP ${status} ${body.text("detail")}`.trim();
+      return { reason, status, retryAfterMs: Number(body.integer("retry_after_ms")) || retryAfterMs };
+    }
+    if (!ok) throw errorOfProblem(status, body);
+    const stale = body.objects("results").some((result) => result.text("state") === "STATE_STALE");
+    return stale ? { reason: "authorization changed during the request" } : body;
+  }
+
+  #send(url: string, json: string | undefined, timeoutMs: number, signal?: AbortSignal): Promise<Response | Failure> {
+    const secure = url.startsWith("https:");
+    const request = (secure ? https : http).request(url, {
+      method: json === undefined ? "GET" : "POST",
+      agent: secure ? this.#https : this.#http,
+      headers: { authorization: `Bearer ${this.#config.token}`, "content-type": "application/json" },
+    });
+    const abort = (): void => void request.destroy(new Error("aborted"));
+    const timer = setTimeout(() => request.destroy(new Error("timed out")), timeoutMs);
+    signal?.addEventListener("abort", abort);
+    return new Promise<http.IncomingMessage>((resolve, reject) => {
+      request.on("response", resolve).on("error", reject).end(json);
+    })
+      .then(readResponse)
+      .catch((error: unknown): Failure => {
+        if (error instanceof CretoError) throw error;
+        // Only the text is kept: an error object can refer to the request and its headers.
+        const { message, code } = error as NodeJS.ErrnoException;
+        const untrusted = Boolean((request.socket as TLSSocket | null)?.authorizationError);
+        return { reason: message || (code ?? "connection failed"), untrusted };
+      })
+      .finally(() => {
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", abort);
+      });
+  }
+}
+
+async function readResponse(response: http.IncomingMessage): Promise<Response> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > MAX_RESPONSE_BYTES) {
+      throw new CretoError("the response is larger than 64 MiB", { kind: "bad_response" });
+    }
+    chunks.push(chunk);
+  }
+  return {
+    status: response.statusCode ?? 0,
+    retryAfterMs: Number(response.headers["retry-after"]) * 1000 || 0,
+    text: Buffer.concat(chunks).toString(),
+  };
+}
+
+function describe(failures: Map<string, Failure>): string {
+  return [...failures].map(([url, { reason }]) => `; ${url}: ${reason}`).join("");
+}

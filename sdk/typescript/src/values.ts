@@ -1,0 +1,121 @@
+// Checks and conversions of quantities, money, times and text. None of them rounds an amount.
+
+import { InvalidRequestError } from "./errors.js";
+import type { Money } from "./types.js";
+
+const MAX_QUANTITY = 2n ** 63n - 1n;
+const MONEY_SCALE = 9;
+export const NS_PER_MS = 1_000_000n;
+
+/** ISO 4217 codes. The listed ones are missing from the tables of some Node versions. */
+const CURRENCIES = new Set([...Intl.supportedValuesOf("currency"), "SLE", "UYW", "VED", "XCG", "ZWG"]);
+
+/** ISO 4217 exponents other than 2. Intl's differ for some currencies. */
+const PLACES: [number, string][] = [
+  [0, "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF"],
+  [3, "BHD IQD JOD KWD LYD OMR TND"],
+  [4, "CLF UYW"],
+];
+
+/** Describes a rejected value for an error message. */
+function show(value: unknown): string {
+  if (typeof value === "string") return JSON.stringify(value.slice(0, 64));
+  return typeof value === "number" || typeof value === "bigint" ? String(value) : typeof value;
+}
+
+export function toQuantity(value: unknown, name: string): bigint {
+  const n = typeof value === "number" && Number.isSafeInteger(value) ? BigInt(value) : value;
+  if (typeof n !== "bigint" || n < 0n || n > MAX_QUANTITY) {
+    throw new InvalidRequestError(`${name} must be an integer from 0 to 2^63-1, got ${show(value)}`, {
+      hint: "use a bigint above Number.MAX_SAFE_INTEGER",
+    });
+  }
+  return n;
+}
+
+/** Converts money to the billionths that a money meter counts. */
+export function parseMoney(value: unknown, name: string): bigint {
+  const match = typeof value === "string" ? /^(\d{1,20})(?:\.(\d{1,9})0*)?$/.exec(value) : null;
+  if (!match) {
+    throw new InvalidRequestError(
+      `${name} must be a decimal string with at most 9 places, such as "0.25", got ${show(value)}`,
+    );
+  }
+  const [, whole = "", fraction = ""] = match;
+  const units = BigInt(whole + fraction.padEnd(MONEY_SCALE, "0"));
+  if (units > MAX_QUANTITY) {
+    throw new InvalidRequestError(`${name} ${show(value)} is above ${formatMoney(MAX_QUANTITY, "USD")}`);
+  }
+  return units;
+}
+
+/** Formats billionths with at least the currency's usual decimal places, as nodes do. */
+export function formatMoney(units: bigint, currency: string): Money {
+  const places = PLACES.find(([, codes]) => codes.includes(currency))?.[0] ?? 2;
+  const digits = units.toString().padStart(MONEY_SCALE + 1, "0");
+  const fraction = digits.slice(-MONEY_SCALE).replace(/0+$/, "").padEnd(places, "0");
+  return digits.slice(0, -MONEY_SCALE) + (fraction && `.${fraction}`);
+}
+
+export function toCurrency(value: unknown = "USD"): string {
+  const code = typeof value === "string" ? value.toUpperCase() : "";
+  if (!CURRENCIES.has(code)) {
+    throw new InvalidRequestError(`currency ${show(value)} is not an ISO 4217 code, such as USD`);
+  }
+  return code;
+}
+
+export function moneyMeter(currency: string): string {
+  return `cost_${currency.toLowerCase()}`;
+}
+
+/** Returns the currency of a money meter. A name such as cost_gpu has none. */
+export function currencyOf(meter: string): string | undefined {
+  const code = /^cost_([a-z]{3})$/.exec(meter)?.[1]?.toUpperCase();
+  return code !== undefined && CURRENCIES.has(code) ? code : undefined;
+}
+
+export function toMeter(value: unknown): string {
+  if (typeof value !== "string" || !/^[a-z][a-z0-9_.-]{0,63}$/.test(value)) {
+    throw new InvalidRequestError(`meter ${show(value)} does not match [a-z][a-z0-9_.-]{0,63}`);
+  }
+  return value;
+}
+
+/** Also rejects lone surrogates: UTF-8 would replace them, making different strings equal. */
+export function toText(value: unknown, name: string, minBytes: number, maxBytes: number): string {
+  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) {
+    const bytes = Buffer.byteLength(value);
+    if (bytes >= minBytes && bytes <= maxBytes) return value;
+  }
+  throw new InvalidRequestError(`${name} must be valid Unicode text of ${minBytes} to ${maxBytes} bytes`);
+}
+
+/** Returns the entries of a plain object. Object.entries would read a Map as empty. */
+export function toEntries(value: unknown, name: string, max: number): [string, unknown][] {
+  if (Object.prototype.toString.call(value) !== "[object Object]") {
+    throw new InvalidRequestError(`${name} must be a plain object`);
+  }
+  const entries = Object.entries(value as object);
+  if (entries.length > max) {
+    throw new InvalidRequestError(`${name} has ${entries.length} entries; the limit is ${max}`);
+  }
+  return entries;
+}
+
+export function toNanoseconds(value: unknown, name: string): bigint {
+  const ms = value instanceof Date ? value.getTime() : NaN;
+  if (!(ms >= 0) || BigInt(ms) * NS_PER_MS > MAX_QUANTITY) {
+    throw new InvalidRequestError(`${name} must be a Date from 1970 to 2262`);
+  }
+  return BigInt(ms) * NS_PER_MS;
+}
+
+export function toDate(ns: bigint): Date {
+  return new Date(Number(ns / NS_PER_MS));
+}
+
+/** Converts a reset time, in which 0 means never. */
+export function toResetTime(ns: bigint): Date | undefined {
+  return ns === 0n ? undefined : toDate(ns);
+}

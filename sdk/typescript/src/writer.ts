@@ -1,0 +1,35 @@
+import type { EventResult } from "./results.js";
+import type { Call } from "./transport.js";
+
+export interface Usage {
+  key: string;
+  quantities: Map<string, bigint>;
+  dims: Map<string, string>;
+}
+
+/** What a reservation counts. Amounts of money are in billionths. */
+export interface Unit {
+  meter: string;
+  currency: string | undefined;
+}
+
+export interface ReserveRequest extends Unit {
+  key: string;
+  amount: bigint;
+  ttlSeconds: number;
+}
+
+export interface Lease {
+  id: bigint;
+  expiresAt: Date;
+  /** One of open, expired, closed or written_off. Only a repeated request can find it not open. */
+  state: string;
+}
+
+/** Commits usage and reservations, either with a token or with the agent's own key. */
+export interface Writer {
+  record(call: Call, usage: Usage): Promise<EventResult>;
+  reserve(call: Call, request: ReserveRequest): Promise<Lease>;
+  /** Succeeds again if it is repeated with the same amount. */
+  settle(call: Call, lease: bigint, unit: Unit, spent: bigint): Promise<void>;
+}

@@ -1,0 +1,151 @@
+// Retries, timeouts and errors, against scripted servers.
+
+import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import { test } from "node:test";
+import { inspect } from "node:util";
+
+import {
+  AuthenticationError, Client, ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError,
+  UnavailableError,
+} from "creto";
+
+import { assertHas, failure, serve } from "./helpers.js";
+
+const token = `creto-api-${"s3cret".repeat(10)}`;
+const result = (state, outcome) => JSON.stringify({ results: [{ state, outcome, index: "9007199254740993" }] });
+const accept = (_, response) => response.end(result("STATE_SEQUENCED", "accepted"));
+const hang = () => {};
+const stall = (_, response) => response.write("{");
+
+for (const [name, fail] of Object.entries({
+  "a closed connection": (_, response) => response.destroy(),
+  "a truncated body": (_, response) => response.writeHead(200, { "content-length": 99 }).write("{", () => response.destroy()),
+  "a body that never ends": stall,
+  "no response": hang,
+  "a body that is not JSON": (_, response) => response.end("<html>"),
+  "status 502": (_, response) => response.writeHead(502).end("<html>"),
+  "status 503": (_, response) => response.writeHead(503).end('{"retry_after_ms": 3600000}'),
+  "a stale result": (_, response) => response.end(result("STATE_STALE", "undecided")),
+})) {
+  test(`after ${name}, the next node gets the same request and stays preferred`, async (t) => {
+    const [bad, good] = [await serve(t, fail), await serve(t, accept)];
+    const attemptTimeoutMs = fail === hang || fail === stall ? 1500 : 60_000;
+    const client = new Client({ urls: [bad.url, good.url], token, attemptTimeoutMs });
+    assert.equal((await client.record({ tokens: 1 })).index, 9007199254740993n);
+    assert.equal(good.requests[0].body, bad.requests[0].body);
+    const failed = bad.requests.length;
+    await client.record({ tokens: 1 });
+    assert.equal(bad.requests.length, failed);
+    assert.notEqual(good.requests.at(-1).body, good.requests[0].body);
+  });
+}
+
+test("status 429 is retried at the same node", async (t) => {
+  const busy = await serve(t, (request, response, n) =>
+    n < 3 ? response.writeHead(429).end('{"retry_after_ms": 5}') : accept(request, response));
+  const other = await serve(t, accept);
+  await new Client({ urls: [busy.url, other.url], token }).record({ tokens: 1 });
+  assert.deepEqual([busy.requests.length, other.requests.length], [3, 0]);
+});
+
+test("Retry-After is honored until the call's time limit", async (t) => {
+  const busy = await serve(t, (_, response) => response.writeHead(429, { "retry-after": "3600" }).end());
+  const error = await failure(new Client({ urls: busy.url, token, timeoutMs: 1000 }).record({ tokens: 1 }), UnavailableError);
+  assert.equal(busy.requests.length, 1);
+  assertHas(error, { status: 429, idempotencyKey: JSON.parse(busy.requests[0].body).usage[0].id });
+  assert.ok(error.message.includes(`${busy.url}: HTTP 429`), error.message);
+});
+
+for (const [status, type] of [
+  [400, InvalidRequestError], [401, AuthenticationError], [403, DeniedError], [404, NotFoundError],
+  [409, ConflictError], [500, CretoError], [307, CretoError],
+]) {
+  test(`status ${status} is a ${type.name} that is not retried and hides the token`, async (t) => {
+    const server = await serve(t, ({ headers }, response) => response
+      .writeHead(status, { location: "/elsewhere" })
+      .end(JSON.stringify({ kind: "k", hint: "h", detail: `got ${headers.authorization}` })));
+    const error = await failure(new Client({ urls: server.url, token }).record({ tokens: 1 }), type);
+    assertHas(error, { name: type.name, status, kind: "k", hint: "h", message: "got Bearer [redacted]; h" });
+    assert.equal(server.requests.length, 1);
+  });
+}
+
+test("a response of another service is not read as success or as empty", async (t) => {
+  const client = new Client({ urls: (await serve(t, (_, response) => response.end("{}"))).url, token });
+  for (const call of [
+    () => client.record({ tokens: 1 }), () => client.reserve("tokens", 1), () => client.usage(),
+    () => client.quotas(), () => client.budgets(), () => client.cost(),
+  ]) {
+    assert.equal((await failure(call(), CretoError)).kind, "bad_response");
+  }
+});
+
+test("a signal stops a request, a pause and a call that has not started", async (t) => {
+  const reason = new Error("stop");
+  for (const handle of [hang, (_, response) => response.writeHead(503, { "retry-after": "3600" }).end()]) {
+    const controller = new AbortController();
+    const server = await serve(t, (request, response) => {
+      handle(request, response);
+      setTimeout(() => controller.abort(reason), 50);
+    });
+    const client = new Client({ urls: server.url, token, timeoutMs: 1e7, attemptTimeoutMs: 1e7 });
+    const { signal } = controller;
+    assert.equal(await failure(client.record({ tokens: 1 }, { signal }), Error), reason);
+    assert.equal(await failure(client.usage({ signal }), Error), reason);
+    assert.equal(server.requests.length, 1);
+    assert.equal(getEventListeners(signal, "abort").length, 0);
+  }
+});
+
+test("the token is absent from a client and from a network error", async (t) => {
+  const server = await serve(t, (_, response) => response.destroy());
+  const client = new Client({ urls: server.url, token, timeoutMs: 100 });
+  const error = await failure(client.usage(), UnavailableError);
+  for (const value of [client, error]) {
+    assert.doesNotMatch(inspect(value, { showHidden: true, depth: null }) + JSON.stringify(value), /s3cret/);
+  }
+});
+
+test("invalid arguments send nothing", async (t) => {
+  const server = await serve(t, accept);
+  const client = new Client({ urls: server.url, token });
+  for (const call of [
+    ...[2 ** 53, 2n ** 63n, -1, 1.5, NaN, "1", undefined].map((tokens) => () => client.record({ tokens })),
+    () => client.record({}),
+    () => client.record(new Map([["tokens", 1]]), { cost: "1" }),
+    () => client.record({ Tokens: 1 }),
+    () => client.record({ cost_usd: 5 }),
+    () => client.record({}, { cost: 0.1 }),
+    () => client.record({}, { cost: "1", currency: "USS1" }),
+    () => client.record({ tokens: 1 }, { dims: { model: 4 } }),
+    () => client.record({ tokens: 1 }, { dims: { model: "é".repeat(65) } }),
+    () => client.record({ tokens: 1 }, { idempotencyKey: "" }),
+    () => client.record({ tokens: 1 }, { idempotencyKey: "\ud800" }),
+    () => client.recordResponse({ model: "m", usage: null }, "p"),
+    () => client.reserve("tokens", 0),
+    () => client.reserve("cost_usd", 5),
+    () => client.reserve("tokens", 1, { ttlSeconds: 86_401 }),
+    () => client.reserveBudget("0.0000000001"),
+    () => client.usage({ start: new Date("never") }),
+    () => client.cost({ end: new Date(0) }),
+  ]) {
+    await assert.rejects(call, InvalidRequestError, String(call));
+  }
+  assert.equal(server.requests.length, 0);
+});
+
+test("recordResponse sends no generated content", async (t) => {
+  const server = await serve(t, accept);
+  await new Client({ urls: server.url, token }).recordResponse({
+    model: "m", usage: { input_tokens: 3 }, output_text: "private", choices: [{ text: "private" }],
+    output: [
+      { type: "web_search_call", status: "completed", action: { type: "search", query: "private" } },
+      { type: "message", content: "private" },
+    ],
+  }, "p");
+  assert.deepEqual(JSON.parse(server.requests[0].body).data["gen_ai.response"], {
+    model: "m", usage: { input_tokens: 3 },
+    output: [{ type: "web_search_call", status: "completed", action: { type: "search" } }],
+  });
+});
