@@ -2,6 +2,9 @@ module github.com/creto-systems/creto
 
 go 1.26.0
 
+// An eslint dependency contains Go source.
+ignore ./sdk/typescript/node_modules
+
 require (
 	buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go v1.36.12-20260825204119-511051f7f437.1
 	buf.build/go/protovalidate v1.4.0

@@ -176,7 +176,7 @@ func pages(t *testing.T) []string {
 		}
 		if d.IsDir() {
 			switch d.Name() {
-			case ".git", ".deps", "bin", "demo-out", "testdata":
+			case ".git", ".deps", "bin", "demo-out", "node_modules", "testdata":
 				return fs.SkipDir
 			}
 			return nil

@@ -1,0 +1,79 @@
+//go:build unix
+
+package typescript
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/ports"
+)
+
+const prices = `{"mistral/maple": {"litellm_provider": "mistral", "mode": "chat",
+	"input_cost_per_token": 2e-06, "output_cost_per_token": 1e-05}}`
+
+// startDev starts "creto dev" and returns a shell with the variables that "creto env" prints.
+func startDev(t *testing.T, bin string, s shell) shell {
+	t.Helper()
+	dir := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(dir, "prices.json"), []byte(prices), 0o600))
+	ready := filepath.Join(dir, "ready.json")
+	cmd := exec.Command(bin, "dev", "--port", "0", "--prices", "prices.json", "--ready", ready)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, s.env, t.Output()
+	check(t, cmd.Start())
+	t.Cleanup(func() {
+		check(t, cmd.Process.Signal(syscall.SIGTERM))
+		check(t, cmd.Wait())
+	})
+	check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the ready file", func(context.Context) error {
+		_, err := os.Stat(ready)
+		return err
+	}))
+	var vars map[string]string
+	check(t, json.Unmarshal([]byte(s.run(t, bin, "env", "--ready", ready, "-o", "json")), &vars))
+	for name, value := range vars {
+		s = s.with(name + "=" + value)
+	}
+	return s
+}
+
+// startProcesses starts three node processes that serve the HTTP API over TLS, and returns a shell
+// in which "creto agent create" works. The nodes of "creto dev" share a process and use plain HTTP.
+func startProcesses(t *testing.T, bin string, s shell) shell {
+	t.Helper()
+	var pool ports.Pool
+	t.Cleanup(pool.Close)
+	var urls []string
+	dir := t.TempDir()
+	c, err := cluster.Start(t.Context(), cluster.Options{Bin: bin, Dir: dir, Edit: func(cfg *datadir.Config) {
+		addr, err := pool.Take()
+		check(t, err)
+		cfg.Listen.API, urls = addr, append(urls, "https://"+addr)
+	}})
+	check(t, err)
+	t.Cleanup(c.Close)
+
+	svid, tenantDir := c.Init.AdminSVID, filepath.Join(dir, "tenant")
+	s = s.with("CRETO_ADDR="+strings.Join(c.Addrs(), ","), "CRETO_CA="+svid.Bundle, "CRETO_KEY_DIR="+filepath.Join(dir, "keys"))
+	tenant := s.run(t, bin, "tenant", "create", "--name", "test", "--dir", tenantDir, "--plain", "-q",
+		"--as", c.Init.AdminKey, "--cert", svid.Cert, "--key", svid.Key)
+	s = s.with("CRETO_TENANT="+strings.TrimSpace(tenant), "CRETO_OWNER=owner",
+		"CRETO_AUTHORITY="+filepath.Join(tenantDir, "authority.key"), "CRETO_TOKEN_FILE="+filepath.Join(tenantDir, "read-token"))
+	s.run(t, bin, "identity", "create", "--type", "human", "--name", "owner", "--plain")
+
+	leader, err := c.Leader(t.Context())
+	check(t, err)
+	return s.with("CRETO_LEADER_PID="+strconv.Itoa(c.PID(leader)),
+		"CRETO_API_URL="+strings.Join(slices.Concat(urls[leader:], urls[:leader]), ","))
+}
