@@ -39,7 +39,7 @@ func TestClaimRunReport(t *testing.T) {
 	if d := cmp.Diff(want, w.Stored(rs[1].Index).Leaf.Quantities); d != "" {
 		t.Errorf("leaf's quantities: %s", d)
 	}
-	if d := cmp.Diff([]Charge{{c.Claim, w.account, w.agent.ID, w.link.ID, want}}, w.charged); d != "" {
+	if d := cmp.Diff([]Charge{{c.Claim, w.account, w.agent.ID, w.link.ID, want, ""}}, w.charged); d != "" {
 		t.Errorf("charges: %s", d)
 	}
 	w.consistent()
@@ -231,7 +231,7 @@ func TestNoClaimWithoutRoom(t *testing.T) {
 	running := w.claimed(nil).Claim
 	want := Charge{running, w.account, w.agent.ID, w.link.ID, []verify.Quantity{
 		{Meter: kind.MeterCPU, N: uint64(time.Second)}, {Meter: kind.MeterMemory, N: 64 << 20}, {Meter: kind.MeterWall, N: uint64(time.Second)},
-	}}
+	}, ""}
 	if d := cmp.Diff([]Charge{want}, w.asked); d != "" {
 		t.Errorf("asked: %s", d)
 	}
