@@ -141,6 +141,7 @@ func (s *strictTenant) requestsFor(a *strictAgent) map[protoreflect.Name]proto.M
 	tenant, filter := s.Tenant[:], &cretov1.EventFilter{Agent: a.id[:], FromIndex: 1}
 	usage := s.usageQuery()
 	usage.AgentText = a.id.String()
+	cost := &cretov1.QueryCostRequest{Tenant: tenant, Agent: a.id[:], FromTimeNs: usage.GetFromTimeNs()}
 	run := &cretov1.GetSandboxRequest{Tenant: tenant, Claim: a.claim, TimeoutMs: 1}
 	return map[protoreflect.Name]proto.Message{
 		"GetEvent":      &cretov1.GetEventRequest{Tenant: tenant, Index: a.approval, WithAddenda: true},
@@ -152,6 +153,9 @@ func (s *strictTenant) requestsFor(a *strictAgent) map[protoreflect.Name]proto.M
 		"GetChain":      &cretov1.GetChainRequest{Tenant: tenant, LinkId: a.link[:]},
 		"GetAuthority":  &cretov1.GetAuthorityRequest{Tenant: tenant, Identity: s.me.id[:], LinkId: a.link[:]},
 		"GetQuota":      &cretov1.GetQuotaRequest{Tenant: tenant, AccountText: a.account.String(), LinkId: s.me.link[:]},
+		"GetBudget":     &cretov1.GetBudgetRequest{Tenant: tenant, AccountText: a.account.String()},
+		"QueryCost":     cost,
+		"StreamCost":    cost,
 		"QueryUsage":    usage,
 		"StreamUsage":   usage,
 		"GetLease":      &cretov1.GetLeaseRequest{Tenant: tenant, LeaseId: a.lease},
@@ -193,13 +197,17 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	g := s.newCallSigner()
 	own["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.me)}
 	foreign["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.other)}
+	own["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "cost_usd"}
+	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
+	// DeleteBudget and Settle are denied here because the token lacks their actions.
+	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true}
 	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0
 		check := func(m protoreflect.MethodDescriptor) {
 			method := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 			if own[m.Name()] == nil {
-				open := shared[m.Name()] || credential == "token" && m.Name() == "Record"
+				open := shared[m.Name()] || credential == "token" && forTokens[m.Name()]
 				err := callAny(t, cc, method, s.Tenant)
 				if (status.Code(err) == codes.PermissionDenied) == open || !open && owndata.Allows(method) {
 					t.Errorf("%s %s: got %v, want allowed = %t", credential, method, err, open)

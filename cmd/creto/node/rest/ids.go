@@ -25,6 +25,7 @@ var texts = map[string]bool{
 	"about": true, "book": true, "cursor": true, "externalcustomerid": true, "externalsubscriptionid": true, "groupby": true, "kind": true, "meter": true, "meters": true, "name": true, "names": true, "number": true,
 	"outcome": true, "state": true, "type": true, "whilestate": true, "window": true, "zone": true,
 	"bookid": true, "buyer": true, "documents": true, "due": true, "note": true, "period": true, "seller": true, "series": true,
+	"amount": true, "currency": true, "idempotencykey": true, "limit": true, "mode": true, "reason": true,
 	"accounttext": true, "agenttext": true, "customertext": true, "linkidtext": true, "tenanttext": true,
 }
 
