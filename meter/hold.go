@@ -8,6 +8,8 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // A Hold reserves the most that one piece of work can use of several meters. Unlike a lease it has
@@ -18,6 +20,22 @@ type Hold []HeldMeter
 type HeldMeter struct {
 	Meter string `cbor:"1,keyasint"`
 	Lease []byte `cbor:"2,keyasint,omitempty"` // a lease row; empty if no quota counts the meter
+}
+
+// Holds reports whether part of a quota is held in the period that contains a time. The quota is
+// the budget of link or, if link is zero, that of account.
+func (h Hold) Holds(account nhi.ID, link nhi.LinkID, meter string, period kind.Period, at int64) bool {
+	i := slices.IndexFunc(h, func(m HeldMeter) bool { return m.Meter == meter && len(m.Lease) > 0 })
+	if i < 0 {
+		return false
+	}
+	id := account
+	if !link.IsZero() {
+		id = registry.BudgetCounter(link)
+	}
+	return slices.ContainsFunc(readLease(0, h[i].Lease).charges, func(c counterRef) bool {
+		return c.holds && c.link != link.IsZero() && c.id == id && c.inst.Period == period && c.inst.contains(at)
+	})
 }
 
 // Hold reserves every bound at every blocking level of the event's account and chain, or nothing.

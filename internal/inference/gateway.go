@@ -25,17 +25,18 @@ import (
 
 // Gateway is a running inference gateway.
 type Gateway struct {
-	id        nhi.ID
-	config    *Config
-	log       *slog.Logger
-	router    *router
-	ledger    *ledgerClient
-	books     *books
-	spool     *spool
-	telemetry *telemetry.Telemetry
-	callers   callers
-	idKey     []byte
-	listeners listeners
+	id         nhi.ID
+	config     *Config
+	log        *slog.Logger
+	router     *router
+	ledger     *ledgerClient
+	books      *books
+	spool      *spool
+	telemetry  *telemetry.Telemetry
+	callers    callers
+	unresolved unresolvedSums
+	idKey      []byte
+	listeners  listeners
 
 	upstream       context.Context // of provider calls
 	cancelUpstream context.CancelFunc

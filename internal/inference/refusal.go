@@ -51,7 +51,7 @@ func (g *Gateway) warnLedger(err error) {
 func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.Result, detail *kind.Refusal) *wire.Error {
 	switch {
 	case r.Outcome == verify.OutcomeQuotaExhausted && detail != nil:
-		return exhausted(detail, r.Time)
+		return g.exhausted(detail, r.Time)
 	case r.Outcome == verify.OutcomeDenied || r.Outcome == verify.OutcomeNeedsApproval:
 		x.caller.noteDenial(denial{t, x.class})
 		return refusal(http.StatusForbidden, "policy_denied", "The tenant's policy does not allow sending %s data to model %q on deployment %q.", x.class, t.model, t.Name)
@@ -72,7 +72,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.R
 
 // exhausted explains a budget or quota without room. The status is 400, the only one that no
 // common client retries, unless waiting can help.
-func exhausted(r *kind.Refusal, now time.Time) *wire.Error {
+func (g *Gateway) exhausted(r *kind.Refusal, now time.Time) *wire.Error {
 	what, code := "budget", "budget_exceeded"
 	currency, isMoney := kind.MoneyCurrency(r.Meter)
 	text := func(n uint64) string { return money.Format(n, currency) }
@@ -108,10 +108,13 @@ func exhausted(r *kind.Refusal, now time.Time) *wire.Error {
 	case r.Mode == kind.Throttle && r.ResetsAt != 0:
 		e = temporary(http.StatusTooManyRequests, "rate_limited", "The rate limit of %s (%s/%s) is reached. Try again later.", level, text(r.Limit), r.Period)
 		e.RetryAfter = max(resets.Sub(now), time.Second)
-	case blockedByHolds(r):
+	case g.blockedByRunningCalls(r):
 		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or see `creto inference calls`.", &message, text(r.Open))
 		e.RetryAfter = time.Second
 	default:
+		if fitsWithout(r, r.Open) {
+			fmt.Fprintf(&message, " Unresolved calls hold %s; see `creto inference calls --unresolved`.", text(g.unresolvedHolds(r)))
+		}
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])
 		}

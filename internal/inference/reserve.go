@@ -51,7 +51,7 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target) (*grant, *
 			if g.books.current.Load() != b {
 				continue
 			}
-		case r.Outcome == verify.OutcomeTimeQuality, detail != nil && blockedByHolds(detail):
+		case r.Outcome == verify.OutcomeTimeQuality, detail != nil && g.blockedByRunningCalls(detail):
 		default:
 			return nil, g.explain(ctx, x, t, r, detail)
 		}
@@ -68,13 +68,19 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target) (*grant, *
 	}
 }
 
-// blockedByHolds reports whether the request would fit if the running calls were free.
-func blockedByHolds(r *kind.Refusal) bool {
-	if r.Open == 0 || r.Mode == kind.Throttle || r.Want-r.Remaining > r.Open {
+// blockedByRunningCalls reports whether the request would fit if the running calls were free.
+// Unresolved calls do not count, because they never end by themselves.
+func (g *Gateway) blockedByRunningCalls(r *kind.Refusal) bool {
+	return fitsWithout(r, r.Open) && fitsWithout(r, r.Open-g.unresolvedHolds(r))
+}
+
+// fitsWithout reports whether the request would fit if part of r.Open were released.
+func fitsWithout(r *kind.Refusal, released uint64) bool {
+	if released == 0 || r.Mode == kind.Throttle || r.Want-r.Remaining > released {
 		return false
 	}
 	// Nothing remains under a limit that was lowered either.
-	return r.Remaining > 0 || r.Want <= r.Limit && r.Charged+r.Excess <= r.Limit-r.Want
+	return r.Remaining > 0 || r.Want <= r.Limit && r.Charged+r.Excess+r.Open-released <= r.Limit-r.Want
 }
 
 // wakeWaiter lets the request that has waited longest for a budget try again.

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/inference"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -28,6 +29,9 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 		resp.Read = info
 		now := max(info.GetTimeNs(), s.now())
 		inference.EachCall(v, req.GetFromId(), func(id uint64, c *inference.Call) bool {
+			if q := req.GetHolding(); q != nil && !holds(c, q, info.GetTimeNs()) {
+				return true
+			}
 			if len(resp.Calls) == size {
 				resp.NextId = id
 				return false
@@ -41,6 +45,15 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 		return nil, err
 	}
 	return resp, nil
+}
+
+func holds(c *inference.Call, q *cretov1.QuotaSelector, at int64) bool {
+	var account nhi.ID
+	var link nhi.LinkID
+	copy(account[:], q.GetAccount())
+	copy(link[:], q.GetLinkId())
+	period, ok := kind.ParsePeriod(q.GetPeriod())
+	return ok && c.Hold.Holds(account, link, q.GetMeter(), period, at)
 }
 
 func callMessage(id uint64, c *inference.Call, now int64) *cretov1.OpenCall {

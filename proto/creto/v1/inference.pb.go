@@ -28,8 +28,10 @@ type ListCallsRequest struct {
 	// Return only calls with this ID or a higher one.
 	FromId uint64 `protobuf:"varint,2,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`
 	// 0 means 100.
-	PageSize      uint32      `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	PageSize    uint32      `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Consistency Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// Return only calls that hold part of this quota or budget in its current period.
+	Holding       *QuotaSelector `protobuf:"bytes,5,opt,name=holding,proto3" json:"holding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -92,6 +94,83 @@ func (x *ListCallsRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *ListCallsRequest) GetHolding() *QuotaSelector {
+	if x != nil {
+		return x.Holding
+	}
+	return nil
+}
+
+// QuotaSelector names the quota of an account, or else the budget of a delegation link.
+type QuotaSelector struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Account []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	LinkId  []byte                 `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	Meter   string                 `protobuf:"bytes,3,opt,name=meter,proto3" json:"meter,omitempty"`
+	// One of hour, day, week, month or total, or hours or days for a rolling period.
+	Period        string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaSelector) Reset() {
+	*x = QuotaSelector{}
+	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaSelector) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaSelector) ProtoMessage() {}
+
+func (x *QuotaSelector) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaSelector.ProtoReflect.Descriptor instead.
+func (*QuotaSelector) Descriptor() ([]byte, []int) {
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaSelector) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *QuotaSelector) GetLinkId() []byte {
+	if x != nil {
+		return x.LinkId
+	}
+	return nil
+}
+
+func (x *QuotaSelector) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *QuotaSelector) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
 type ListCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Calls []*OpenCall            `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
@@ -104,7 +183,7 @@ type ListCallsResponse struct {
 
 func (x *ListCallsResponse) Reset() {
 	*x = ListCallsResponse{}
-	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	mi := &file_creto_v1_inference_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -116,7 +195,7 @@ func (x *ListCallsResponse) String() string {
 func (*ListCallsResponse) ProtoMessage() {}
 
 func (x *ListCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	mi := &file_creto_v1_inference_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -129,7 +208,7 @@ func (x *ListCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCallsResponse.ProtoReflect.Descriptor instead.
 func (*ListCallsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ListCallsResponse) GetCalls() []*OpenCall {
@@ -190,7 +269,7 @@ type OpenCall struct {
 
 func (x *OpenCall) Reset() {
 	*x = OpenCall{}
-	mi := &file_creto_v1_inference_proto_msgTypes[2]
+	mi := &file_creto_v1_inference_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +281,7 @@ func (x *OpenCall) String() string {
 func (*OpenCall) ProtoMessage() {}
 
 func (x *OpenCall) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[2]
+	mi := &file_creto_v1_inference_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +294,7 @@ func (x *OpenCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenCall.ProtoReflect.Descriptor instead.
 func (*OpenCall) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *OpenCall) GetId() uint64 {
@@ -362,7 +441,7 @@ type GetTokenRequest struct {
 
 func (x *GetTokenRequest) Reset() {
 	*x = GetTokenRequest{}
-	mi := &file_creto_v1_inference_proto_msgTypes[3]
+	mi := &file_creto_v1_inference_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -374,7 +453,7 @@ func (x *GetTokenRequest) String() string {
 func (*GetTokenRequest) ProtoMessage() {}
 
 func (x *GetTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[3]
+	mi := &file_creto_v1_inference_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -387,7 +466,7 @@ func (x *GetTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTokenRequest.ProtoReflect.Descriptor instead.
 func (*GetTokenRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetTokenRequest) GetTenant() []byte {
@@ -415,7 +494,7 @@ type GetTokenResponse struct {
 
 func (x *GetTokenResponse) Reset() {
 	*x = GetTokenResponse{}
-	mi := &file_creto_v1_inference_proto_msgTypes[4]
+	mi := &file_creto_v1_inference_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +506,7 @@ func (x *GetTokenResponse) String() string {
 func (*GetTokenResponse) ProtoMessage() {}
 
 func (x *GetTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[4]
+	mi := &file_creto_v1_inference_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +519,7 @@ func (x *GetTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTokenResponse.ProtoReflect.Descriptor instead.
 func (*GetTokenResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetTokenResponse) GetToken() *Token {
@@ -461,12 +540,18 @@ var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
 	"\n" +
-	"\x18creto/v1/inference.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/gateway.proto\"\xb6\x01\n" +
+	"\x18creto/v1/inference.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/gateway.proto\"\xe9\x01\n" +
 	"\x10ListCallsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\afrom_id\x18\x02 \x01(\x04R\x06fromId\x12%\n" +
 	"\tpage_size\x18\x03 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12A\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"~\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x121\n" +
+	"\aholding\x18\x05 \x01(\v2\x17.creto.v1.QuotaSelectorR\aholding\"\x94\x01\n" +
+	"\rQuotaSelector\x12!\n" +
+	"\aaccount\x18\x01 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
+	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12\x1d\n" +
+	"\x05meter\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12\x1f\n" +
+	"\x06period\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\bR\x06period\"~\n" +
 	"\x11ListCallsResponse\x12(\n" +
 	"\x05calls\x18\x01 \x03(\v2\x12.creto.v1.OpenCallR\x05calls\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12&\n" +
@@ -525,34 +610,36 @@ func file_creto_v1_inference_proto_rawDescGZIP() []byte {
 	return file_creto_v1_inference_proto_rawDescData
 }
 
-var file_creto_v1_inference_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_creto_v1_inference_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_creto_v1_inference_proto_goTypes = []any{
 	(*ListCallsRequest)(nil),  // 0: creto.v1.ListCallsRequest
-	(*ListCallsResponse)(nil), // 1: creto.v1.ListCallsResponse
-	(*OpenCall)(nil),          // 2: creto.v1.OpenCall
-	(*GetTokenRequest)(nil),   // 3: creto.v1.GetTokenRequest
-	(*GetTokenResponse)(nil),  // 4: creto.v1.GetTokenResponse
-	nil,                       // 5: creto.v1.OpenCall.BoundsEntry
-	(Consistency)(0),          // 6: creto.v1.Consistency
-	(*ReadInfo)(nil),          // 7: creto.v1.ReadInfo
-	(*Token)(nil),             // 8: creto.v1.Token
+	(*QuotaSelector)(nil),     // 1: creto.v1.QuotaSelector
+	(*ListCallsResponse)(nil), // 2: creto.v1.ListCallsResponse
+	(*OpenCall)(nil),          // 3: creto.v1.OpenCall
+	(*GetTokenRequest)(nil),   // 4: creto.v1.GetTokenRequest
+	(*GetTokenResponse)(nil),  // 5: creto.v1.GetTokenResponse
+	nil,                       // 6: creto.v1.OpenCall.BoundsEntry
+	(Consistency)(0),          // 7: creto.v1.Consistency
+	(*ReadInfo)(nil),          // 8: creto.v1.ReadInfo
+	(*Token)(nil),             // 9: creto.v1.Token
 }
 var file_creto_v1_inference_proto_depIdxs = []int32{
-	6, // 0: creto.v1.ListCallsRequest.consistency:type_name -> creto.v1.Consistency
-	2, // 1: creto.v1.ListCallsResponse.calls:type_name -> creto.v1.OpenCall
-	7, // 2: creto.v1.ListCallsResponse.read:type_name -> creto.v1.ReadInfo
-	5, // 3: creto.v1.OpenCall.bounds:type_name -> creto.v1.OpenCall.BoundsEntry
-	8, // 4: creto.v1.GetTokenResponse.token:type_name -> creto.v1.Token
-	7, // 5: creto.v1.GetTokenResponse.read:type_name -> creto.v1.ReadInfo
-	0, // 6: creto.v1.InferenceService.ListCalls:input_type -> creto.v1.ListCallsRequest
-	3, // 7: creto.v1.InferenceService.GetToken:input_type -> creto.v1.GetTokenRequest
-	1, // 8: creto.v1.InferenceService.ListCalls:output_type -> creto.v1.ListCallsResponse
-	4, // 9: creto.v1.InferenceService.GetToken:output_type -> creto.v1.GetTokenResponse
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 0: creto.v1.ListCallsRequest.consistency:type_name -> creto.v1.Consistency
+	1, // 1: creto.v1.ListCallsRequest.holding:type_name -> creto.v1.QuotaSelector
+	3, // 2: creto.v1.ListCallsResponse.calls:type_name -> creto.v1.OpenCall
+	8, // 3: creto.v1.ListCallsResponse.read:type_name -> creto.v1.ReadInfo
+	6, // 4: creto.v1.OpenCall.bounds:type_name -> creto.v1.OpenCall.BoundsEntry
+	9, // 5: creto.v1.GetTokenResponse.token:type_name -> creto.v1.Token
+	8, // 6: creto.v1.GetTokenResponse.read:type_name -> creto.v1.ReadInfo
+	0, // 7: creto.v1.InferenceService.ListCalls:input_type -> creto.v1.ListCallsRequest
+	4, // 8: creto.v1.InferenceService.GetToken:input_type -> creto.v1.GetTokenRequest
+	2, // 9: creto.v1.InferenceService.ListCalls:output_type -> creto.v1.ListCallsResponse
+	5, // 10: creto.v1.InferenceService.GetToken:output_type -> creto.v1.GetTokenResponse
+	9, // [9:11] is the sub-list for method output_type
+	7, // [7:9] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_inference_proto_init() }
@@ -568,7 +655,7 @@ func file_creto_v1_inference_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_inference_proto_rawDesc), len(file_creto_v1_inference_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
