@@ -1,0 +1,101 @@
+package inference
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// testCase is a scenario and the number of calls that it must leave unresolved.
+type testCase struct {
+	name       string
+	run        func(*testing.T, *scenario)
+	unresolved int
+}
+
+// parallelCases affect only their own accounts and gateways.
+var parallelCases = []testCase{
+	{"ConcurrentCallsStayWithinBudget", concurrentCallsStayWithinBudget, 0},
+	{"ReplicasShareOneBudget", replicasShareOneBudget, 0},
+	{"BurstWaitsForRunningCalls", burstWaitsForRunningCalls, 0},
+	{"BusyBudgetIsRetryable", busyBudgetIsRetryable, 0},
+	{"BudgetRefusalIsNotRetried", budgetRefusalIsNotRetried, 0},
+	{"NoRouteSkipsTheBudget", noRouteSkipsTheBudget, 0},
+	{"FreeModelWorksOnEmptyBudget", freeModelWorksOnEmptyBudget, 0},
+	{"ParentAccountsLimitAgents", parentAccountsLimitAgents, 0},
+	{"DelegationLinksLimitAgents", delegationLinksLimitAgents, 0},
+	{"TokenQuotaLimitsCalls", tokenQuotaLimitsCalls, 0},
+	{"ThrottleIsChargedAtSettlement", throttleIsChargedAtSettlement, 0},
+
+	{"FinishedCallsLeaveNoHold", finishedCallsLeaveNoHold, 0},
+	{"UnpricedCallIsRefused", unpricedCallIsRefused, 0},
+	{"InputInFinalDeltaCounts", inputInFinalDeltaCounts, 0},
+	{"CumulativeUsageIsNotSummed", cumulativeUsageIsNotSummed, 0},
+	{"CachedStreamCostsSameAsPlainCall", cachedStreamCostsSameAsPlainCall, 0},
+	{"LimitUsesFieldUpstreamHonors", limitUsesFieldUpstreamHonors, 0},
+	{"LongContextReservesHigherRate", longContextReservesHigherRate, 0},
+	{"OverrunDisablesDeploymentOnAllReplicas", overrunDisablesDeploymentOnAllReplicas, 0},
+	{"CostVerifiesOffline", costVerifiesOffline, 0},
+
+	{"StreamsAreNotBuffered", streamsAreNotBuffered, 0},
+	{"BadRequestsReserveNothing", badRequestsReserveNothing, 0},
+	{"UnboundedRequestNeedsAllowance", unboundedRequestNeedsAllowance, 0},
+	{"InvalidTokensAreRefused", invalidTokensAreRefused, 0},
+	{"StoredResponsesBelongToOneAgent", storedResponsesBelongToOneAgent, 0},
+	{"ProviderKeyIsReloaded", providerKeyIsReloaded, 0},
+	{"RedirectsAreNotFollowed", redirectsAreNotFollowed, 0},
+
+	{"AliasesFollowWeights", aliasesFollowWeights, 0},
+	{"FallbackFollowsOrder", fallbackFollowsOrder, 0},
+	{"PaidFallbackReservesAgain", paidFallbackReservesAgain, 0},
+	{"NoFallbackAfterFirstByte", noFallbackAfterFirstByte, 1},
+	{"FallbackKeepsResidency", fallbackKeepsResidency, 0},
+	{"HeaderOnlyTightensDataClass", headerOnlyTightensDataClass, 0},
+
+	{"AbandonedStreamIsCharged", abandonedStreamIsCharged, 0},
+	{"RevokedTokenStillSettles", revokedTokenStillSettles, 0},
+	{"RestartKeepsSpend", restartKeepsSpend, 0},
+	{"UnresolvedCallsAreNotAwaited", unresolvedCallsAreNotAwaited, 1},
+	{"UnknownUsageKeepsTheHold", unknownUsageKeepsTheHold, 24},
+	{"ResolveEndsTheHold", resolveEndsTheHold, 0},
+	{"GatewayKillInMidStream", gatewayKillInMidStream, 3},
+}
+
+// serialCases disturb the whole cluster. Those that move the clock come last, because a restart
+// resets it.
+var serialCases = []testCase{
+	{"LeaderKillInMidStream", leaderKillInMidStream, 0},
+	{"NoQuorumSendsNothing", noQuorumSendsNothing, 0},
+	{"SpooledSettlementSurvivesRestart", spooledSettlementSurvivesRestart, 0},
+	{"TimeoutAndCrashKeepTheHold", timeoutAndCrashKeepTheHold, 2},
+	{"MidnightCallChargesGrantPeriod", midnightCallChargesGrantPeriod, 0},
+}
+
+// TestGateway runs the acceptance cases on one cluster. After each, it matches the providers' bills
+// with the ledger and searches the gateways' files and metrics for prompts and keys.
+func TestGateway(t *testing.T) {
+	lane.E2E(t)
+	n := startTenant(t)
+	run := func(t *testing.T, c testCase) {
+		s := n.newScenario(t)
+		c.run(t, s)
+		equal(t, "unresolved calls", s.audit().unresolvedCalls, c.unresolved)
+		for _, g := range s.gateways {
+			g.checkNoSecrets()
+		}
+	}
+	t.Run("parallel", func(t *testing.T) {
+		for _, c := range parallelCases {
+			t.Run(c.name, func(t *testing.T) {
+				t.Parallel()
+				run(t, c)
+			})
+		}
+	})
+	t.Run("serial", func(t *testing.T) {
+		for _, c := range serialCases {
+			t.Run(c.name, func(t *testing.T) { run(t, c) })
+		}
+	})
+	t.Run("LedgerIsConsistentAndHasNoSecrets", n.stopAndCheck)
+}
