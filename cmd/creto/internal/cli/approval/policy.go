@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/yamlfile"
+	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
@@ -139,6 +140,13 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve resolver) (*kind.PublishBody
 			f.Err = fmt.Errorf("check policy: %w", err)
 		}
 		return nil, f
+	}
+	engine, err := authz.Compile(authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains})
+	if err == nil {
+		err = engine.CheckSoftActions([]string{meter.CallReserve, meter.CallResolve})
+	}
+	if err != nil { // only a warning, because released versions accept such a policy
+		env.Infof("warning: %v", err)
 	}
 	return b, nil
 }
