@@ -156,7 +156,7 @@ func TestStoppedCluster(t *testing.T) {
 		"contract create " + id + " 1", "contract list", "contract show " + id, "contract close " + id + " --reason x", "contract cancel " + id + " --reason x",
 		"stripe set --meter tokens=x", "stripe show", "stripe link " + id + " cus_1", "stripe unlink " + id, "stripe customers", "stripe sent", "stripe cancel 1.0 --reason x",
 		"stripe problems", "stripe resolve 1.0", "usage tree --meter tokens",
-		"inference calls", "inference resolve 1 --unbilled", "inference proof 1 --wait 0",
+		"inference register --authority human.key", "inference calls", "inference resolve 1 --unbilled", "inference proof 1 --wait 0",
 		"usage reverse 1 --reason wrong", "usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof",
 		"account close " + id, "account reopen " + id, "account move " + id + " --to " + strings.Repeat("b", 25) + "y", "diff -f wanted", "apply -f wanted --yes", "export -f files",
 		"quota share " + id + "/tokens/month " + id + " 1", "quota grant " + id + "/tokens/month +1 --expires 2100-01-01 --reason x", "quota raise " + id + "/tokens/month +1 --for 4h --reason x",
@@ -166,7 +166,7 @@ func TestStoppedCluster(t *testing.T) {
 	offline := []string{
 		"agent env", "agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "role show", "server", "sandbox-node", "verify", "version",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",
-		"monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
+		"inference serve", "monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
 	}
 	all := leaves()
 	seen := make(map[string]bool)
