@@ -122,6 +122,8 @@ func TestEveryReadSaysAsOfWhen(t *testing.T) {
 		switch fields := md.Input().Fields(); method {
 		case cretov1.IdentityService_GetChain_FullMethodName:
 			req.Set(fields.ByName("link_id"), protoreflect.ValueOfBytes(link[:]))
+		case cretov1.InferenceService_GetToken_FullMethodName:
+			req.Set(fields.ByName("id"), protoreflect.ValueOfBytes(make([]byte, 32)))
 		case cretov1.LedgerService_Export_FullMethodName, cretov1.CostService_GetCostProof_FullMethodName:
 			req.Clear(fields.ByName("to_time_ns"))
 		}
