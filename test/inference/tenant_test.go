@@ -128,14 +128,14 @@ func (n *tenant) killNodes(t *testing.T, selected func(isLeader bool) bool) (res
 		must(t, n.cluster.Kill(i))
 	}
 	restart = func() {
-		for _, i := range nodes {
-			if !n.cluster.Running(i) {
-				must(t, n.cluster.StartNode(i))
-			}
+		killed := nodes
+		nodes = nil
+		for _, i := range killed {
+			must(t, n.cluster.StartNode(i))
 		}
 		must(t, n.cluster.WaitReady(context.WithoutCancel(t.Context())))
 	}
-	t.Cleanup(restart)
+	t.Cleanup(restart) // for the following cases, if this one fails early
 	return restart
 }
 
