@@ -67,7 +67,7 @@ type Lease struct {
 	Granted   uint64
 	Settled   uint64 // spent within the grant
 	Over      uint64 // claimed beyond it, or after it was closed; stays at 2^64−1 once it is there
-	Taken     uint64 // of Over, what took room as excess: at most Granted
+	Taken     uint64 // of Over, what took room as excess; counted up to Granted
 	Next      uint64 // the sequence number that the next settlement begins with
 	GrantedAt int64  // ns
 	Expires   int64  // ns
@@ -427,7 +427,8 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 //
 //   - Within the grant it goes from open to charged.
 //   - Beyond the grant, and once the lease is closed, it goes to excess as far as an ask of the same lease and size could
-//     have had it: what every blocking level has room for, and at most as much again as was granted.
+//     have had it: what every blocking level has room for, and at most as much again as was granted. That last bound does not
+//     apply to money or to a token's reservation.
 //   - All else goes to over, which takes nobody's room.
 //
 // Where the counter held nothing, what is charged elsewhere is excess.
@@ -443,7 +444,10 @@ func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 	for i := range l.charges {
 		list = append(list, c.loadLease(l, i))
 	}
-	take := min(over, l.Granted-l.Taken)
+	take := over
+	if _, money := kind.MoneyCurrency(l.Meter); !l.ByToken && (!money || c.v.Active() < level.Budgets) {
+		take = min(over, l.Granted-l.Taken)
+	}
 	if _, room := c.tightest(list); room < take {
 		take = room
 	}
@@ -461,7 +465,7 @@ func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 		k.dirty = true
 	}
 	l.Settled += in
-	l.Taken += take
+	l.Taken += min(take, l.Granted-l.Taken)
 	l.Over = addSat(l.Over, over)
 	return over
 }

@@ -121,6 +121,7 @@ type lease struct {
 	granted, settled, over uint64
 	taken                  uint64 // of over, what took room
 	closed                 bool
+	uncapped               bool // of money or of a token: an overrun takes all the room there is
 	list                   []charge
 }
 
@@ -577,7 +578,8 @@ func (q *quotas) grant(id uint64, account nhi.ID, m string, n uint64, l *verify.
 			return err
 		}
 	}
-	q.leases[id] = &lease{meter: m, granted: n, list: list}
+	_, money := kind.MoneyCurrency(m)
+	q.leases[id] = &lease{meter: m, granted: n, list: list, uncapped: money || l.Assurance == verify.AssuranceGateway}
 	return nil
 }
 
@@ -675,7 +677,10 @@ func (q *quotas) settle(id, amount uint64) error {
 	}
 	// Beyond the grant: as an ask could have had it, and as much again as was granted at most, it takes room.
 	over := amount - in
-	take := min(over, l.granted-l.taken)
+	take := over
+	if !l.uncapped {
+		take = min(over, l.granted-l.taken)
+	}
 	loose := false
 	for _, c := range l.list {
 		if c.holds {

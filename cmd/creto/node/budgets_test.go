@@ -248,4 +248,8 @@ func TestTokenReservations(t *testing.T) {
 	b.want(bot, settle(last), `{"amount": "1"}`, 403)
 	b.byAuthority(registry.KindResume, &registry.StatusBody{ID: b.bot.id, Reason: "test"})
 	b.want(bot, settle(last), `{"amount": "1"}`, 200)
+
+	// A settlement far above its reservation reduces the remainder in full.
+	b.want(bot, settle(b.want(bot, reserve, reservation("h", "0.01", "EUR"), 200)), `{"amount": "0.95"}`, 200)
+	b.want(bot, reserve, reservation("i", "0.06", "EUR"), 403, "refusal.remaining=0.05")
 }
