@@ -99,6 +99,9 @@ func (c *charges) admit(list []int, n uint64) *Refusal {
 	return refused
 }
 
+// HintCurrency is the hint of a hold that is refused because of a budget's currency.
+const HintCurrency = "a budget is in another currency than the price book; set it in the book's currency"
+
 // checkCurrency refuses spending at a level that has a budget only in other currencies. Such a
 // budget would otherwise limit nothing.
 func (c *charges) checkCurrency(meter string) *Refusal {
@@ -112,7 +115,6 @@ func (c *charges) checkCurrency(meter string) *Refusal {
 		same, other = false, false
 		return bad
 	}
-	const hint = "a budget is in another currency than the price book; set it in the book's currency"
 	for _, id := range c.path {
 		c.key = append(append(c.key[:0], id[:]...), kind.MoneyMeterPrefix...)
 		c.v.Scan(TableQuota, c.key, nil, false, func(key, _ []byte) bool {
@@ -120,7 +122,7 @@ func (c *charges) checkCurrency(meter string) *Refusal {
 			return !same
 		})
 		if mismatch() {
-			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Account: id, Hint: hint}}
+			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Account: id, Hint: HintCurrency}}
 		}
 	}
 	for _, link := range c.budgets {
@@ -128,7 +130,7 @@ func (c *charges) checkCurrency(meter string) *Refusal {
 			note(b.Meter)
 		}
 		if mismatch() {
-			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Link: link.Link, Hint: hint}}
+			return &Refusal{Outcome: verify.OutcomeInvalid, Refusal: kind.Refusal{Link: link.Link, Hint: HintCurrency}}
 		}
 	}
 	return nil

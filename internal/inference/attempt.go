@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash"
@@ -137,12 +138,14 @@ func (a *attempt) rejected(resp *http.Response, key string) *failure {
 	status := resp.StatusCode
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorResponse)) // the status decides
 	a.settleUnknown(!a.target.unbilled(status), fmt.Sprintf("the provider answered with status %d", status))
-	f := &failure{Error: refusal(http.StatusBadGateway, "upstream_error", "Deployment %q answered with status %d. Its operator must check its URL, key and credit.", a.target.Name, status)}
+	f := &failure{Error: refusal(http.StatusBadGateway, "upstream_error", "Deployment %q answered with status %d. Its operator must check its URL, key and credit, and that it serves %s.",
+		a.target.Name, status, a.api.Path())}
 	misconfigured := status < 400 || status == http.StatusUnauthorized || status == http.StatusPaymentRequired || status == http.StatusForbidden
+	noSuchPath := status == http.StatusNotFound && !json.Valid(text)
 	f.final = !misconfigured && status < 500 && status != http.StatusNotFound && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests
 	// A caller can cause a 404 by naming any model, which must not open the breaker for others.
 	a.target.report(f.final || status == http.StatusNotFound)
-	if misconfigured { // the response can quote part of the key
+	if misconfigured || noSuchPath { // the response can quote part of the key
 		a.g.log.Error("provider refused the gateway", "call", a.grant.id, "deployment", a.target.Name, "status", status)
 		return f
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -51,27 +52,28 @@ type ClusterConfig struct {
 
 // DeploymentConfig is one model, or every priced model, at one provider endpoint.
 type DeploymentConfig struct {
-	Name             string        `yaml:"name"`
-	URL              string        `yaml:"url"`
-	Provider         string        `yaml:"provider"`
-	Model            string        `yaml:"model"`
-	UpstreamModel    string        `yaml:"upstream_model"`
-	KeyFile          string        `yaml:"key_file"`
-	KeyEnv           string        `yaml:"key_env"`
-	KeyHeader        string        `yaml:"key_header"`
-	Region           string        `yaml:"region"`
-	Local            bool          `yaml:"local"`
-	APIs             []string      `yaml:"apis"`
-	ContextWindow    uint64        `yaml:"context_window"`
-	DefaultOutput    uint64        `yaml:"default_output"`
-	TemplateOverhead *uint64       `yaml:"template_overhead"`
-	ImageTokens      uint64        `yaml:"image_tokens"`
-	LimitField       string        `yaml:"limit_field"`
-	Timeout          time.Duration `yaml:"timeout"`
-	UnbilledStatuses []int         `yaml:"unbilled_statuses"`
-	AllowFields      []string      `yaml:"allow_fields"`
-	Allowance        string        `yaml:"allowance"`
-	Revision         uint64        `yaml:"revision"`
+	Name             string            `yaml:"name"`
+	URL              string            `yaml:"url"`
+	Provider         string            `yaml:"provider"`
+	Model            string            `yaml:"model"`
+	UpstreamModel    string            `yaml:"upstream_model"`
+	KeyFile          string            `yaml:"key_file"`
+	KeyEnv           string            `yaml:"key_env"`
+	KeyHeader        string            `yaml:"key_header"`
+	Region           string            `yaml:"region"`
+	Local            bool              `yaml:"local"`
+	APIs             []string          `yaml:"apis"`
+	ContextWindow    uint64            `yaml:"context_window"`
+	ContextWindows   map[string]uint64 `yaml:"context_windows"`
+	DefaultOutput    uint64            `yaml:"default_output"`
+	TemplateOverhead *uint64           `yaml:"template_overhead"`
+	ImageTokens      uint64            `yaml:"image_tokens"`
+	LimitField       string            `yaml:"limit_field"`
+	Timeout          time.Duration     `yaml:"timeout"`
+	UnbilledStatuses []int             `yaml:"unbilled_statuses"`
+	AllowFields      []string          `yaml:"allow_fields"`
+	Allowance        string            `yaml:"allowance"`
+	Revision         uint64            `yaml:"revision"`
 }
 
 // AliasConfig is a model name that several deployments serve.
@@ -102,6 +104,7 @@ const (
 
 var (
 	defaultUnbilled = []int{400, 401, 402, 403, 404, 405, 413, 415, 422, 429, 503, 529}
+	servedAPIs      = []wire.API{wire.Chat, wire.Responses, wire.Embeddings, wire.Messages, wire.CountTokens}
 	allAPIs         = []string{wire.Chat.String(), wire.Responses.String(), wire.Embeddings.String(), wire.Messages.String()}
 
 	namePattern   = regexp.MustCompile(`^[!-~]{1,128}$`)
@@ -190,6 +193,8 @@ func (d *DeploymentConfig) Complete() error {
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 		return errors.New("url must start with http:// or https://, as in https://api.openai.com/v1")
+	case slices.ContainsFunc(servedAPIs, func(api wire.API) bool { return strings.HasSuffix(strings.TrimSuffix(u.Path, "/"), api.Path()) }):
+		return errors.New("url must be the base URL, as in https://api.openai.com/v1, without the path of one API")
 	case u.User != nil:
 		return errors.New("url must not contain credentials; use key_file or key_env")
 	case !namePattern.MatchString(d.Name) || slices.ContainsFunc([]string{d.Provider, d.Model, d.Region}, func(s string) bool { return s != "" && !namePattern.MatchString(s) }):
@@ -208,6 +213,9 @@ func (d *DeploymentConfig) Complete() error {
 		return fmt.Errorf("timeout %s is not between 1ms and %s", d.Timeout, maxTimeout)
 	case slices.ContainsFunc(d.UnbilledStatuses, func(status int) bool { return status < 400 || status > 599 }):
 		return fmt.Errorf("unbilled_statuses %v must be between 400 and 599", d.UnbilledStatuses)
+	}
+	if u.Path == "" || u.Path == "/" {
+		d.URL = u.JoinPath("v1").String()
 	}
 	_, err = d.allowance()
 	return err

@@ -17,7 +17,7 @@ func loadConfig(t *testing.T, settings string) (*Config, error) {
 }
 
 func TestConfigDefaults(t *testing.T) {
-	c, err := loadConfig(t, "deployments: [{name: a, url: 'http://a/v1', key_file: a.key, template_overhead: 0, unbilled_statuses: [], allowance: 0.50}]")
+	c, err := loadConfig(t, "deployments: [{name: a, url: 'http://a', key_file: a.key, template_overhead: 0, unbilled_statuses: [], allowance: 0.50}]")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestConfigDefaults(t *testing.T) {
 	if !filepath.IsAbs(d.KeyFile) || *d.TemplateOverhead != 0 || len(d.UnbilledStatuses) != 0 || d.DefaultOutput != 4096 || allowance != 500_000_000 {
 		t.Errorf("got %+v", d)
 	}
-	if c.MaxRequestBytes != 32<<20 || c.Cluster.Addresses[0] != "[::1]:7401" {
+	if d.URL != "http://a/v1" || c.MaxRequestBytes != 32<<20 || c.Cluster.Addresses[0] != "[::1]:7401" {
 		t.Errorf("got %+v", c)
 	}
 }
@@ -35,11 +35,12 @@ func TestConfigErrors(t *testing.T) {
 	const one = "deployments: [{name: a, url: 'http://a'}]\n"
 	with := func(setting string) string { return "deployments: [{name: a, url: 'http://a', " + setting + "}]" }
 	for settings, want := range map[string]string{
-		"":                               "deployments is empty",
-		one + "wait: 5":                  "wait",
-		one + "tls: {cert_file: c}":      "both cert_file and key_file",
-		one + "deployment: []":           "deployment",
-		"deployments: [{name: a}]":       "url must start with",
+		"":                          "deployments is empty",
+		one + "wait: 5":             "wait",
+		one + "tls: {cert_file: c}": "both cert_file and key_file",
+		one + "deployment: []":      "deployment",
+		"deployments: [{name: a}]":  "url must start with",
+		"deployments: [{name: a, url: 'http://a/v1/chat/completions'}]": "base URL",
 		with("allowance: '0,50'"):        "not an amount",
 		with("context_window: 128k"):     "context_window",
 		with("apis: [images]"):           "must be among",

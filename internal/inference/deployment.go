@@ -53,7 +53,7 @@ func newDeployment(c DeploymentConfig) (*deployment, error) {
 	if err := errors.Join(urlErr, allowanceErr, keyErr); err != nil {
 		return nil, fmt.Errorf("deployment %q: %w", c.Name, err)
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %d %q %q", c.Revision, c.ContextWindow, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %v %d %d %q %q", c.Revision, c.ContextWindow, c.ContextWindows, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
 	d.revision = [8]byte(sum[:])
 
 	// A request on a connection that the server has just closed leaves an unresolved call. Local
@@ -82,11 +82,14 @@ func (d *DeploymentConfig) Key() (string, error) {
 		}
 		key, source = string(text), "the file "+d.KeyFile
 	case d.KeyEnv != "":
-		key, source = os.Getenv(d.KeyEnv), "the named environment variable" // the name could be a pasted key
+		key, source = os.Getenv(d.KeyEnv), "the environment variable for the key" // the name could be a pasted key
 	default:
 		return "", nil
 	}
-	if key = strings.TrimSpace(key); key == "" || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	if key = strings.TrimSpace(key); key == "" {
+		return "", fmt.Errorf("%s has no provider key: it is empty or not set", source)
+	}
+	if strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", fmt.Errorf("%s must contain the provider key and nothing else", source)
 	}
 	return key, nil

@@ -90,7 +90,7 @@ func (g *Gateway) dispatch(x *exchange) *failure {
 		wire.WriteModels(x.w, x.api.Anthropic(), g.router.models(g.books.current.Load()))
 		return nil
 	default:
-		for _, api := range []wire.API{wire.Chat, wire.Responses, wire.Embeddings, wire.Messages, wire.CountTokens} {
+		for _, api := range servedAPIs {
 			if route == "POST /v1"+api.Path() {
 				x.api = api
 				return g.serveCall(x)

@@ -22,8 +22,8 @@ var promptThresholds = genai.PromptThresholds()
 type rates struct{ input, output price.Decimal }
 
 // quote returns the reservation for sending a request to a target, without its data class and replica.
-func (b *book) quote(t target, req *wire.Request) (*kind.CallReserveBody, *wire.Error) {
-	bounds := req.Bounds(t.limits)
+func (b *book) quote(t target, req *wire.Request, caller http.Header) (*kind.CallReserveBody, *wire.Error) {
+	bounds := req.Bounds(t.limitsFor(caller))
 	if len(bounds.Unbounded) > 0 && t.Allowance == "" {
 		return nil, refusal(http.StatusBadRequest, "unbounded_request",
 			"The cost of %s has no upper bound. Remove it, or ask the gateway's operator to list it in allow_fields or to set an allowance for deployment %q.",
@@ -63,7 +63,9 @@ func (b *book) quote(t target, req *wire.Request) (*kind.CallReserveBody, *wire.
 func (b *book) notPriced(t target, err error) *wire.Error {
 	cause := err.Error()
 	if e, ok := errors.AsType[*price.UnpricedError](err); ok {
-		cause = strings.TrimSuffix("no price for "+e.Meter+"; "+e.Reason, "; ")
+		if cause = "it has no price for " + e.Meter; strings.HasPrefix(e.Reason, "several providers") {
+			cause = "several providers list that name. Name the model as the provider does, without a prefix, or set the deployment's provider"
+		}
 	}
 	e := refusal(http.StatusBadRequest, "model_not_priced",
 		"Price book %q cannot price model %q: %s. Use a model from /v1/models, or add its prices to the book.", b.ID, t.model, cause)

@@ -54,7 +54,7 @@ func TestQuote(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got string
-		if r, refused := b.quote(target{d, c.model}, req); refused != nil {
+		if r, refused := b.quote(target{d, c.model}, req, nil); refused != nil {
 			got = refused.Code
 		} else {
 			got = fmt.Sprint(r.MaxCost)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -48,10 +49,14 @@ func (g *Gateway) warnLedger(err error) {
 }
 
 // explain converts a refused reservation to an API error. detail is nil unless the meter refused it.
-func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.Result, detail *kind.Refusal) *wire.Error {
+func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kind.CallReserveBody, r *creto.Result, detail *kind.Refusal) *wire.Error {
 	switch {
 	case r.Outcome == verify.OutcomeQuotaExhausted && detail != nil:
-		return g.exhausted(detail, r.Time)
+		tokens := fmt.Sprintf("%d input and %d output tokens", asked.Bounds[kind.TokensInput], asked.Bounds[kind.TokensOutput])
+		if asked.Bounds[kind.TokensInput] == t.limitsFor(x.r.Header).ContextWindow {
+			tokens += "; files, images and stored state count as the deployment's whole context_window"
+		}
+		return g.exhausted(detail, r.Time, x.caller, tokens)
 	case r.Outcome == verify.OutcomeDenied || r.Outcome == verify.OutcomeNeedsApproval:
 		x.caller.noteDenial(denial{t, x.class})
 		return refusal(http.StatusForbidden, "policy_denied", "The tenant's policy does not allow sending %s data to model %q on deployment %q.", x.class, t.model, t.Name)
@@ -60,6 +65,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.R
 	case detail != nil && detail.Hint == calls.HintDisabled:
 		return refusal(http.StatusServiceUnavailable, "no_deployment",
 			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits or change its revision.", t.Name, t.model)
+	case detail != nil && detail.Hint == meter.HintCurrency:
+		return refusal(http.StatusForbidden, "permission_denied",
+			"Calls are priced in %s, but a budget above this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
 	case detail != nil && detail.Hint != "":
 		return refusal(http.StatusForbidden, "permission_denied", "The ledger refused the call: %s.", detail.Hint)
 	}
@@ -72,7 +80,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, r *creto.R
 
 // exhausted explains a budget or quota without room. The status is 400, the only one that no
 // common client retries, unless waiting can help.
-func (g *Gateway) exhausted(r *kind.Refusal, now time.Time) *wire.Error {
+func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens string) *wire.Error {
 	what, code := "budget", "budget_exceeded"
 	currency, isMoney := kind.MoneyCurrency(r.Meter)
 	text := func(n uint64) string { return money.Format(n, currency) }
@@ -82,7 +90,10 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time) *wire.Error {
 		value = func(n uint64) string { return strconv.FormatUint(n, 10) }
 		text = func(n uint64) string { return value(n) + " " + r.Meter }
 	}
-	level, advice := "account "+r.Account.String(), fmt.Sprintf("ask the account's owner to run `creto %s raise`", what)
+	level, advice := "parent account "+r.Account.String(), fmt.Sprintf("ask the account's owner to run `creto %s raise`", what)
+	if r.Account == c.account {
+		level = "the agent's own account " + r.Account.String()
+	}
 	details := map[string]any{
 		"meter": r.Meter, "period": r.Period.String(),
 		"limit": value(r.Limit), "remaining": value(r.Remaining), "held": value(r.Open), "needed": value(r.Want),
@@ -97,7 +108,8 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time) *wire.Error {
 		details["currency"] = currency
 	}
 	var message strings.Builder
-	fmt.Fprintf(&message, "The %s of %s (%s/%s) has %s left, and this call can use up to %s.", what, level, text(r.Limit), r.Period, text(r.Remaining), text(r.Want))
+	fmt.Fprintf(&message, "The %s of %s (%s/%s) has %s left, and this call can use up to %s (%s).",
+		what, level, text(r.Limit), r.Period, text(r.Remaining), text(r.Want), tokens)
 	resets := time.Unix(0, r.ResetsAt).UTC()
 	if r.ResetsAt != 0 {
 		details["resets_at"] = resets.Format(time.RFC3339)
@@ -118,7 +130,7 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time) *wire.Error {
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])
 		}
-		e = refusal(http.StatusBadRequest, code, "%s Lower the output limit, or %s.", &message, advice)
+		e = refusal(http.StatusBadRequest, code, "%s Shorten the request, lower its output limit, or %s.", &message, advice)
 	}
 	e.Details = details
 	return e

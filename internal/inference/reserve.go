@@ -26,7 +26,7 @@ type grant struct {
 func (g *Gateway) reserve(ctx context.Context, x *exchange, t target) (*grant, *wire.Error) {
 	for pause := 25 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		started := time.Now()
-		b, body, refused := g.quote(ctx, t, x.request)
+		b, body, refused := g.quote(ctx, x, t)
 		if refused != nil {
 			return nil, refused
 		}
@@ -53,17 +53,17 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target) (*grant, *
 			}
 		case r.Outcome == verify.OutcomeTimeQuality, detail != nil && g.blockedByRunningCalls(detail):
 		default:
-			return nil, g.explain(ctx, x, t, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, detail)
 		}
 		left := time.Until(x.deadline)
 		if left <= 0 {
-			return nil, g.explain(ctx, x, t, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, detail)
 		}
 		select {
 		case <-g.freed:
 		case <-time.After(min(pause, left)):
 		case <-ctx.Done():
-			return nil, g.explain(ctx, x, t, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, detail)
 		}
 	}
 }
@@ -92,12 +92,12 @@ func (g *Gateway) wakeWaiter() {
 }
 
 // quote prices a request. Before it refuses a model, it looks for a newer price book.
-func (g *Gateway) quote(ctx context.Context, t target, req *wire.Request) (*book, *kind.CallReserveBody, *wire.Error) {
+func (g *Gateway) quote(ctx context.Context, x *exchange, t target) (*book, *kind.CallReserveBody, *wire.Error) {
 	b := g.books.current.Load()
-	body, refused := b.quote(t, req)
+	body, refused := b.quote(t, x.request, x.r.Header)
 	if refused != nil && refused.Code == "model_not_priced" && g.refreshBook(ctx, time.Now().Add(-time.Second)) == nil {
 		b = g.books.current.Load()
-		body, refused = b.quote(t, req)
+		body, refused = b.quote(t, x.request, x.r.Header)
 	}
 	return b, body, refused
 }

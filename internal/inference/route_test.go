@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"net/http"
 	"testing"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -46,4 +47,22 @@ aliases:
 	check(wire.Messages, "smart", "", "b:m a:m c:other ")
 	r.all[2].report(true)
 	check(wire.Messages, "smart", "", "b:m c:other a:m ")
+}
+
+func TestContextWindowOfOneModel(t *testing.T) {
+	c, err := loadConfig(t, "deployments: [{name: a, url: 'http://a', context_window: 1000, context_windows: {small: 10}}]")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := newDeployment(c.Deployments[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	window := func(model, beta string) uint64 {
+		return target{d, model}.limitsFor(http.Header{"Anthropic-Beta": {beta}}).ContextWindow
+	}
+	got := [...]uint64{window("small", ""), window("other", ""), window("small", "tools,context-1m-2025-08-07")}
+	if want := [...]uint64{10, 1000, 1000}; got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

@@ -124,7 +124,7 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 	}
 	tenant, id, ok := registry.ParseToken(text)
 	if !ok || tenant != g.ledger.tenant {
-		return nil, invalidKey("missing or invalid")
+		return nil, invalidKey(unknownKey)
 	}
 	if c := g.callers.get(id); c != nil && !fresh {
 		return c, nil
@@ -145,7 +145,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	case err != nil:
 		return nil, g.unavailable(err)
 	case t == nil:
-		return nil, invalidKey("missing or invalid")
+		return nil, invalidKey(unknownKey)
 	case t.GetStatus() != authn.Live:
 		g.callers.forget(id)
 		return nil, invalidKey(strings.TrimSuffix(t.GetStatus()+": "+t.GetReason(), ": "))
@@ -157,6 +157,8 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	return g.callers.add(c), nil
 }
 
+const unknownKey = "missing or invalid. Use an agent's Creto token, not a provider's key"
+
 func invalidKey(why string) *wire.Error {
-	return refusal(http.StatusUnauthorized, "invalid_api_key", "The API key is %s. Use an agent's Creto token, not a provider's key.", why)
+	return refusal(http.StatusUnauthorized, "invalid_api_key", "The API key is %s.", why)
 }

@@ -75,7 +75,7 @@ func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSe
 			return nil, err
 		}
 		if b.Cost, err = money.Cost(book, b.Quantities, b.Dims); err != nil {
-			return nil, fmt.Errorf("price call %d with book %q: %w", b.Call, book.ID, err)
+			return nil, fmt.Errorf("price call %d with book %q: %w (token meters are %s, %s and others)", b.Call, book.ID, err, kind.TokensInput, kind.TokensOutput)
 		}
 		if b.Cost > held && !r.Force {
 			currency := call.GetCurrency()

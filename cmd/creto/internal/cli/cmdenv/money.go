@@ -103,7 +103,7 @@ func (env *Env) CheckBudget(ctx context.Context, client *creto.Client, tenant nh
 			break
 		}
 	}
-	env.Infof("warning: no stored price book in %s is in force, so model calls and other usage do not draw on this budget", code)
+	env.Infof("warning: no stored price book in %s is in force, so usage does not draw on this budget, and it cannot pay for model calls", code)
 	env.Infof("  hint: see `creto price books`; add one with `creto price publish FILE`")
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/google/renameio/v2/maybe"
 	"github.com/spf13/cobra"
@@ -22,9 +21,9 @@ import (
 type registerOptions struct{ name, dir, authority string }
 
 type registeredView struct {
-	ID      nhi.ID    `json:"id"`
-	Config  string    `json:"config"`
-	Expires time.Time `json:"token_expires"`
+	ID      nhi.ID         `json:"id"`
+	Config  string         `json:"config"`
+	Expires cmdenv.Instant `json:"token_expires"`
 }
 
 func (v registeredView) QuietID() string { return v.ID.String() }
@@ -65,7 +64,7 @@ func register(ctx context.Context, env *cmdenv.Env, o *registerOptions) error {
 		if err != nil {
 			return err
 		}
-		view := registeredView{g.ID, filepath.Join(o.dir, "gateway.yaml"), g.Expires}
+		view := registeredView{g.ID, filepath.Join(o.dir, "gateway.yaml"), cmdenv.InstantNs(g.Expires.UnixNano())}
 		ca, err := os.ReadFile(env.Settings.CA)
 		if err == nil {
 			err = maybe.WriteFile(filepath.Join(o.dir, "ca.pem"), ca, 0o644)

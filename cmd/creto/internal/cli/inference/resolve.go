@@ -51,7 +51,8 @@ func newResolveCmd(env *cmdenv.Env) *cobra.Command {
   --answer FILE   the provider's response, including its usage
 
 Counts are priced with the price book of the reservation, and charged to the budget period in which
-the call began. The call's evidence shows that it was resolved by hand.
+the call began. The call's evidence shows that it was resolved by hand. With --reserved, cost queries
+and invoices price the tokens at standard rates, which can be less than the budget was charged.
 
 The tenant's authority signs, or with --as an identity whose delegation names inference.resolve.`,
 		Example: `  creto inference resolve 42 --unbilled --reason "not on the provider's bill"

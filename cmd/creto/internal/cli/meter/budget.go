@@ -177,6 +177,9 @@ decimal strings.`,
 					return err
 				}
 				env.SayRead(r.GetRead())
+				if account.IsZero() && len(r.GetBudgets()) == 0 {
+					env.Infof("the root account has no budget; name an account, or pass --agent NAME")
+				}
 				return cmdenv.PrintList(env, cmdenv.Map(r.GetBudgets(), budgetOf))
 			})
 		},

@@ -82,6 +82,8 @@ func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) 
 		return p, by, err
 	}
 	switch {
+	case o.last == 0:
+		return p, by, cmdenv.UsageError(errors.New("--for is required"), "example: --for 4h")
 	case o.last < time.Second || o.last > kind.MaxRaiseTime || o.last%time.Second != 0:
 		return p, by, cmdenv.UsageError(errors.New("--for must be a whole number of seconds between 1s and 2160h"), "example: --for 4h")
 	case o.reason == "":

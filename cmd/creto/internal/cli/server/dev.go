@@ -72,8 +72,9 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 		return err
 	}
 	var book *price.Book
+	var windows map[string]uint64
 	if prices != "" {
-		if book, err = readDevPrices(env, prices); err != nil {
+		if book, windows, err = readDevPrices(env, prices); err != nil {
 			return err
 		}
 	}
@@ -112,6 +113,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 		}
 		if upstream != nil {
 			log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
+			upstream.ContextWindows = windows
 			config := &inference.Config{PriceBook: book.ID, Deployments: []inference.DeploymentConfig{*upstream}}
 			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
 			if startErr != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -36,9 +35,6 @@ func (o *upstreamOptions) deployment(hasPrices bool) (*inference.DeploymentConfi
 		Name: "upstream", URL: o.url, KeyFile: o.keyFile, KeyEnv: o.keyEnv, Provider: o.provider,
 		ImageTokens: 50_000,                        // above the largest known image, 48,169 tokens
 		Revision:    uint64(time.Now().UnixNano()), // a restart enables models again after an overrun
-	}
-	if u, err := url.Parse(o.url); err == nil && (u.Path == "" || u.Path == "/") {
-		d.URL = u.JoinPath("v1").String()
 	}
 	err := d.Complete()
 	if err == nil {

@@ -18,22 +18,27 @@ import (
 )
 
 // readDevPrices reads a price book, or converts a LiteLLM price list to one that always applies.
-func readDevPrices(env *cmdenv.Env, path string) (*price.Book, error) {
+// Only a list has context windows.
+func readDevPrices(env *cmdenv.Env, path string) (_ *price.Book, windows map[string]uint64, _ error) {
 	text, err := env.ReadText(path, litellm.MaxSize)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read prices: %w", err))
+		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices: %w", err))
 	}
 	if !litellm.IsList(text) {
-		return cmdenv.ParseBook(path, text)
+		book, err := cmdenv.ParseBook(path, text)
+		return book, nil, err
 	}
 	book, notes, err := litellm.Convert(text, "litellm", time.Unix(0, 0).UTC())
+	if err == nil {
+		windows, err = litellm.ContextWindows(text)
+	}
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read prices %s: %w", path, err))
+		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices %s: %w", path, err))
 	}
 	if len(notes) > 0 {
 		env.Infof("warning: parts of %s are left out; `creto price import --from litellm` lists them", path)
 	}
-	return book, nil
+	return book, windows, nil
 }
 
 // activateDevPrices has the authority publish a book and dev-owner approve it.
