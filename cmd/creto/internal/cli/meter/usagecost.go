@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/big"
-	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -67,6 +68,16 @@ type chargeCost struct {
 }
 
 func (r chargeCost) QuietID() string { return r.Charge }
+
+// reported returns the row's units as money, if they are a cost that a program reported directly.
+func (r chargeCost) reported() (amount string, ok bool) {
+	currency, isMoney := money.Currency(r.Meter)
+	units, err := strconv.ParseUint(r.Units, 10, 64)
+	if r.Charge != "" || !isMoney || err != nil {
+		return "", false
+	}
+	return money.Format(units, currency), true
+}
 
 type accountCost struct {
 	Account string `json:"account" table:"account"` // drawn as a tree in tables
@@ -190,13 +201,16 @@ was in force. A file or a hash prices the whole range.
 				v.Ceilings = book.Ceilings(cmdenv.Map(v.Products, func(p chargeCost) string { return p.Charge })...)
 			}
 			env.WarnCeilingIDs(v.Ceilings)
+			unpriced := false
 			for _, p := range v.Products {
-				if p.Charge == "" {
+				if amount, ok := p.reported(); ok {
+					env.Infof("the total excludes %s that was reported directly as a cost; budgets count it", amount)
+				} else if p.Charge == "" {
+					unpriced = true
 					env.Infof("warning: the total excludes %s %s without a price; add a charge for them to the book", p.Units, p.Meter)
 				}
 			}
-			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs &&
-				slices.ContainsFunc(v.Products, func(p chargeCost) bool { return p.Charge == "" }) {
+			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs && unpriced {
 				env.Infof("usage before %s has no price, because no book was in force", cmdenv.InstantNs(books[0].GetFromTimeNs()))
 			}
 			return showSpent(env, v, groupBy)
@@ -256,7 +270,9 @@ func showSpent(env *cmdenv.Env, v spentView, groupBy []string) error {
 	}
 	for i := range v.Products {
 		p := &v.Products[i]
-		if p.Amount = places(p.Amount); p.Charge == "" {
+		if amount, ok := p.reported(); ok {
+			p.Charge, p.Units, p.Amount = "(reported directly)", amount, "-"
+		} else if p.Amount = places(p.Amount); p.Charge == "" {
 			p.Charge, p.Amount = "(no price)", "-"
 		}
 	}
