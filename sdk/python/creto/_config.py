@@ -22,6 +22,8 @@ from .errors import ConfigurationError, InvalidRequestError
 
 StrPath = str | os.PathLike[str]
 
+READ_TOKEN_PREFIX = "creto-read-"
+
 _MAX_FILE = 16 << 10
 _AGENT_TOKEN = re.compile(r"creto-api-([A-Za-z0-9_-]{64})")
 
@@ -80,13 +82,15 @@ def load(
                 raise ConfigurationError(f"key file {path} is not the key of agent {agent!r}")
 
     token = (token or "").strip()
-    if not re.fullmatch(r"creto-[A-Za-z0-9_-]{20,200}", token):
+    if not re.fullmatch(r"[!-~]{1,512}", token):
         raise ConfigurationError(
             "missing or malformed API token; pass token or agent, or set CRETO_TOKEN"
         )
+    # "-" is the token's tenant. With it, a node reports an invalid token as such.
+    needs_tenant = tenant or token.startswith(READ_TOKEN_PREFIX)
     return Config(
         urls=nodes,
-        tenant=_id("tenant (CRETO_TENANT)", tenant),
+        tenant=_id("tenant (CRETO_TENANT)", tenant) if needs_tenant else "-",
         account="" if account is None else _id("account", account),
         link=link,
         tls=_tls(nodes, ca_file or env.get("CRETO_CA")),
@@ -113,6 +117,8 @@ def _urls(urls: str | Sequence[str]) -> list[str]:
             raise ConfigurationError(f"node URL {number} is not of the form https://HOST:PORT")
         if url.scheme == "http" and not _is_loopback(url.host):
             raise ConfigurationError(f"node URL {node} would expose the token; use https")
+        if url.path.endswith("/v1"):  # as `creto dev` prints it; request paths add it again
+            nodes[number - 1] = node.removesuffix("/v1")
     return nodes
 
 
@@ -156,12 +162,14 @@ def _default_key_dir() -> Path:
     return base / "creto" / "keys"
 
 
-def _read(path: Path, *, private: bool = False) -> str:
+def _read(path: Path, *, private: bool = False, if_missing: str = "") -> str:
     try:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
             data = file.read(_MAX_FILE + 1)
     except OSError as error:
+        if if_missing and isinstance(error, FileNotFoundError):
+            raise ConfigurationError(if_missing) from None
         raise ConfigurationError(f"cannot read {path}: {error.strerror}") from None
     if len(data) > _MAX_FILE:
         raise ConfigurationError(f"{path} is larger than {_MAX_FILE} bytes")
@@ -173,8 +181,12 @@ def _read(path: Path, *, private: bool = False) -> str:
 
 def _profile(path: Path) -> tuple[str, str, str]:
     """Return the IDs of an agent, its account and its delegation."""
+    missing = (
+        f"cannot find the agent's credentials: {path} does not exist; check the agent's name, "
+        "and set key_dir or CRETO_KEY_DIR to the directory that `creto agent create` used"
+    )
     try:
-        profile = json.loads(_read(path))
+        profile = json.loads(_read(path, if_missing=missing))
         if re.fullmatch("[0-9a-f]{64}", profile["link_id"]):
             return str(profile["id"]), str(profile["account"]), profile["link_id"]
     except (ValueError, LookupError, TypeError, RecursionError):

@@ -48,7 +48,11 @@ class Hold(Generic[Amount]):
     def exit(self, failure: BaseException | None) -> Steps[None]:
         """Finish an attempted settlement, or else charge everything."""
         if self._spent is None:
-            _log.warning("reservation %d was not settled; charging all of it", self.grant.lease)
+            unit = self.grant.unit
+            amount = f"{unit.format(self.grant.units)} {unit.currency or unit.meter}"
+            _log.warning(
+                "reservation %d was not settled; charging all of it, %s", self.grant.lease, amount
+            )
         try:
             yield from self._settle(self.grant.units if self._spent is None else self._spent)
         except CretoError as error:

@@ -10,13 +10,13 @@ from decimal import Decimal
 from typing import Any, Literal
 
 from . import _values as values
-from ._config import Config
+from ._config import READ_TOKEN_PREFIX, Config
 from ._hold import Hold
 from ._responses import JSON, state
 from ._transport import Nodes, Steps
 from ._values import Money
 from ._writer import Grant, KeyWriter, TokenWriter, Unit
-from .errors import ConflictError, CretoError, InvalidRequestError
+from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError
 from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
 
 _MAX_TTL = 86400
@@ -36,11 +36,12 @@ def _idempotent(key: str | None) -> Iterator[str]:
 
 def _recorded(result: JSON, key: str) -> Recorded:
     time = values.from_ns(result["time_ns"])
-    return Recorded(int(result["index"]), time, state(result) == "duplicate", key)
+    unpriced = tuple(result.get("unpriced_meters") or ())
+    return Recorded(int(result["index"]), time, state(result) == "duplicate", key, unpriced)
 
 
-def _names(names: str | Sequence[str]) -> list[str]:
-    return [names] if isinstance(names, str) else list(names)
+def _meter_filter(meter: str | None) -> str:
+    return "" if meter is None else values.meter_name(meter)
 
 
 def _billable_fields(response: Any) -> JSON:
@@ -90,7 +91,7 @@ class Operations:
         """
         amounts = {
             values.meter_name(meter): values.quantity(f"the quantity of {meter}", n)
-            for meter, n in (quantities or {}).items()
+            for meter, n in values.mapping("quantities", quantities).items()
         }
         if cost is not None:
             meter = values.money_meter(currency)
@@ -101,10 +102,11 @@ class Operations:
             values.text("a dimension name", name, 1, 128): values.text(
                 f"dimension {name}", value, 0, 128
             )
-            for name, value in (dims or {}).items()
+            for name, value in values.mapping("dims", dims).items()
         }
         if not 1 <= len(amounts) <= 32 or len(labels) > 16:
             raise InvalidRequestError("usage must have 1 to 32 meters and at most 16 dimensions")
+        self._check_can_write()
         with _idempotent(idempotency_key) as key:
             return _recorded((yield from self._writer.record(amounts, labels, key)), key)
 
@@ -120,6 +122,7 @@ class Operations:
             "gen_ai.provider.name": values.text("provider", provider, 1, 128),
             "gen_ai.response": _billable_fields(response),
         }
+        self._check_can_write()
         with _idempotent(idempotency_key) as key:
             event = {"specversion": "1.0", "source": "creto-sdk", "type": "gen_ai", "id": key}
             subject = {"subject": self._config.account} if self._config.account else {}
@@ -155,6 +158,7 @@ class Operations:
             raise InvalidRequestError("the amount to reserve must be positive")
         if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
             raise InvalidRequestError(f"ttl must be from 1 to {_MAX_TTL} seconds")
+        self._check_can_write()
         with _idempotent(given_key) as key:
             grant = yield from self._writer.reserve(unit, units, ttl, key)
             if grant.duplicate:  # a settled reservation must not authorize spending again
@@ -167,12 +171,18 @@ class Operations:
                     raise error
             return grant
 
+    def _check_can_write(self) -> None:
+        if self._config.token.startswith(READ_TOKEN_PREFIX) and self._config.key is None:
+            error = DeniedError("a read token, such as the one from `creto env`, cannot write")
+            error.kind, error.hint = "denied", 'pass agent, as in Client(agent="bot")'
+            raise error
+
     def quotas(self, meter: str | None = None) -> Steps[list[Quota]]:
         """Return every quota that limits the client's account and delegation."""
         if not self._account:
             own = yield from self._nodes.call("GET", f"{self._tenant}/budgets")
             self._link, self._account = own["link_id"], own["account"]
-        params = {"meter": meter or "", "link_id_text": self._link}
+        params = {"meter": _meter_filter(meter), "link_id_text": self._link}
         path = f"{self._tenant}/accounts/{self._account}/quotas"
         answer = yield from self._nodes.call("GET", path, params=params)
         quotas = []
@@ -224,12 +234,14 @@ class Operations:
         group_by: str | Sequence[str] = (),
     ) -> Steps[list[UsageRow]]:
         """Sum usage per meter, in whole hours. `group_by` takes "account", "agent" and "link"."""
+        if window not in (None, "hour", "day"):
+            raise InvalidRequestError('window must be "hour" or "day"')
         params = {
             **self._selection(start, end),
             **({} if end else {"to_time_ns": _FAR_FUTURE}),
-            "meter": meter or "",
+            "meter": _meter_filter(meter),
             "window": window or "",
-            "group_by": _names(group_by),
+            "group_by": values.group_names(group_by),
         }
         answer = yield from self._nodes.call("GET", f"{self._tenant}/usage", params=params)
         return [
@@ -255,16 +267,22 @@ class Operations:
         currency: str | None = None,
     ) -> Steps[Cost]:
         """Price usage with the active price book. `group_by` takes dimensions, such as "model"."""
-        dims = _names(group_by)
+        dims = values.group_names(group_by)
+        if currency is not None:
+            values.money_meter(currency)
         body = {**self._selection(start, end), "group_by": dims, "currency": currency or ""}
         answer = yield from self._nodes.call("POST", f"{self._tenant}/cost", body=body)
         charges = [charge for product in answer["products"] for charge in product["charges"]]
+        unpriced = {charge["meter"]: charge["units"] for charge in charges if not charge["charge"]}
+        reported = unpriced.pop(values.money_meter(answer["currency"]), 0)
         return Cost(
             amount=Decimal(answer["amount"]),
+            reported=values.from_units(int(reported)),
             currency=answer["currency"],
             exact=answer["exact"],
             why=answer["why"],
-            unpriced_meters=sorted({charge["meter"] for charge in charges if not charge["charge"]}),
+            unpriced_meters=sorted(unpriced),
+            ceiling_meters=sorted({charge["meter"] for charge in charges if charge["ceiling"]}),
             groups=[
                 CostGroup(
                     dict(zip(dims, group["values"], strict=True)),

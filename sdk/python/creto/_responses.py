@@ -74,7 +74,7 @@ def result_error(result: JSON) -> errors.CretoError | None:
                 },
             }
         )
-        exceeded.hint = fields.get(8, "")
+        exceeded.hint = _limit_hint(exceeded, fields.get(8, ""))
         return exceeded
     # A refusal by the meter has its reason in field 8.
     reason = result.get("reason") or (fields[8] if isinstance(fields.get(8), str) else "")
@@ -100,7 +100,18 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
         error = _BY_STATUS.get(status, errors.CretoError)(problem.get("detail") or f"HTTP {status}")
         error.kind = problem.get("kind", "")
     error.status, error.hint = status, error.hint or problem.get("hint", "")
+    if isinstance(error, errors.LimitExceededError):
+        error.hint = _limit_hint(error, error.hint)
     return error
+
+
+def _limit_hint(error: errors.LimitExceededError, hint: str) -> str:
+    """Name the command that raises a limit. The ledger stores its hints, so they cannot change."""
+    if isinstance(error, errors.BudgetExceededError) or "money budget" in hint:
+        advice = "an administrator can raise the budget with `creto budget raise`"
+    else:
+        advice = "an administrator can raise the limit with `creto quota set`"
+    return hint.replace("ask who administers the account for a higher limit (quota.set)", advice)
 
 
 def _limit_error(refusal: Mapping[str, Any]) -> errors.LimitExceededError:

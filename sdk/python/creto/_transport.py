@@ -108,6 +108,11 @@ class Nodes:
                     yield delay
                     backoff = min(backoff * 2, _MAX_BACKOFF)
                     continue
+                if status == 404 and "detail" not in (answer or {}):  # a node's errors have one
+                    raise ConfigurationError(
+                        f"{url} is not a node's API URL (HTTP 404); use the URL in CRETO_API_URL, "
+                        "not the inference gateway's"
+                    )
                 if status not in _NEXT_NODE:
                     if answer is None:
                         raise CretoError(f"{url} is not Creto's HTTP API: HTTP {status}, no JSON")

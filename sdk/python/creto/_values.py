@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from typing import Any
 
 from creto_verify.errors import DecodeError
 from creto_verify.text import id_text, parse_id
@@ -35,6 +37,21 @@ def text(name: str, value: object, min_bytes: int, max_bytes: int) -> str:
     raise InvalidRequestError(f"{name} must be a string of {min_bytes} to {max_bytes} UTF-8 bytes")
 
 
+def mapping(name: str, value: object) -> Mapping[Any, Any]:
+    if value is None:
+        return {}
+    if not isinstance(value, Mapping):
+        raise InvalidRequestError(f"{name} must be a dict, not {type(value).__name__}")
+    return value
+
+
+def group_names(value: object) -> list[str]:
+    names = [value] if isinstance(value, str) else value
+    if not isinstance(names, Sequence):
+        raise InvalidRequestError('group_by must be a name or a list of names, such as ["model"]')
+    return [text("a name in group_by", name, 1, 128) for name in names]
+
+
 def meter_name(value: object) -> str:
     if not isinstance(value, str) or not re.fullmatch(r"[a-z][a-z0-9_.-]{0,63}", value):
         raise InvalidRequestError(f"meter {value!r:.80} does not match [a-z][a-z0-9_.-]{{0,63}}")
@@ -54,6 +71,11 @@ def meter_currency(meter: str) -> str | None:
 
 def to_units(amount: object) -> int:
     """Convert money to billionths, rounding up. The decimal context has no effect."""
+    if isinstance(amount, float):
+        raise InvalidRequestError(
+            f'money cannot be a float, which is inexact; write "{amount}" or Decimal("{amount}"), '
+            "or pass str(amount)"
+        )
     if not isinstance(amount, Decimal | int | str) or isinstance(amount, bool):
         raise InvalidRequestError(
             f'money must be a Decimal, an int or a string such as "0.25", '

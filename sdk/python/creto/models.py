@@ -18,6 +18,8 @@ class Recorded:
     duplicate: bool
     """True if an earlier request with this idempotency key was counted instead."""
     idempotency_key: str
+    unpriced_meters: tuple[str, ...] = ()
+    """Meters that a budget did not count because they have no price. At most four are listed."""
 
 
 @dataclass(frozen=True)
@@ -73,7 +75,7 @@ class CostGroup:
     dims: dict[str, str]
     amount: Decimal
     unpriced: bool
-    """True if `amount` leaves out usage that has no price."""
+    """True if `amount` leaves out usage that has no price, or money that was reported directly."""
 
 
 @dataclass(frozen=True)
@@ -81,10 +83,15 @@ class Cost:
     """The exact, unrounded cost of usage."""
 
     amount: Decimal
+    """The cost by the price book. It does not include `reported`."""
+    reported: Decimal
+    """Money in `currency` that programs reported directly, with `cost=` or `settle`."""
     currency: str
     exact: bool
     """False if the result is incomplete; `why` gives the reason."""
     why: str
     unpriced_meters: list[str]
     """Meters with usage that has no price and is left out of `amount`."""
+    ceiling_meters: list[str]
+    """Meters with usage, such as an unlisted model's, that `amount` counts at a ceiling price."""
     groups: list[CostGroup]

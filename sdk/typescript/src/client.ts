@@ -1,8 +1,9 @@
 import { randomUUID } from "node:crypto";
 
-import { resolveConfig, type Scope } from "./config.js";
-import { ConflictError, CretoError, InvalidRequestError } from "./errors.js";
+import { READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
+import { ConflictError, CretoError, DeniedError, InvalidRequestError } from "./errors.js";
 import type { Fields } from "./fields.js";
+import { CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
 import { Reservation } from "./reservation.js";
 import { accepted, type EventResult, readResult } from "./results.js";
@@ -29,6 +30,7 @@ export class Client {
   readonly #api: Transport;
   readonly #writer: Writer;
   readonly #account: string | undefined;
+  readonly #readOnly: boolean;
   #scope: Scope | undefined;
 
   /** Reads the options, environment and credential files. It sends no request. */
@@ -37,6 +39,7 @@ export class Client {
     const { agent } = config;
     this.#api = new Transport(config);
     this.#account = config.account;
+    this.#readOnly = config.token.startsWith(READ_TOKEN_PREFIX) && !agent?.key;
     this.#scope = agent;
     this.#writer = agent?.key
       ? new SigningWriter(this.#api, agent.key, agent)
@@ -45,6 +48,7 @@ export class Client {
 
   /** Records usage if every quota and budget allows it. Call it before doing the work. */
   async record(amounts: Readonly<Record<string, Quantity>>, options: RecordOptions = {}): Promise<Recorded> {
+    checkOptions(options, { cost: "any", currency: "string", dims: "any", ...WRITE_OPTIONS });
     const quantities = new Map<string, bigint>();
     for (const [meter, n] of toEntries(amounts, "quantities", MAX_QUANTITIES)) {
       quantities.set(toQuantityMeter(meter, "pass cost instead"), toQuantity(n, meter));
@@ -67,6 +71,8 @@ export class Client {
    * reads the counts and signs the event, also if the client has its own key.
    */
   async recordResponse(response: ModelResponse, provider: string, options: WriteOptions = {}): Promise<Recorded> {
+    checkOptions(options, WRITE_OPTIONS);
+    if (Object(response) !== response) throw new InvalidRequestError("response must be an object");
     const { model, usage, service_tier } = response;
     if (!usage) {
       throw new InvalidRequestError("the response has no usage", { hint: "for a stream, pass its final response" });
@@ -87,6 +93,7 @@ export class Client {
 
   /** Reserves the whole amount of a meter, or throws a LimitExceededError. */
   async reserve(meter: string, amount: Quantity, options: ReserveOptions = {}): Promise<Reservation<bigint, Quantity>> {
+    checkOptions(options, RESERVE_OPTIONS);
     const unit = { meter: toQuantityMeter(meter, "call reserveBudget instead"), currency: undefined };
     const parse = (value: unknown): bigint => toQuantity(value, "amount");
     return this.#reserve(unit, parse(amount), parse, options);
@@ -94,6 +101,7 @@ export class Client {
 
   /** Reserves the whole amount of money, or throws a BudgetExceededError. */
   async reserveBudget(amount: Money, options: ReserveBudgetOptions = {}): Promise<Reservation<Money>> {
+    checkOptions(options, { currency: "string", ...RESERVE_OPTIONS });
     const currency = toCurrency(options.currency);
     const parse = (value: unknown): bigint => parseMoney(value, "amount");
     return this.#reserve({ meter: moneyMeter(currency), currency }, formatMoney(parse(amount), currency), parse, options);
@@ -101,6 +109,7 @@ export class Client {
 
   /** Returns the quotas of the account, its ancestors and the delegation chain. */
   async quotas(query: QuotaQuery = {}): Promise<Quota[]> {
+    checkOptions(query, { meter: "string", ...CALL_OPTIONS });
     const call = this.#api.begin(query);
     const parameters = new URLSearchParams(query.meter === undefined ? {} : { meter: toMeter(query.meter) });
     if (!this.#scope) {
@@ -116,17 +125,20 @@ export class Client {
 
   /** Returns the budgets of the account, its ancestors and the delegation chain. */
   async budgets(options: CallOptions = {}): Promise<Budget[]> {
+    checkOptions(options, CALL_OPTIONS);
     return readBudgets(await this.#budgets(this.#api.begin(options)));
   }
 
   /** Returns sums of usage. An agent sees only its own. */
   async usage(query: UsageQuery = {}): Promise<UsageRow[]> {
+    checkOptions(query, { meter: "string", window: "string", groupBy: "strings", ...RANGE_OPTIONS });
     const path = this.#api.path(`/usage?${usageParameters(query, this.#account)}`);
     return readUsage(await this.#api.request(this.#api.begin(query), path));
   }
 
   /** Prices usage with the stored price book. An agent sees only its own cost. */
   async cost(query: CostQuery = {}): Promise<Cost> {
+    checkOptions(query, { groupBy: "strings", currency: "string", ...RANGE_OPTIONS });
     const { groupBy = [], currency } = query;
     const response = await this.#api.request(this.#api.begin(query), this.#api.path("/cost"), {
       ...timeRange(query),
@@ -173,6 +185,11 @@ export class Client {
 
   /** Runs a write under one idempotency key, and adds the key to its error. */
   async #write<T>(options: WriteOptions, write: (call: Call, key: string) => Promise<T>): Promise<T> {
+    if (this.#readOnly) {
+      throw new DeniedError("a read token, such as the one from `creto env`, cannot write", {
+        hint: 'pass agent, as in new Client({ agent: "bot" })',
+      });
+    }
     const key = toText(options.idempotencyKey ?? randomUUID(), "idempotencyKey", 1, MAX_KEY_BYTES);
     try {
       return await write(this.#api.begin(options), key);

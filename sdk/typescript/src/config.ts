@@ -8,11 +8,19 @@ import { ConfigurationError } from "./errors.js";
 import { Fields } from "./fields.js";
 import { formatId, ID_PATTERN } from "./ids.js";
 import { parseKeyFile, type SigningKey } from "./key.js";
+import { checkOptions, type Schema } from "./options.js";
 import type { ClientOptions } from "./types.js";
 
 const MAX_FILE_BYTES = 1 << 20;
 /** Node fires longer timers at once. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+export const READ_TOKEN_PREFIX = "creto-read-";
+
+const OPTIONS: Schema<ClientOptions> = {
+  urls: "urls", token: "string", agent: "string", sign: "boolean", tenant: "string", account: "string",
+  caFile: "string", keyDir: "string", timeoutMs: "number", attemptTimeoutMs: "number",
+};
 
 /** The account and delegation that a caller spends under. */
 export interface Scope {
@@ -33,6 +41,7 @@ export interface Config {
 }
 
 export function resolveConfig(options: ClientOptions): Config {
+  checkOptions(options, OPTIONS, ConfigurationError);
   const urls = parseUrls(options.urls ?? env("CRETO_API_URL") ?? []);
   const account = options.account === undefined ? undefined : checkId(options.account, "account");
   const tenant = (): string => checkId(options.tenant ?? env("CRETO_TENANT"), "tenant (or CRETO_TENANT)");
@@ -40,14 +49,14 @@ export function resolveConfig(options: ClientOptions): Config {
     throw new ConfigurationError("sign requires agent, the name of the agent whose key signs");
   }
   const files = options.agent === undefined ? undefined : agentFiles(options.agent, tenant(), options.keyDir);
-  const token = checkToken(options.token ?? (files ? readText(`${files}.token`) : tokenFromEnv()));
+  const token = checkToken(options.token ?? (files ? readText(`${files}.token`, true) : tokenFromEnv()));
   const agent = files === undefined ? undefined : readAgent(files, tenant(), options.sign ?? false);
   const caFile = options.caFile ?? env("CRETO_CA");
   const usesTls = urls.some((url) => url.startsWith("https:"));
   return {
     urls,
     token,
-    tenant: token.startsWith("creto-api-") && options.tenant === undefined ? "-" : tenant(),
+    tenant: options.tenant === undefined && !token.startsWith(READ_TOKEN_PREFIX) ? "-" : tenant(),
     account,
     agent: agent && { ...agent, account: account ?? agent.account },
     ca: usesTls && caFile !== undefined ? readText(caFile) : undefined,
@@ -77,7 +86,8 @@ function parseUrls(urls: string | readonly string[]): string[] {
         hint: "use https, or http on loopback only",
       });
     }
-    return url.origin + url.pathname.replace(/\/+$/, "");
+    // creto dev prints URLs with /v1, which request paths add again.
+    return url.origin + url.pathname.replace(/\/+$/, "").replace(/\/v1$/, "");
   });
 }
 
@@ -146,7 +156,7 @@ function readAgent(files: string, tenant: string, sign: boolean): Config["agent"
 }
 
 function readAgentRecord(path: string): Scope & { id: string } {
-  const text = readText(path);
+  const text = readText(path, true);
   try {
     const record = Fields.fromJson(text);
     const [id, account, linkId] = [record.text("id"), record.text("account"), record.text("link_id")];
@@ -157,13 +167,18 @@ function readAgentRecord(path: string): Scope & { id: string } {
   throw new ConfigurationError(`${path} is damaged or incomplete`, { hint: "run creto agent create again" });
 }
 
-function readText(path: string): string {
+function readText(path: string, isAgentFile = false): string {
   let reason = "larger than 1 MiB";
   try {
     if (statSync(path).size <= MAX_FILE_BYTES) return readFileSync(path, "utf8").trim();
   } catch (error) {
     // The original error is not kept as the cause: its path is not redacted.
     reason = (error as NodeJS.ErrnoException).code ?? "unknown error";
+  }
+  if (isAgentFile && reason === "ENOENT") {
+    throw new ConfigurationError(`cannot find the agent's credentials: ${path} does not exist`, {
+      hint: "check the agent's name, and set keyDir or CRETO_KEY_DIR to the directory that `creto agent create` used",
+    });
   }
   throw new ConfigurationError(`cannot read ${path}: ${reason}`);
 }

@@ -5,7 +5,7 @@ import type { Fields } from "./fields.js";
 import { formatId } from "./ids.js";
 import { levelOf } from "./results.js";
 import type { Budget, Cost, Quota, TimeRange, UsageQuery, UsageRow } from "./types.js";
-import { moneyMeter, toDate, toMeter, toNanoseconds, toResetTime } from "./values.js";
+import { formatMoney, moneyMeter, toDate, toMeter, toNanoseconds, toResetTime } from "./values.js";
 
 /** A usage query needs an end. The margin covers a client clock that is behind the ledger's. */
 const OPEN_END_MS = 60 * 60 * 1000;
@@ -22,7 +22,10 @@ export function usageParameters(query: UsageQuery, account: string | undefined):
   const parameters = new URLSearchParams(timeRange({ start, end }));
   if (account !== undefined) parameters.set("account", account);
   if (meter !== undefined) parameters.set("meter", toMeter(meter));
-  if (window !== undefined) parameters.set("window", window);
+  if (window !== undefined) {
+    if (!["hour", "day"].includes(window)) throw new InvalidRequestError('window must be "hour" or "day"');
+    parameters.set("window", window);
+  }
   for (const name of new Set(["meter", ...groupBy])) parameters.append("group_by", name);
   return parameters.toString();
 }
@@ -73,13 +76,18 @@ export function readBudgets(response: Fields): Budget[] {
 
 export function readCost(response: Fields, groupBy: readonly string[]): Cost {
   const charges = response.objects("products").flatMap((product) => product.objects("charges"));
-  const unpriced = charges.filter((charge) => charge.text("charge") === "").map((charge) => charge.text("meter"));
+  const meters = (list: Fields[]): string[] => [...new Set(list.map((charge) => charge.text("meter")))].sort();
+  const currency = response.text("currency");
+  const unpriced = charges.filter((charge) => charge.text("charge") === "");
+  const reported = unpriced.find((charge) => charge.text("meter") === moneyMeter(currency));
   return {
     amount: response.require("amount").text("amount"),
-    currency: response.text("currency"),
+    reported: formatMoney(reported?.integer("units") ?? 0n, currency),
+    currency,
     exact: response.flag("exact"),
     why: response.text("why"),
-    unpricedMeters: [...new Set(unpriced)],
+    unpricedMeters: meters(unpriced.filter((charge) => charge !== reported)),
+    ceilingMeters: meters(charges.filter((charge) => charge.flag("ceiling"))),
     groups: response.objects("groups").map((group) => {
       const values = group.texts("values");
       return {

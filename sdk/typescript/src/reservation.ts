@@ -1,5 +1,7 @@
-import { ConflictError } from "./errors.js";
+import { ConflictError, InvalidRequestError } from "./errors.js";
+import { CALL_OPTIONS, checkOptions } from "./options.js";
 import type { CallOptions } from "./types.js";
+import { currencyOf } from "./values.js";
 import type { Lease } from "./writer.js";
 
 /** @internal */
@@ -38,14 +40,17 @@ export class Reservation<Amount, Actual = Amount> {
     if ((this.#spent ??= units) !== units) {
       throw new ConflictError(`reservation ${this.id} is already settled with another amount`);
     }
+    // After the amount is fixed, so that run does not charge everything because of a bad option.
+    checkOptions(options, CALL_OPTIONS);
     await this.#send(units, options);
   }
 
   /**
    * Runs work and makes sure that the reservation ends. If work returns or throws without calling
-   * settle, the full amount is charged. If its settlement failed, it is sent again.
+   * settle, the full amount is charged with a warning. A failed settlement is sent again.
    */
   async run<T>(work: (reservation: this) => T | Promise<T>): Promise<T> {
+    if (typeof work !== "function") throw new InvalidRequestError("run takes a function");
     if (this.#spent !== undefined) {
       throw new ConflictError(`reservation ${this.id} is already settled`, { hint: "reserve again" });
     }
@@ -63,7 +68,11 @@ export class Reservation<Amount, Actual = Amount> {
 
   async #finish(): Promise<void> {
     await this.#settlement?.catch(() => undefined);
-    this.#spent ??= this.#settler.parse(this.amount);
+    if (this.#spent === undefined) {
+      const amount = `${String(this.amount)} ${currencyOf(this.meter) ?? this.meter}`;
+      process.emitWarning(`reservation ${this.id} was not settled; charging all of it, ${amount}`, "CretoWarning");
+      this.#spent = this.#settler.parse(this.amount);
+    }
     await this.#send(this.#spent, {});
   }
 

@@ -110,15 +110,23 @@ export function errorOfRefusal(detail: Fields, status?: number): CretoError {
     remaining: convert(detail.integer(6)),
     requested: convert(detail.integer(12)),
   });
-  const details = { hint: detail.text(8), status };
   const currency = currencyOf(meter);
+  const details = { hint: limitHint(detail.text(8), currency !== undefined), status };
   return currency === undefined
     ? new QuotaExceededError({ ...refusal, ...amounts((n) => n) }, details)
     : new BudgetExceededError({ ...refusal, ...amounts((n) => formatMoney(n, currency)) }, currency, details);
 }
 
+/** Names the command that raises a limit. The ledger stores its hints, so they cannot change. */
+function limitHint(hint: string, isBudget: boolean): string {
+  const advice = isBudget || hint.includes("money budget")
+    ? "an administrator can raise the budget with `creto budget raise`"
+    : "an administrator can raise the limit with `creto quota set`";
+  return hint.replace("ask who administers the account for a higher limit (quota.set)", advice);
+}
+
 /** Converts the JSON form of a refused reservation. */
-function errorOfJsonRefusal(json: Fields, details: ErrorDetails): CretoError {
+function errorOfJsonRefusal(json: Fields, problem: ErrorDetails): CretoError {
   const refusal = {
     ...levelOf(json.text("account"), json.text("link_id")),
     meter: json.text("meter"),
@@ -131,6 +139,7 @@ function errorOfJsonRefusal(json: Fields, details: ErrorDetails): CretoError {
     requested: read("requested"),
   });
   const currency = json.text("currency");
+  const details = { ...problem, hint: limitHint(problem.hint ?? "", currency !== "") };
   return currency === ""
     ? new QuotaExceededError({ ...refusal, ...amounts((key) => json.integer(key)) }, details)
     : new BudgetExceededError({ ...refusal, ...amounts((key) => json.text(key)) }, currency, details);

@@ -73,7 +73,7 @@ export class Transport {
         throw new UnavailableError(`no node completed the call in ${timeoutMs} ms${describe(failures)}`, { status });
       }
       const response = await this.#send(url + path, json, Math.min(left, attemptTimeoutMs), call.signal);
-      const result = "reason" in response ? response : this.#read(response);
+      const result = "reason" in response ? response : this.#read(url, response);
       if (result instanceof Fields) {
         this.#preferred = node;
         return result;
@@ -103,7 +103,7 @@ export class Transport {
   }
 
   /** Returns the body or a retryable failure, and throws every other error. */
-  #read({ status, retryAfterMs, text }: Response): Fields | Failure {
+  #read(url: string, { status, retryAfterMs, text }: Response): Fields | Failure {
     const ok = status === 200;
     let body = new Fields({});
     try {
@@ -115,6 +115,13 @@ export class Transport {
     if (RETRYABLE_STATUSES.has(status)) {
       const reason = `HTTP ${status} ${body.text("detail")}`.trim();
       return { reason, status, retryAfterMs: Number(body.integer("retry_after_ms")) || retryAfterMs };
+    }
+    // A node's errors always have a detail.
+    if (status === 404 && !body.has("detail")) {
+      throw new ConfigurationError(`${url} is not a node's API URL (HTTP 404)`, {
+        hint: "use the URL in CRETO_API_URL, not the inference gateway's",
+        status,
+      });
     }
     if (!ok) throw errorOfProblem(status, body);
     const stale = body.objects("results").some((result) => result.text("state") === "STATE_STALE");

@@ -146,13 +146,18 @@ export interface UsageRow {
 }
 
 export interface Cost {
+  /** The cost by the price book. It does not include `reported`. */
   amount: Money;
+  /** Money in `currency` that programs reported directly, with `cost` or `settle`. */
+  reported: Money;
   currency: string;
   /** False if the amount is incomplete; `why` has the reason. */
   exact: boolean;
   why: string;
   /** Meters with usage that has no price. The amount excludes that usage. */
   unpricedMeters: string[];
+  /** Meters with usage, such as an unlisted model's, that the amount counts at a ceiling price. */
+  ceilingMeters: string[];
   /** Set if the query has groupBy. The most expensive group comes first. */
   groups: CostGroup[];
 }
@@ -161,6 +166,6 @@ export interface CostGroup {
   /** A value is empty if the usage lacks the dimension. */
   dims: Record<string, string>;
   amount: Money;
-  /** True if the amount excludes usage that has no price. */
+  /** True if the amount excludes usage that has no price, or money that was reported directly. */
   unpriced: boolean;
 }

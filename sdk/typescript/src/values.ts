@@ -39,6 +39,7 @@ export function parseMoney(value: unknown, name: string): bigint {
   if (!match) {
     throw new InvalidRequestError(
       `${name} must be a decimal string with at most 9 places, such as "0.25", got ${show(value)}`,
+      { hint: typeof value === "number" ? `write "${value.toFixed(9).replace(/\.?0+$/, "")}", or pass amount.toFixed(9)` : "" },
     );
   }
   const [, whole = "", fraction = ""] = match;

@@ -67,7 +67,10 @@ test("bad options are refused without quoting secrets", (t) => {
   assertRefused({ token: "" }, /empty/);
   assertRefused({ account: "research" }, /account must be an ID/);
   assertRefused({ agent: "../bot" }, /agent must be a name/);
-  assertRefused({ agent: "absent" }, /absent\.token: ENOENT/);
+  assertRefused({ agent: "absent" }, /absent\.token does not exist.*name.*CRETO_KEY_DIR/);
+  assertRefused(token, /plain object/);
+  assertRefused({ url: "https://localhost" }, /unknown option "url".*urls/);
+  assertRefused({ agent: "bot", sign: "false" }, /sign must be true or false/);
   assertRefused({ sign: true }, /requires agent/);
   assertRefused({ timeoutMs: Infinity }, /timeoutMs/);
   setEnv(t, { CRETO_API_URL: "", CRETO_TOKEN: "", CRETO_TENANT: "" });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 
 import { BudgetExceededError, ConflictError, InvalidRequestError, QuotaExceededError } from "creto";
@@ -47,13 +48,16 @@ for (const [mode, connect] of modes) {
     }), "answer");
     await assertBudget(client, "0.25", "0.00");
 
+    const warned = once(process, "warning");
     await run(() => "forgot to settle");
+    assert.match((await warned)[0].message, /not settled; charging all of it, 1\.00 USD/);
     await assertBudget(client, "1.25", "0.00");
 
     assert.equal(await failure(run(() => Promise.reject(boom)), Error), boom);
     await assertBudget(client, "2.25", "0.00");
 
-    await failure(run((reservation) => reservation.settle(0.1)), InvalidRequestError);
+    const error = await failure(run((reservation) => reservation.settle(0.1)), InvalidRequestError);
+    assert.match(error.message, /write "0\.1"/);
     await assertBudget(client, "3.25", "0.00");
 
     await run((reservation) => void reservation.settle("0.01"));
@@ -73,6 +77,7 @@ for (const [mode, connect] of modes) {
     for (const error of errors) {
       assert.ok(error instanceof BudgetExceededError, error.stack);
       assertHas(error, { currency: "EUR", limit: "1.00", remaining: "0.10", requested: "0.30" });
+      assert.match(error.hint, /`creto budget raise`/);
     }
     await assertBudget(client, "0.00", "0.90");
   });

@@ -6,8 +6,8 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 
 import {
-  AuthenticationError, Client, ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError,
-  UnavailableError,
+  AuthenticationError, Client, ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError,
+  NotFoundError, UnavailableError,
 } from "creto";
 
 import { assertHas, failure, serve } from "./helpers.js";
@@ -81,6 +81,12 @@ test("a response of another service is not read as success or as empty", async (
   }
 });
 
+test("the inference gateway's URL is reported as such", async (t) => {
+  const gateway = await serve(t, (_, response) => response.writeHead(404).end('{"error": {"code": "not_found"}}'));
+  const error = await failure(new Client({ urls: `${gateway.url}/v1`, token }).budgets(), ConfigurationError);
+  assert.match(error.message, /not a node's API URL/);
+});
+
 test("a signal stops a request, a pause and a call that has not started", async (t) => {
   const reason = new Error("stop");
   for (const handle of [hang, (_, response) => response.writeHead(503, { "retry-after": "3600" }).end()]) {
@@ -129,6 +135,18 @@ test("invalid arguments send nothing", async (t) => {
     () => client.reserveBudget("0.0000000001"),
     () => client.usage({ start: new Date("never") }),
     () => client.cost({ end: new Date(0) }),
+    () => client.usage("tokens"),
+    () => client.usage({ window: "week" }),
+    () => client.usage({ groupBy: "agent" }),
+    () => client.quotas("tokens"),
+    () => client.budgets(null),
+    () => client.budgets({ signal: 5 }),
+    () => client.cost({ groupBy: "model" }),
+    () => client.cost({ group_by: ["model"] }),
+    () => client.record({ tokens: 1 }, { idempotency_key: "k" }),
+    () => client.recordResponse(undefined, "p"),
+    () => client.reserve("tokens", 1, { ttl: 5 }),
+    () => client.reserveBudget("1", "EUR"),
   ]) {
     await assert.rejects(call, InvalidRequestError, String(call));
   }

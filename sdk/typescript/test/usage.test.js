@@ -26,6 +26,7 @@ for (const [mode, connect] of modes) {
       const error = await failure(client.record({ tokens: 200 }, { idempotencyKey: "b" }), QuotaExceededError);
       assertHas(error, { ...limit, requested: 200n, kind: "quota_exhausted", idempotencyKey: "b" });
       assert.ok(error.resetsAt > first.time);
+      assert.match(error.hint, /`creto quota set`/);
     }
     const quotas = await client.quotas();
     assert.equal(quotas.length, 1);
@@ -87,6 +88,29 @@ test("an unknown token is an AuthenticationError", async () => {
   assert.equal((await failure(client.record({ tokens: 1 }), AuthenticationError)).status, 401);
   await failure(client.cost(), AuthenticationError);
   await failure(client.usage(), AuthenticationError);
+  await failure(new Client({ token: "sk-abc" }).record({ tokens: 1 }), AuthenticationError);
+});
+
+test("a node URL may end in /v1", async () => {
+  const client = new Client({ agent: (await createAgent()).name, urls: `${nodes[0]}/v1/` });
+  assert.equal((await client.record({ tokens: 1 })).duplicate, false);
+});
+
+test("writing with a read token says to pass agent", async () => {
+  const reader = new Client();
+  for (const write of [() => reader.record({ tokens: 1 }), () => reader.reserveBudget("1")]) {
+    assert.match((await failure(write(), DeniedError)).message, /pass agent/);
+  }
+});
+
+test("results show what the price book does not cover", async () => {
+  const client = new Client({ agent: (await createAgent("--budget", "5USD/total")).name });
+  assert.deepEqual((await client.record({ widgets: 1 })).unpricedMeters, ["widgets"]);
+  await client.record({}, { cost: "0.02" });
+  await (await client.reserveBudget("0.50")).settle("0.12");
+  assertHas(await client.cost(), { reported: "0.14", unpricedMeters: ["widgets"], ceilingMeters: [] });
+  await client.recordResponse({ model: "other", usage: { prompt_tokens: 1000 } }, "mistral");
+  assertHas(await client.cost(), { amount: "0.002", ceilingMeters: ["llm_tokens_input"] });
 });
 
 test("model responses are priced, and a read token can query an account", async () => {

@@ -2,33 +2,32 @@
 
 import asyncio
 import inspect
-import json
 import os
+import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import httpx
 import pytest
 
-PRICES = {
-    "openai/gpt-x": {"input_cost_per_token": 2e-06, "output_cost_per_token": 1e-05},
-    "anthropic/claude-x": {
-        "input_cost_per_token": 3e-06,
-        "output_cost_per_token": 1.5e-05,
-        "cache_read_input_token_cost": 3e-07,
-    },
-}
+README = Path(__file__).parents[2] / "README.md"
 
 
 @pytest.fixture(scope="session")
-def creto_dev_args(tmp_path_factory):
-    models = {
-        name: {"litellm_provider": name.split("/")[0], "mode": "chat", **prices}
-        for name, prices in PRICES.items()
-    }
-    path = tmp_path_factory.mktemp("prices") / "models.json"
-    path.write_text(json.dumps(models))
-    return ["--prices", str(path)]
+def provider():
+    """The gateway's upstream. It sends only the responses that a test adds to `faults`."""
+    with Proxy("") as provider, provider.node:
+        threading.Thread(target=provider.serve_forever, args=(0.01,)).start()
+        yield provider
+        provider.shutdown()
+
+
+@pytest.fixture(scope="session")
+def creto_dev_args(tmp_path_factory, provider):
+    path = tmp_path_factory.mktemp("prices") / "prices.json"
+    path.write_text(re.search(r"<<'END'\n(.*?)END", README.read_text("utf-8"), re.S)[1])
+    return ["--prices", str(path), "--upstream", provider.url + "/v1"]
 
 
 @pytest.fixture(autouse=True)

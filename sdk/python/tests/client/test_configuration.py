@@ -29,8 +29,13 @@ def test_environment_of_creto_env(agent, proxy, monkeypatch, tmp_path):
     with creto.Client(account=agent.account) as reader:  # CRETO_TOKEN is a read token
         assert reader.usage("tokens")[0].total == 5
         assert reader.budgets()[0].limit == 5
-        with pytest.raises((creto.AuthenticationError, creto.DeniedError)):
-            reader.record({"tokens": 5})
+        for write in (
+            lambda: reader.record({"tokens": 5}),
+            lambda: reader.reserve_budget("1"),
+            lambda: reader.record_response({"usage": {"input_tokens": 1}}, provider="openai"),
+        ):
+            with pytest.raises(creto.DeniedError, match="pass agent"):
+                write()
 
     (tmp_path / "token").write_text(agent.token + "\r\n", encoding="utf-16")
     monkeypatch.setenv("CRETO_TOKEN_FILE", str(tmp_path / "token"))
@@ -42,8 +47,19 @@ def test_environment_of_creto_env(agent, proxy, monkeypatch, tmp_path):
         assert client.budgets()[0].level_id == agent.account
 
 
-def test_unknown_token(agent):
-    token = agent.token[:-8] + "A" * 8
+def test_urls_that_creto_dev_prints(agent):
+    with agent.client(urls=agent.cluster.urls[0] + "/v1/") as client:
+        assert not client.record({"tokens": 1}).duplicate
+    with (
+        agent.client(urls=agent.cluster.inference_url) as client,
+        pytest.raises(creto.ConfigurationError, match="not a node's API URL"),
+    ):
+        client.record({"tokens": 1})
+
+
+@pytest.mark.parametrize("token", [None, "sk-abc"])
+def test_unknown_token(agent, token):
+    token = token or agent.token[:-8] + "A" * 8
     with creto.Client(agent.cluster.urls, token=token) as client:
         with pytest.raises(creto.AuthenticationError):
             client.record({"tokens": 1})
@@ -63,7 +79,7 @@ def test_unknown_token(agent):
         ({"token": VECTORS["token"] + "\nsecret"}, "malformed"),
         ({"account": "secret"}, "26-character ID"),
         ({"agent": "../bot"}, "agent must be a name"),
-        ({"agent": "nobody", "key_dir": Path(__file__).parent}, "nobody.json"),
+        ({"agent": "nobody", "key_dir": Path(__file__).parent}, "nobody.json.*name.*CRETO_KEY_DIR"),
         ({"sign": True}, "requires agent"),
         ({"timeout": 0}, "positive"),
     ],

@@ -1,10 +1,14 @@
+import json
+import os
 import re
+import subprocess
 from decimal import Decimal
 from pathlib import Path
 
-EXAMPLES = re.findall(
-    r"```python\n(.*?)```", (Path(__file__).parents[2] / "README.md").read_text("utf-8"), re.S
-)
+import httpx
+
+README = (Path(__file__).parents[2] / "README.md").read_text("utf-8")
+EXAMPLES = re.findall(r"```python\n(.*?)```", README, re.S)
 
 
 def test_examples(creto_cluster, monkeypatch, tmp_path):
@@ -25,3 +29,34 @@ def test_examples(creto_cluster, monkeypatch, tmp_path):
     assert scope["report"].ok
     with scope["client"] as client:
         assert client.budgets()[0].used == Decimal("0.143")
+        cost = client.cost()
+        assert (cost.amount, cost.reported) == (Decimal("0.003"), Decimal("0.14"))
+
+
+def test_setup_ends_if_the_cluster_does_not_start(tmp_path):
+    (tmp_path / "creto").write_text("#!/bin/sh\nexit 7\n")
+    (tmp_path / "creto").chmod(0o700)
+    script = re.search(r"```sh\n(.*?)```", README, re.S)[1]
+    env = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    assert subprocess.run(["sh", "-c", script], cwd=tmp_path, env=env, timeout=60).returncode == 7
+    assert "openai/gpt-x" in json.loads((tmp_path / "prices.json").read_text())
+
+
+def test_waiting_for_a_gateway_call(agent, provider):
+    scope = {}
+    exec(next(example for example in EXAMPLES if "wait_for_settlement" in example), scope)
+    usage = {"prompt_tokens": 10, "completion_tokens": 5, "total_tokens": 15}
+    answer = json.dumps({"id": "a", "model": "gpt-x", "choices": [], "usage": usage})
+    provider.faults.append((200, {"Content-Type": "application/json"}, answer))
+    response = httpx.post(
+        agent.cluster.inference_url + "/chat/completions",
+        headers={"Authorization": f"Bearer {agent.token}"},
+        json={"model": "gpt-x", "messages": [{"role": "user", "content": "hi"}], "max_tokens": 9},
+        trust_env=False,
+        timeout=60,
+    )
+    assert response.status_code == 200, response.text
+    with agent.client() as client:
+        scope["wait_for_settlement"](client)
+        cost = client.cost()
+        assert (cost.amount, cost.reported) == (Decimal("0.00007"), 0)

@@ -39,10 +39,13 @@ def test_unsettled_block_is_charged_in_full(connect, caplog):
     client = connect()
     with client.reserve_budget("1"):
         pass
-    assert "was not settled" in caplog.text
+    assert "was not settled; charging all of it, 1.00 USD" in caplog.text
     with pytest.raises(KeyError), client.reserve_budget("1"):
         raise KeyError
-    with pytest.raises(creto.InvalidRequestError), client.reserve_budget("1") as reservation:
+    with (
+        pytest.raises(creto.InvalidRequestError, match=r'write "0\.5"'),
+        client.reserve_budget("1") as reservation,
+    ):
         reservation.settle(0.5)
     assert spending(client) == (3, 0)
 

@@ -66,6 +66,8 @@ def test_limits_name_the_level_that_refused(creto_cluster, agent, connect):
         assert (e.level_id, e.currency, e.limit) == (agent.account, "USD", 5)
         assert (e.remaining, e.requested) == (Decimal("1e-9"), Decimal("0.25"))
         assert e.resets_at == quota.value.resets_at
+        assert "`creto budget raise`" in e.hint
+    assert "`creto quota set`" in quota.value.hint
     assert {budget.limit: budget.resets_at for budget in client.budgets()}[9] is None
 
 
@@ -121,6 +123,20 @@ def test_responses_are_priced_without_sending_their_content(agent, proxy):
                 client.record_response(bad, provider="openai")
 
 
+def test_results_show_what_the_price_book_does_not_cover(connect):
+    client = connect()
+    assert client.record({"widgets": 1}).unpriced_meters == ("widgets",)
+    assert client.record(cost="0.02").unpriced_meters == ()
+    client.reserve_budget("0.50").settle("0.12")
+    cost = client.cost()
+    assert (cost.amount, cost.reported) == (0, Decimal("0.14"))
+    assert (cost.unpriced_meters, cost.ceiling_meters) == (["widgets"], [])
+
+    client.record_response({"model": "other", "usage": {"prompt_tokens": 1000}}, provider="openai")
+    cost = client.cost()
+    assert (cost.amount, cost.ceiling_meters) == (Decimal("0.003"), ["llm_tokens_input"])
+
+
 def test_money_is_exact_and_rounds_up(agent):
     with agent.client() as client, localcontext() as context:
         context.prec = 2
@@ -145,6 +161,13 @@ def test_invalid_arguments_record_nothing(connect):
         lambda: client.reserve("tokens", 1, ttl=86401),
         lambda: client.usage(start=datetime(2026, 1, 1)),
         lambda: client.usage(group_by="color"),
+        lambda: client.record("tokens"),
+        lambda: client.record({"tokens": 1}, dims=["a"]),
+        lambda: client.usage(["tokens"]),
+        lambda: client.usage(window=0),
+        lambda: client.quotas(0),
+        lambda: client.cost(group_by=5),
+        lambda: client.cost(currency=5),
     ]
     for call in calls:
         with pytest.raises(creto.InvalidRequestError):
