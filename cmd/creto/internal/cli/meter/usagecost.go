@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -212,6 +213,11 @@ was in force. A file or a hash prices the whole range.
 			}
 			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs && unpriced {
 				env.Infof("usage before %s has no price, because no book was in force", cmdenv.InstantNs(books[0].GetFromTimeNs()))
+			}
+			for _, name := range groupBy {
+				if len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, func(g groupCost) bool { return g.Dimensions[name] != "" }) {
+					env.Infof("%q is not a recorded dimension of this usage; omit --group-by to list accounts and agents", name)
+				}
 			}
 			return showSpent(env, v, groupBy)
 		},
