@@ -107,8 +107,9 @@ var (
 	servedAPIs      = []wire.API{wire.Chat, wire.Responses, wire.Embeddings, wire.Messages, wire.CountTokens}
 	allAPIs         = []string{wire.Chat.String(), wire.Responses.String(), wire.Embeddings.String(), wire.Messages.String()}
 
-	namePattern   = regexp.MustCompile(`^[!-~]{1,128}$`)
-	headerPattern = regexp.MustCompile(`^[A-Za-z0-9-]*$`)
+	namePattern     = regexp.MustCompile(`^[!-~]{1,128}$`)
+	variablePattern = regexp.MustCompile(`^[A-Z0-9]*(_[A-Z0-9]+)+$`)
+	headerPattern   = regexp.MustCompile(`^[A-Za-z0-9-]*$`)
 )
 
 // LoadConfig reads and checks a configuration file. Relative paths in it start at its directory.
@@ -194,7 +195,7 @@ func (d *DeploymentConfig) Complete() error {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 		return errors.New("url must start with http:// or https://, as in https://api.openai.com/v1")
 	case slices.ContainsFunc(servedAPIs, func(api wire.API) bool { return strings.HasSuffix(strings.TrimSuffix(u.Path, "/"), api.Path()) }):
-		return errors.New("url must be the base URL, as in https://api.openai.com/v1, without the path of one API")
+		return errors.New("url must be the base URL, as in https://api.openai.com/v1; remove a path such as /chat/completions")
 	case u.User != nil:
 		return errors.New("url must not contain credentials; use key_file or key_env")
 	case !namePattern.MatchString(d.Name) || slices.ContainsFunc([]string{d.Provider, d.Model, d.Region}, func(s string) bool { return s != "" && !namePattern.MatchString(s) }):

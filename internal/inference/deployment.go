@@ -82,7 +82,10 @@ func (d *DeploymentConfig) Key() (string, error) {
 		}
 		key, source = string(text), "the file "+d.KeyFile
 	case d.KeyEnv != "":
-		key, source = os.Getenv(d.KeyEnv), "the environment variable for the key" // the name could be a pasted key
+		key, source = os.Getenv(d.KeyEnv), "the environment variable"
+		if variablePattern.MatchString(d.KeyEnv) { // anything else could be a pasted key
+			source += " " + d.KeyEnv
+		}
 	default:
 		return "", nil
 	}

@@ -64,7 +64,7 @@ func (b *book) notPriced(t target, err error) *wire.Error {
 	cause := err.Error()
 	if e, ok := errors.AsType[*price.UnpricedError](err); ok {
 		if cause = "it has no price for " + e.Meter; strings.HasPrefix(e.Reason, "several providers") {
-			cause = "several providers list that name. Name the model as the provider does, without a prefix, or set the deployment's provider"
+			cause = "several providers list that name. Remove a prefix such as openai/, or set the deployment's provider (--upstream-provider in creto dev)"
 		}
 	}
 	e := refusal(http.StatusBadRequest, "model_not_priced",

@@ -67,7 +67,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits or change its revision.", t.Name, t.model)
 	case detail != nil && detail.Hint == meter.HintCurrency:
 		return refusal(http.StatusForbidden, "permission_denied",
-			"Calls are priced in %s, but a budget above this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
+			"Calls are priced in %s, but one of the budgets that apply to this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
 	case detail != nil && detail.Hint != "":
 		return refusal(http.StatusForbidden, "permission_denied", "The ledger refused the call: %s.", detail.Hint)
 	}

@@ -36,7 +36,7 @@ func readDevPrices(env *cmdenv.Env, path string) (_ *price.Book, windows map[str
 		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices %s: %w", path, err))
 	}
 	if len(notes) > 0 {
-		env.Infof("warning: parts of %s are left out; `creto price import --from litellm` lists them", path)
+		env.Infof("warning: parts of %s are left out; `creto price import %s --from litellm` lists them", path, cmdenv.ShellQuote(path))
 	}
 	return book, windows, nil
 }
