@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // callSigner signs the events of an inference gateway for the agents of a strict tenant.
@@ -74,6 +75,7 @@ func (g *callSigner) settle(a *strictAgent, call uint64) {
 }
 
 func TestAgentProvesItsOwnModelCalls(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	g, ctx := s.newCallSigner(), t.Context()
 	agent, trust := s.dial(0, s.me.token, false), s.trust(s.reader)

@@ -10,6 +10,7 @@ func TestJSONFields(t *testing.T) {
 	clitest.CheckJSONFields(t,
 		callView{},
 		proofView{},
+		registeredView{},
 		resolvedView{},
 	)
 }
