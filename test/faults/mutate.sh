@@ -142,7 +142,7 @@ mutation wrong-clock-keeps-leading ./cmd/creto/node 'TestRaft26LeaderClockAhead'
 mutation room-forgets-what-is-open ./meter TestModel meter/counter.go \
 	'return addSat(addSat(c.charged, c.excess), c.open)' 'return addSat(c.charged, c.excess)'
 mutation over-claims-take-all-room ./meter 'TestModel|TestOverClaimTakesNobodysRoom' meter/lease.go \
-	'take := min(over, l.Granted-l.Taken)' 'take := over'
+	'take = min(over, l.Granted-l.Taken)' 'take = over'
 mutation over-claims-pass-limits ./meter 'TestModel|TestOverClaimNeverPassesALimit' meter/lease.go \
 	'room < take {' 'room < take && false {'
 mutation expiry-returns-units ./meter 'TestModel|TestExpiryReturnsNothing' meter/lease.go \
