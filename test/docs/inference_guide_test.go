@@ -50,8 +50,8 @@ func TestInferenceGuide(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
-			// 3 input tokens at 0.15 and 16 output tokens at 0.60 USD per million.
-			if !regexp.MustCompile(`small .*0\.00001005\b`).MatchString(out) {
+			// 3 input tokens at 0.15 and 16 output tokens at 0.60 USD per million. Tables show six places.
+			if !regexp.MustCompile(`small +0\.000010\n`).MatchString(out) {
 				t.Errorf("the output lacks the first call's cost:\n%s", out)
 			}
 			if got := len(upstream.Bill().Calls); got != c.calls {
