@@ -121,7 +121,7 @@ var staleDetail = canon.MustMarshal(TimeQualityDetail{Hint: "consensus time is n
 // Withdraws says whether an event of the kind takes authority away. Neither a clock that fails nor a flood must protect who is to lose it.
 func Withdraws(kind string) bool {
 	switch kind {
-	case registry.KindSuspend, registry.KindRevoke, registry.KindRevokeLink, registry.KindTokenRevoke, KindReadTokenRemove:
+	case registry.KindSuspend, registry.KindRevoke, registry.KindRevokeLink, registry.KindTokenRevoke, KindReadTokenRemove, "oversight.stop":
 		return true
 	}
 	return false

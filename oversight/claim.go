@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -27,7 +26,7 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 	switch {
 	case ev.Verdict.Outcome != ledger.VerdictAllow:
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNoVerdict, Hint: "the policy has not allowed this action"})
-	case ev.Agent != r.Agent || ev.Key != r.Key || ev.Link != r.Link:
+	case ev.Agent != r.Agent || executorKey(ev) != r.Key || ev.Link != r.Link:
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotExecutor, Hint: "the grant belongs to the key and the chain that asked for it"})
 	case b.ActionDigest != r.Digest:
 		return refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "another action was approved: ask for this one"})
@@ -45,7 +44,10 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 			Reason: kind.ReasonOnHold, State: r.status.State, Time: r.status.Opens, Hint: "the chain holds approved actions back for a while",
 		})
 	}
-	if t := r.tally(v); !r.quorum(&t) {
+	if stop, ok := Stopped(v, r.Members); ok {
+		return refuseStopped(stop)
+	}
+	if t := r.tally(v); !r.quorum(&t) && (r.status.BreakGlass.IsZero() || !active(v, r.status.BreakGlass)) {
 		return refuse(verify.OutcomeRevoked, kind.Refusal{
 			Reason: kind.ReasonApproverGone, State: r.status.State, Hint: "without an approver who is suspended or revoked since, the quorum is not there",
 		})
@@ -88,7 +90,16 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		r.become(kind.StateClaimed, at.Time)
 		r.timers = append(r.timers, ledger.Timer{Due: s.ReportBy, Name: timerReport, Ref: requestKey(r.id)})
 	}
-	return r.decision(canon.MustMarshal(kind.Claimed{Token: s.Token, StartBy: s.StartBy, Leases: s.Leases, ReportBy: s.ReportBy}))
+	return o.accept(v, r, at.Time, kind.Claimed{Token: s.Token, StartBy: s.StartBy, Leases: s.Leases, ReportBy: s.ReportBy})
+}
+
+// executorKey is the key that a grant is bound to. It is zero for a token, since any node can sign
+// for it and the grant should survive the token's rotation.
+func executorKey(ev *ledger.Event) nhi.KeyID {
+	if ev.Gateway != nil {
+		return nhi.KeyID{}
+	}
+	return ev.Key
 }
 
 // fencingToken is the first 16 bytes of SHA-256("creto/fence/v1\0" ‖ ledger ‖ tenant ‖ claim ‖ request ‖ action digest), both
@@ -121,7 +132,7 @@ func (r *request) claimedBy(ev *ledger.Event, b *kind.ReportBody) bool {
 
 // decideReport records how a claimed action ended. A report that comes after ReportBy is kept and shown, but the outcome
 // stays unknown: whether it may be believed is for a person to say.
-func decideReport(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (o *Oversight) decideReport(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeReportBody(ev.Body)
 	if err != nil {
 		return refuseInvalid(err)
@@ -154,5 +165,5 @@ func decideReport(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decis
 		}
 		r.become(end, at.Time)
 	}
-	return r.decision(canon.MustMarshal(kind.Reported{Request: r.id, Counted: counted, State: s.State}))
+	return o.accept(v, r, at.Time, kind.Reported{Request: r.id, Counted: counted, State: s.State})
 }

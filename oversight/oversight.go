@@ -3,12 +3,15 @@ package oversight
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -17,6 +20,9 @@ const (
 	timerStep   = handlerName + ".step"   // Ref = request ‖ chain, 1 byte: the deadline of a chain's step
 	timerEnd    = handlerName + ".end"    // Ref = request: the end of a request that nobody claimed
 	timerReport = handlerName + ".report" // Ref = request: the time by which a claim must be reported
+
+	timerRemind   = handlerName + ".remind"   // Ref = request ‖ chain ‖ step; never cancelled
+	timerStanding = handlerName + ".standing" // Ref = the grant's key in TableStandingByAgent
 )
 
 // Reservation is what a claim reserves, whole or not at all.
@@ -53,6 +59,8 @@ type Config struct {
 	Tree func(v ledger.View) registry.Tree
 	// Ancestors returns the accounts above one, for policies that name them. Optional: none.
 	Ancestors func(v ledger.View, account nhi.ID) []nhi.ID
+	// Notifier is optional. It is used from feature level 3.
+	Notifier Notifier
 }
 
 // Oversight decides oversight's events. It holds no state, so every Oversight with the same Config decides alike. It is safe
@@ -70,20 +78,34 @@ func New(cfg Config) *Oversight {
 	if cfg.Reserver != nil {
 		o.tables = append(o.tables, cfg.Reserver.Tables()...)
 	}
+	if cfg.Notifier != nil {
+		o.tables = append(o.tables, cfg.Notifier.Tables()...)
+	}
 	return o
 }
 
 // Kinds returns the kinds that oversight handles, for the ledger's table.
 func (o *Oversight) Kinds() []ledger.Kind {
-	return []ledger.Kind{
-		{Name: kind.Publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish},
-		{Name: kind.Request, Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open, Check: checkRequest},
+	forTokens := func(k ledger.Kind) ledger.Kind {
+		k.Tokens, k.TokensSince = true, level.Oversight
+		return k
+	}
+	act := func(name string) ledger.Kind {
+		return ledger.Kind{
+			Name: name, Since: level.Oversight, Handler: o, InApply: true, Nodes: true, Object: registry.ClassApproval,
+			Open: openAct, Check: approver.CheckBody,
+		}
+	}
+	return append([]ledger.Kind{
+		{Name: kind.Publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: checkLevel},
+		forTokens(ledger.Kind{Name: kind.Request, Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open, Check: checkRequest, Hold: checkLevel}),
 		{Name: kind.Vote, Class: ledger.Ask, Handler: o, InApply: true, Object: registry.ClassApproval, Open: open, Check: checkBody(kind.DecodeVoteBody)},
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: checkBody(kind.DecodeRefBody)},
-		{Name: kind.Claim, Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: checkBody(kind.DecodeClaimBody)},
-		{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: checkBody(kind.DecodeReportBody)},
-		{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: checkBody(kind.DecodeRefBody)},
-	}
+		forTokens(ledger.Kind{Name: kind.Claim, Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: checkBody(kind.DecodeClaimBody)}),
+		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: checkBody(kind.DecodeReportBody)}),
+		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: checkBody(kind.DecodeRefBody)}),
+		forTokens(act(kind.Comment)), act(kind.Decide), act(kind.Review), act(kind.Standing), act(kind.RevokeStanding), act(kind.Stop),
+	}, approver.Kinds()...)
 }
 
 // open says whether a leaf belongs to a request that can still change: all that was asked, voted and claimed stays until then.
@@ -105,8 +127,31 @@ func open(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
 			id = refOf(ev.Body, kind.DecodeRefBody, func(b *kind.RefBody) uint64 { return b.Request })
 		}
 	}
+	return isOpen(v, id)
+}
+
+func isOpen(v ledger.View, id uint64) bool {
 	r, ok := load(v, id)
-	return ok && !r.status.State.Final()
+	return ok && (!r.status.State.Final() || r.status.ReviewDue)
+}
+
+// openAct is open for the kinds of feature level 3.
+func openAct(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return false
+	}
+	body, _ := kind.DecodeBody(ev.Kind, ev.Body)
+	switch b := body.(type) {
+	case *kind.DecideBody:
+		return slices.ContainsFunc(b.Ballots, func(b kind.Ballot) bool { return isOpen(v, b.Request) })
+	case *kind.CommentBody:
+		return isOpen(v, b.Request)
+	case *kind.StandingBody:
+		_, usable := v.Get(TableStandingByAgent, agentKey(b.Agent, leaf.Index))
+		return usable
+	}
+	return false
 }
 
 // refOf returns the request that a body names; leaf 0, which is the tenant's authority, if it cannot be read.
@@ -144,17 +189,17 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 	case kind.Request:
 		return o.decideRequest(v, ev, at)
 	case kind.Vote:
-		return decideVote(v, ev, at)
+		return o.decideVote(v, ev, at)
 	case kind.Withdraw:
-		return decideWithdraw(v, ev, at)
+		return o.decideWithdraw(v, ev, at)
 	case kind.Claim:
 		return o.decideClaim(v, ev, at)
 	case kind.Report:
-		return decideReport(v, ev, at)
+		return o.decideReport(v, ev, at)
 	case kind.Cancel:
-		return decideCancel(v, ev, at)
+		return o.decideCancel(v, ev, at)
 	}
-	return refuse(verify.OutcomeUnsupported, kind.Refusal{Reason: kind.ReasonInvalid, Hint: "oversight has no such kind"})
+	return o.decideAct(v, ev, at.Time)
 }
 
 // badTime reports whether the commit time of an event is not good enough for what it asks. At the ceiling of the last
@@ -163,7 +208,8 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 func badTime(kindName string, q verify.QualityCode, strict bool) bool {
 	switch q {
 	case verify.QualityStale, verify.QualityTainted:
-		return kindName == kind.Vote || kindName == kind.Claim || strict && kindName != kind.Report
+		decides := kindName == kind.Vote || kindName == kind.Decide || kindName == kind.Standing
+		return decides || kindName == kind.Claim || strict && kindName != kind.Report && kindName != kind.Stop
 	case verify.QualityCarried:
 		return strict && kindName == kind.Claim
 	}
@@ -176,12 +222,18 @@ func (o *Oversight) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledge
 	if len(t.Ref) < 8 {
 		return ledger.Decision{}
 	}
+	if t.Name == timerStanding {
+		return ledger.Decision{Writes: []ledger.Write{{Table: TableStandingByAgent, Key: t.Ref, Delete: true}}}
+	}
 	r, ok := load(v, binary.BigEndian.Uint64(t.Ref))
 	if !ok {
 		return ledger.Decision{}
 	}
 	r.settle(v, at.Time)
-	return r.decision(nil)
+	if t.Name == timerRemind && len(t.Ref) == 10 && r.waitsAt(v, int(t.Ref[8]), int(t.Ref[9])) {
+		r.ask(TopicReminded, int(t.Ref[8]), at.Time, nil)
+	}
+	return o.accept(v, r, at.Time, nil)
 }
 
 // refuse answers with a refusal. A hint is cut so that the detail stays within its bound.

@@ -51,6 +51,15 @@ func CurrentPolicy(v ledger.View) *Policy {
 	return p
 }
 
+// SoftPolicy returns the soft policy text that the event at an index published.
+func SoftPolicy(v ledger.View, index uint64) string {
+	value, ok := v.Get(TableText, requestKey(index))
+	if !ok {
+		return ""
+	}
+	return decodeRow[textRow](TableText, requestKey(index), value).Soft
+}
+
 // currentPolicy returns the policy in force without its texts. The default one has no index.
 func currentPolicy(v ledger.View) (row *policyRow, index uint64) {
 	v.Scan(TablePolicy, nil, nil, true, func(key, value []byte) bool {
@@ -107,6 +116,9 @@ func CheckPolicy(b *kind.PublishBody) error {
 
 func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodePublishBody(ev.Body)
+	if err == nil {
+		err = level2Error(v, ev.Event)
+	}
 	if err != nil {
 		return refuseInvalid(err)
 	}
@@ -118,7 +130,7 @@ func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Deci
 		return refuseInvalid(err)
 	}
 	for i := range chains {
-		for _, id := range chains[i].Asked(len(chains[i].Steps) - 1) {
+		for _, id := range kind.Union(chains[i].BreakGlass, chains[i].Asked(len(chains[i].Steps)-1)) {
 			if who, ok := human(v, id); !ok || who.Status == registry.Revoked {
 				return refuse(verify.OutcomeNotFound, kind.Refusal{
 					Reason: kind.ReasonUnknownHuman,

@@ -44,6 +44,42 @@ type Approval struct {
 	Report        uint64 // index of the report; 0 = none
 	Result        kind.Result
 	ResultDigest  nhi.Digest
+
+	Members      []nhi.ID // of the requester's delegation chain, sorted
+	Bases        []Basis
+	PolicyIndex  uint64     // of the policy.publish; 0 for a request opened below feature level 3
+	Memory       nhi.Digest // addendum of the request's leaf
+	Checkpoint   nhi.Digest // addendum of the request's leaf
+	Revision     nhi.Digest
+	Comments     int
+	Denial       uint64 // index of the vote that denied the request
+	Suggested    []byte // the parameters of that vote, if it is an edit
+	Supersedes   uint64
+	SupersededBy uint64
+	BreakGlass   nhi.ID
+	ReviewDue    bool
+	Review       uint64 // index of the last review
+	Reviewer     nhi.ID
+	ReviewNote   nhi.Digest // addendum of the review's leaf
+}
+
+// Outcome is the state's name, except that a denial by an edit or a response is "edited" or "responded".
+func (a *Approval) Outcome() string {
+	for i := range a.Votes {
+		switch vote := &a.Votes[i]; {
+		case vote.Index != a.Denial:
+		case vote.Choice == kind.Edit:
+			return "edited"
+		case vote.Choice == kind.Respond:
+			return "responded"
+		}
+	}
+	return a.State.String()
+}
+
+// Ballot identifies the request as it is now.
+func (a *Approval) Ballot() kind.Ballot {
+	return kind.Ballot{Request: a.ID, ActionDigest: a.ActionDigest, RequestDigest: a.RequestDigest, Revision: a.Revision}
 }
 
 // ChainStatus is where one chain of a request stands.
@@ -64,6 +100,9 @@ type Vote struct {
 	Counted   bool       // false: it came too late for the step that is asked, and is kept as evidence
 	Reason    nhi.Digest // addendum of the vote's leaf; zero = none
 	Withdrawn uint64     // index of its withdrawal; 0 = none
+	Assurance kind.Assurance
+	Passkey   uint64 // index of its enrollment
+	Standing  bool   // Index is a standing grant
 }
 
 // GetApproval returns a request as of a view. A deadline that passed since the last tick is not yet applied.
@@ -79,6 +118,12 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 		Reasoning: r.Reason, Reserve: r.Reserve, PolicyEpoch: r.Epoch, PolicyDigest: r.Policy, Policies: r.Policies,
 		Created: r.Created, Opens: s.Opens, NotAfter: r.End, Claim: s.Claim, Token: s.Token, StartBy: s.StartBy,
 		ReportBy: s.ReportBy, Leases: s.Leases, Report: s.Report, Result: s.Result, ResultDigest: s.Outcome,
+		Members: r.Members, Bases: r.Bases, PolicyIndex: r.PolicyIndex, Memory: r.Memory, Checkpoint: r.Checkpoint, Revision: s.Revision,
+		Comments: int(s.Comments), Supersedes: r.Supersedes, SupersededBy: s.SupersededBy, BreakGlass: s.BreakGlass,
+		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote,
+	}
+	if one := r.denial(); one != nil {
+		a.Denial, a.Suggested = one.Index, one.Parameters
 	}
 	t := r.tally(v)
 	for i := range r.Chains {
@@ -97,15 +142,14 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 	if s.State == kind.StatePending {
 		a.Deadline = min(a.Deadline, r.End)
 		a.Eligible = slices.DeleteFunc(slices.Clone(a.Eligible), func(id nhi.ID) bool {
-			_, voted := r.voteOf(id)
-			return voted
+			return r.hasVoted(id) || len(r.Bases) > 0 && !r.asks(v, id)
 		})
 	}
 	for i := range r.votes {
 		one := &r.votes[i]
 		a.Votes = append(a.Votes, Vote{
 			Human: one.human, Choice: one.Choice, Index: one.Index, Time: one.Time, Counted: r.counts(one), Reason: one.Reason,
-			Withdrawn: one.Withdrawn,
+			Withdrawn: one.Withdrawn, Assurance: cmp.Or(one.Assurance, kind.AssuranceKey), Passkey: one.Passkey, Standing: one.Standing,
 		})
 	}
 	slices.SortFunc(a.Votes, func(a, b Vote) int { return cmp.Compare(a.Index, b.Index) })
@@ -119,6 +163,16 @@ func StateOf(v ledger.View, id uint64) (kind.State, bool) {
 		return 0, false
 	}
 	return decodeRow[statusRow](TableStatus, requestKey(id), value).State, true
+}
+
+// Unchanged reports whether a request is pending and has a given number of comments.
+func Unchanged(v ledger.View, id uint64, comments uint32) bool {
+	value, ok := v.Get(TableStatus, requestKey(id))
+	if !ok {
+		return false
+	}
+	s := decodeRow[statusRow](TableStatus, requestKey(id), value)
+	return s.State == kind.StatePending && s.Comments == comments
 }
 
 // ListQuery selects requests. Zero fields select everything.

@@ -16,7 +16,7 @@ type tally struct {
 func (r *request) tally(v ledger.View) tally {
 	var t tally
 	for _, one := range r.votes {
-		if !one.Cast || one.Withdrawn != 0 || one.Choice == kind.Abstain || !active(v, one.human) {
+		if !one.Cast || one.Withdrawn != 0 || one.void || one.Choice == kind.Abstain || one.Choice == kind.BreakGlass || !active(v, one.human) {
 			continue
 		}
 		if one.Choice == kind.Approve {
@@ -30,14 +30,14 @@ func (r *request) tally(v ledger.View) tally {
 
 // seat reports whether a vote has a seat in a chain at a step: the human is asked by then, and voted before the step's deadline.
 // A vote from before the step began counts as well: whoever is asked later and has voted need not vote again, and could not.
-func seat(c *kind.Chain, s stepRow, one *vote) bool {
-	return one.Time < s.Deadline && kind.HasID(c.Asked(int(s.Step)), one.human)
+func (r *request) seat(chain int, s stepRow, one *vote) bool {
+	return one.Time < s.Deadline && one.lost&(1<<chain) == 0 && kind.HasID(r.Chains[chain].Asked(int(s.Step)), one.human)
 }
 
 // count returns how many of the votes have a seat in chain i at a step of it.
 func (r *request) count(votes []vote, i int, s stepRow) (n uint32) {
 	for k := range votes {
-		if seat(&r.Chains[i], s, &votes[k]) {
+		if r.seat(i, s, &votes[k]) {
 			n++
 		}
 	}
@@ -46,8 +46,11 @@ func (r *request) count(votes []vote, i int, s stepRow) (n uint32) {
 
 // counts reports whether a vote has a seat in any chain.
 func (r *request) counts(one *vote) bool {
+	if one.Choice == kind.BreakGlass {
+		return true
+	}
 	for i := range r.Chains {
-		if one.Cast && seat(&r.Chains[i], r.status.Steps[i], one) {
+		if one.Cast && !one.void && r.seat(i, r.status.Steps[i], one) {
 			return true
 		}
 	}
@@ -78,7 +81,7 @@ func (r *request) quorum(t *tally) bool {
 		}
 		fits[i] = make([]bool, len(t.approve))
 		for k := range t.approve {
-			fits[i][k] = seat(&r.Chains[i], at, &t.approve[k])
+			fits[i][k] = r.seat(i, at, &t.approve[k])
 		}
 		for range need {
 			seats = append(seats, i)
@@ -105,4 +108,16 @@ func (r *request) quorum(t *tally) bool {
 		}
 	}
 	return true
+}
+
+// denial returns the last vote that counted toward a denial, or nil if the request is not denied.
+func (r *request) denial() (last *vote) {
+	for i := range r.votes {
+		one := &r.votes[i]
+		denies := one.Choice == kind.Deny || one.Choice == kind.Edit || one.Choice == kind.Respond
+		if r.status.State == kind.StateDenied && denies && r.counts(one) && (last == nil || one.Index > last.Index) {
+			last = one
+		}
+	}
+	return last
 }

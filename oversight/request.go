@@ -1,6 +1,7 @@
 package oversight
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -37,7 +38,7 @@ func checkRequest(ev *nhi.Event) error {
 	if b.Action.Agent != ev.Agent {
 		return &kind.InvalidError{Field: "agent", Reason: "of the action is not the signer"}
 	}
-	return checkAddendum(ev, b.Reasoning)
+	return cmp.Or(checkAddendum(ev, b.Reasoning), checkAddendum(ev, b.Memory), checkAddendum(ev, b.Checkpoint))
 }
 
 // checkAddendum: a digest that a body names is one of the event's addenda, so that erasing them erases what it names.
@@ -52,7 +53,7 @@ func checkAddendum(ev *nhi.Event, d nhi.Digest) error {
 func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeRequestBody(ev.Body)
 	if err == nil {
-		err = checkRequest(ev.Event)
+		err = cmp.Or(level2Error(v, ev.Event), checkRequest(ev.Event))
 	}
 	if err != nil {
 		return refuseInvalid(err)
@@ -65,9 +66,19 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNoVerdict, Hint: "agents, services and humans ask for approvals"})
 	}
 	r := &requestRow{
-		Agent: ev.Agent, Key: ev.Key, Link: ev.Link, Account: ev.Account, Action: b.Action, Digest: b.Action.Digest(),
+		Agent: ev.Agent, Key: executorKey(ev), Link: ev.Link, Account: ev.Account, Action: b.Action, Digest: b.Action.Digest(),
 		Rendered: b.Rendered, Reason: b.Reasoning, Reserve: b.Reserve, Payload: ev.PayloadDigest, Policies: ev.Verdict.Policies,
-		Members: members(ev), Created: at.Time, Nonce: ev.Nonce,
+		Members: members(ev), Created: at.Time, Nonce: ev.Nonce, Memory: b.Memory, Checkpoint: b.Checkpoint, Supersedes: b.Supersedes,
+	}
+	if first, ok := FindRequest(v, ev.Agent, b.Key, r.Digest); ok {
+		return refuse(verify.OutcomeExists, kind.Refusal{Reason: kind.ReasonDuplicate, Index: first, Hint: "a request with this key and action exists"})
+	}
+	if stop, ok := Stopped(v, r.Members); ok {
+		return refuseStopped(stop)
+	}
+	writes, refused := supersede(v, r)
+	if refused != nil {
+		return *refused
 	}
 	for i := range r.Reserve {
 		if r.Reserve[i].Account.IsZero() {
@@ -85,6 +96,9 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 	if allowed && o.performs(v, r.Action.Operation) {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonOperation, Hint: nobodyDecides(r.Action.Operation)})
+	}
+	if allowed && b.Key != (nhi.Digest{}) {
+		return ledger.Decision{Detail: canon.MustMarshal(kind.Opened{}), Writes: writes}
 	}
 	if allowed {
 		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotNeeded, Hint: "no policy wants this action approved: it is allowed as it is"})
@@ -111,8 +125,16 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 			Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("%d chains would have to approve this, at most %d can", len(defined), MaxRequestChains),
 		})
 	}
+	if groupsTooLarge(v, defined) {
+		return refuse(verify.OutcomeLimit, kind.Refusal{
+			Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("the groups of a step have too many members; a request can ask at most %d humans", MaxApprovers),
+		})
+	}
 	r.Defined = chainsDigest(defined)
-	r.Chains = frozen(v, defined, r.Members)
+	r.Chains, r.Bases = freeze(v, defined, r.Members, at.Time)
+	if v.Active() >= level.Oversight {
+		r.PolicyIndex = index
+	}
 
 	s := &statusRow{State: kind.StatePending, Since: at.Time, Steps: make([]stepRow, len(r.Chains)), Leases: []uint64{}}
 	var end int64
@@ -149,26 +171,74 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		Policy: r.Policy, Chains: r.Chains, End: r.End, Policies: r.Policies, Created: r.Created,
 	}
 	r.Request = statement.Digest()
-	d := ledger.Decision{
-		Writes: []ledger.Write{
-			{Table: TableRequest, Key: requestKey(id), Value: canon.MustMarshal(r)},
-			{Table: TableStatus, Key: requestKey(id), Value: canon.MustMarshal(s)},
-			{Table: TableByState, Key: stateKey(s.State, id)},
-			{Table: TableByAgent, Key: agentKey(r.Agent, id)},
-			{Table: TablePending, Key: agentKey(r.Agent, id)},
-		},
-		Timers: []ledger.Timer{{Due: r.End, Name: timerEnd, Ref: requestKey(id)}},
-	}
+	req := &request{id: id, requestRow: *r, status: *s, was: *s}
+	req.writes = append(writes,
+		ledger.Write{Table: TableRequest, Key: requestKey(id), Value: canon.MustMarshal(r)},
+		ledger.Write{Table: TableStatus, Key: requestKey(id), Value: canon.MustMarshal(s)},
+		ledger.Write{Table: TableByState, Key: stateKey(s.State, id)},
+		ledger.Write{Table: TableByAgent, Key: agentKey(r.Agent, id)},
+		ledger.Write{Table: TablePending, Key: agentKey(r.Agent, id)})
+	req.timers = []ledger.Timer{{Due: r.End, Name: timerEnd, Ref: requestKey(id)}}
 	for _, h := range humans {
-		d.Writes = append(d.Writes, ledger.Write{Table: TableByHuman, Key: humanKey(h, phasePending, id)})
+		req.writes = append(req.writes, ledger.Write{Table: TableByHuman, Key: humanKey(h, phasePending, id)})
+	}
+	if b.Key != (nhi.Digest{}) {
+		req.writes = append(req.writes, ledger.Write{Table: TableByKey, Key: idempotencyKey(r.Agent, b.Key, r.Digest), Value: requestKey(id)})
 	}
 	opened := kind.Opened{Request: id, ShortCode: kind.ShortCode(r.Request), Deadline: r.End, RequestDigest: r.Request, End: r.End}
 	for i := range s.Steps {
 		opened.Deadline = min(opened.Deadline, s.Steps[i].Deadline)
-		d.Timers = append(d.Timers, stepTimer(id, i, s.Steps[i].Deadline))
+		req.timers = append(req.timers, stepTimer(id, i, s.Steps[i].Deadline))
 	}
-	d.Detail = canon.MustMarshal(opened)
-	return d
+	if v.Active() >= level.Oversight {
+		if req.applyStandingGrants(v, at.Time); req.status.State == kind.StatePending {
+			req.askAll(at.Time)
+		}
+	}
+	return o.accept(v, req, at.Time, opened)
+}
+
+func idempotencyKey(agent nhi.ID, key, action nhi.Digest) []byte {
+	sum := sha256.Sum256(slices.Concat(key[:], action[:]))
+	return slices.Concat(agent[:], sum[:])
+}
+
+// FindRequest returns the request that an agent opened with an idempotency key for an action.
+func FindRequest(v ledger.View, agent nhi.ID, key, action nhi.Digest) (request uint64, ok bool) {
+	if key == (nhi.Digest{}) {
+		return 0, false
+	}
+	value, ok := v.Get(TableByKey, idempotencyKey(agent, key, action))
+	if !ok {
+		return 0, false
+	}
+	return keyIndex(value), true
+}
+
+// supersede links a new request to the one whose suggested parameters it uses. A suggestion can be
+// used once, also if it needs no approval, so that a replay does not run it again.
+func supersede(v ledger.View, r *requestRow) ([]ledger.Write, *ledger.Decision) {
+	if r.Supersedes == 0 {
+		return nil, nil
+	}
+	old, ok := load(v, r.Supersedes)
+	if !ok || old.Agent != r.Agent {
+		return nil, new(noRequest())
+	}
+	suggested := old.Action
+	if one := old.denial(); one != nil && one.Choice == kind.Edit {
+		suggested.Parameters = one.Parameters
+	}
+	switch digest := suggested.Digest(); {
+	case digest == old.Digest || digest != r.Digest:
+		return nil, new(refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "the action is not the one that an approver suggested"}))
+	case old.status.SupersededBy != 0:
+		return nil, new(refuse(verify.OutcomeClosed, kind.Refusal{
+			Reason: kind.ReasonAlreadyClaimed, Index: old.status.SupersededBy, Hint: "the suggested action was already requested",
+		}))
+	}
+	old.status.SupersededBy = v.NextIndex()
+	return []ledger.Write{{Table: TableStatus, Key: requestKey(old.id), Value: canon.MustMarshal(old.status)}}, nil
 }
 
 // pending counts the requests of an agent that wait for humans at a stamp. Near the bound it looks at each: some may have expired
@@ -289,26 +359,6 @@ func chainsDigest(chains []kind.Chain) nhi.Digest {
 		chains = []kind.Chain{}
 	}
 	return sha256.Sum256(canon.MustMarshal(chains))
-}
-
-// frozen returns the chains with only the humans who may in fact vote: active, and not in the requester's chain.
-func frozen(v ledger.View, chains []kind.Chain, members []nhi.ID) []kind.Chain {
-	out := make([]kind.Chain, len(chains))
-	for i := range chains {
-		out[i] = chains[i]
-		out[i].Steps = make([]kind.Step, len(chains[i].Steps))
-		for j, s := range chains[i].Steps {
-			eligible := make([]nhi.ID, 0, len(s.Eligible))
-			for _, id := range s.Eligible {
-				if !kind.HasID(members, id) && active(v, id) {
-					eligible = append(eligible, id)
-				}
-			}
-			s.Eligible = eligible
-			out[i].Steps[j] = s
-		}
-	}
-	return out
 }
 
 // humans returns everybody whom a request may come to ask, sorted.

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -23,11 +24,21 @@ const (
 	TableByHuman ledger.Table = 0x46 // human ‖ 0 pending, 1 past ‖ request → nothing
 	TableByAgent ledger.Table = 0x47 // agent ‖ request → nothing
 	TablePending ledger.Table = 0x48 // agent ‖ request → nothing, while the request is pending
+
+	TableByKey           ledger.Table = 0x49 // agent ‖ SHA-256(idempotency key ‖ action digest) → request
+	TableComment         ledger.Table = 0x4a // request ‖ index → Comment
+	TableStanding        ledger.Table = 0x4b // index → StandingGrant
+	TableStandingByAgent ledger.Table = 0x4c // agent ‖ index → nothing, while the grant is usable
+	TableStop            ledger.Table = 0x4d // agent, or zero for the tenant → Stop
+	TableReview          ledger.Table = 0x4e // request → nothing, while a review is due
 )
 
 // Tables are oversight's own.
 func Tables() []ledger.Table {
-	return []ledger.Table{TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending}
+	return append([]ledger.Table{
+		TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending,
+		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview,
+	}, approver.Tables()...)
 }
 
 // CorruptRowError is what oversight panics with when a row of its own cannot be read: the store is damaged or was written by
@@ -74,7 +85,7 @@ type textRow struct {
 // requestRow is what was frozen when a request was opened.
 type requestRow struct {
 	Agent    nhi.ID             `cbor:"1,keyasint"`
-	Key      nhi.KeyID          `cbor:"2,keyasint"` // the one that may claim
+	Key      nhi.KeyID          `cbor:"2,keyasint"` // the one that may claim; zero = any token of the agent
 	Link     nhi.LinkID         `cbor:"3,keyasint"`
 	Account  nhi.ID             `cbor:"4,keyasint"`
 	Action   kind.Action        `cbor:"5,keyasint"`
@@ -94,6 +105,14 @@ type requestRow struct {
 	Created  int64              `cbor:"19,keyasint"`
 	End      int64              `cbor:"20,keyasint"` // after it nothing is decided or claimed
 	Nonce    [16]byte           `cbor:"21,keyasint"` // of the request's event
+
+	// The remaining fields are zero below feature level 3.
+
+	Bases       []Basis    `cbor:"22,keyasint,omitempty"`
+	Memory      nhi.Digest `cbor:"23,keyasint,omitzero"` // addendum
+	Checkpoint  nhi.Digest `cbor:"24,keyasint,omitzero"` // addendum
+	Supersedes  uint64     `cbor:"25,keyasint,omitzero"`
+	PolicyIndex uint64     `cbor:"26,keyasint,omitzero"`
 }
 
 // statusRow is where a request stands.
@@ -110,6 +129,18 @@ type statusRow struct {
 	Report   uint64            `cbor:"10,keyasint"` // index of the first report; 0 = none
 	Result   kind.Result       `cbor:"11,keyasint"` // what it said, even if it came too late to count
 	Outcome  nhi.Digest        `cbor:"12,keyasint"`
+
+	// The remaining fields are zero below feature level 3.
+
+	Comments     uint32     `cbor:"13,keyasint,omitzero"`
+	Revision     nhi.Digest `cbor:"14,keyasint,omitzero"`
+	Revised      uint64     `cbor:"15,keyasint,omitzero"` // index of the agent's last comment
+	BreakGlass   nhi.ID     `cbor:"16,keyasint,omitzero"` // who approved it alone
+	ReviewDue    bool       `cbor:"17,keyasint,omitzero"`
+	Review       uint64     `cbor:"18,keyasint,omitzero"` // index of the last review
+	Reviewer     nhi.ID     `cbor:"19,keyasint,omitzero"`
+	ReviewNote   nhi.Digest `cbor:"20,keyasint,omitzero"` // addendum
+	SupersededBy uint64     `cbor:"21,keyasint,omitzero"` // index of the event that used the suggested parameters
 }
 
 // stepRow is where one chain of a request stands.
@@ -126,6 +157,13 @@ type voteRow struct {
 	Cast      bool        `cbor:"4,keyasint"` // while the request was pending; false = evidence only
 	Reason    nhi.Digest  `cbor:"5,keyasint"` // addendum; zero = none
 	Withdrawn uint64      `cbor:"6,keyasint"` // index of the withdrawal; 0 = none
+
+	// The remaining fields are zero for an approval.vote.
+
+	Assurance  kind.Assurance `cbor:"7,keyasint,omitzero"`
+	Passkey    uint64         `cbor:"8,keyasint,omitzero"`  // index of its enrollment
+	Parameters []byte         `cbor:"9,keyasint,omitempty"` // suggested by an edit
+	Standing   bool           `cbor:"10,keyasint,omitzero"` // Index is a standing grant
 }
 
 func requestKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }

@@ -85,9 +85,14 @@ func (s *service) GetPolicy(ctx context.Context, req *cretov1.GetPolicyRequest) 
 }
 
 func protoChain(c *kind.Chain) *cretov1.Chain {
-	out := &cretov1.Chain{Name: c.Name, HoldNs: c.Hold}
+	out := &cretov1.Chain{Name: c.Name, HoldNs: c.Hold, Channels: c.Channels, BreakGlass: protoIDs(c.BreakGlass), MaxStandingNs: c.MaxStanding}
+	if c.MinAssurance != 0 {
+		out.MinAssurance = c.MinAssurance.String()
+	}
 	for _, s := range c.Steps {
-		out.Steps = append(out.Steps, &cretov1.Step{Eligible: protoIDs(s.Eligible), Approve: s.Approve, Deny: s.Deny, TimeoutNs: s.Timeout})
+		out.Steps = append(out.Steps, &cretov1.Step{
+			Eligible: protoIDs(s.Eligible), Approve: s.Approve, Deny: s.Deny, TimeoutNs: s.Timeout, Groups: s.Groups, RemindNs: s.Remind,
+		})
 	}
 	return out
 }
@@ -116,7 +121,7 @@ func (s *service) get(ctx context.Context, tenant nhi.ID, id uint64, c cretov1.C
 		if !ok {
 			return ErrNoApproval
 		}
-		res = &cretov1.GetApprovalResponse{Approval: a.proto(), Read: info}
+		res = &cretov1.GetApprovalResponse{Approval: a.Proto(), Read: info}
 		return nil
 	})
 	if err != nil {
@@ -158,7 +163,7 @@ func (s *service) ListApprovals(ctx context.Context, req *cretov1.ListApprovalsR
 		res = &cretov1.ListApprovalsResponse{Read: info}
 		bytes := 0
 		for i, a := range list {
-			res.Approvals = append(res.Approvals, a.proto())
+			res.Approvals = append(res.Approvals, a.Proto())
 			if bytes += a.protoBytes(); bytes > maxPageBytes && i < len(list)-1 {
 				next = a.ID
 				break
@@ -208,7 +213,8 @@ func (s *service) AwaitApproval(ctx context.Context, req *cretov1.AwaitApprovalR
 	}
 }
 
-func (a *Approval) proto() *cretov1.Approval {
+// Proto returns the request as the API shows it.
+func (a *Approval) Proto() *cretov1.Approval {
 	out := &cretov1.Approval{
 		RequestId: a.ID, ShortCode: a.ShortCode, Agent: a.Agent[:], State: a.State.String(), Operation: a.Action.Operation,
 		Resource: a.Action.Resource, Parameters: a.Action.Parameters, ActionDigest: a.ActionDigest[:], RequestDigest: a.RequestDigest[:],

@@ -2,6 +2,7 @@ package oversight
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -15,14 +16,17 @@ type request struct {
 	was    statusRow // as loaded
 	votes  []vote    // ascending by human; loaded with the request
 
-	writes []ledger.Write
-	timers []ledger.Timer
-	leaves []ledger.SystemLeaf
+	writes  []ledger.Write
+	timers  []ledger.Timer
+	leaves  []ledger.SystemLeaf
+	notices []Notice
 }
 
 type vote struct {
 	human nhi.ID
 	voteRow
+	void bool   // an approval of an earlier revision, or from a revoked standing grant
+	lost uint32 // see lostSeats
 }
 
 // load reads a request with its votes.
@@ -48,7 +52,26 @@ func load(v ledger.View, id uint64) (*request, bool) {
 		r.votes = append(r.votes, one)
 		return true
 	})
+	r.voidVotes(v)
 	return r, true
+}
+
+// voidVotes marks the votes that later events have invalidated. Denials survive a new revision, or
+// an agent could erase them by commenting.
+func (r *request) voidVotes(v ledger.View) {
+	for i := range r.votes {
+		one := &r.votes[i]
+		one.void = one.Choice == kind.Approve && one.Withdrawn == 0 && one.Index < r.status.Revised
+		// After the claim, a vote is history.
+		if r.status.State != kind.StatePending && r.status.State != kind.StateApproved {
+			continue
+		}
+		one.lost = r.lostSeats(v, one.human)
+		if one.Standing && !one.void {
+			g, ok := GetStandingGrant(v, one.Index)
+			one.void = !ok || g.Revoked != 0
+		}
+	}
 }
 
 // settle applies every deadline that lies at or before a stamp, in the order of time, as if each had been applied when it
@@ -67,6 +90,9 @@ func (r *request) settle(v ledger.View, at int64) {
 		if at >= r.status.ReportBy {
 			r.become(kind.StateUnknown, r.status.ReportBy)
 			r.leaf(kind.Unknown, kind.Resolution{State: kind.StateUnknown, Time: r.status.ReportBy})
+			if v.Active() >= level.Oversight {
+				r.requireReview()
+			}
 		}
 	}
 }
@@ -112,6 +138,7 @@ func (r *request) escalate(i int) bool {
 	cancel.Cancel = true
 	r.timers = append(r.timers, cancel, stepTimer(r.id, i, s.Deadline))
 	r.leaf(kind.Escalated, kind.Resolution{State: kind.StatePending, Chain: c.Name, Step: s.Step + 1, Time: old.Deadline})
+	r.ask(TopicEscalated, i, old.Deadline, nil)
 	return true
 }
 
@@ -131,6 +158,10 @@ func stepTimer(id uint64, chain int, due int64) ledger.Timer {
 func (r *request) become(s kind.State, since int64) {
 	old := r.status.State
 	r.status.State, r.status.Since = s, since
+	if old == kind.StatePending {
+		r.notices = nil // they ask for votes
+	}
+	r.notify(Notice{Topic: "approval." + s.String(), To: r.asked(), Channels: r.channels()})
 	if old == kind.StatePending {
 		r.writes = append(r.writes, ledger.Write{Table: TablePending, Key: agentKey(r.Agent, r.id), Delete: true})
 		for i := range r.status.Steps {
@@ -175,28 +206,45 @@ func (r *request) setVote(human nhi.ID, row voteRow) {
 	r.writes = append(r.writes, ledger.Write{Table: TableVote, Key: voteKey(r.id, human), Value: canon.MustMarshal(row)})
 	for i := range r.votes {
 		if r.votes[i].human == human {
-			r.votes[i].voteRow = row
+			r.votes[i].voteRow, r.votes[i].void = row, false
 			return
 		}
 	}
-	r.votes = append(r.votes, vote{human, row})
+	r.votes = append(r.votes, vote{human: human, voteRow: row})
 }
 
 // voteOf returns the vote of a human, if there is one.
-func (r *request) voteOf(human nhi.ID) (voteRow, bool) {
+func (r *request) voteOf(human nhi.ID) (*vote, bool) {
 	for i := range r.votes {
 		if r.votes[i].human == human {
-			return r.votes[i].voteRow, true
+			return &r.votes[i], true
 		}
 	}
-	return voteRow{}, false
+	return nil, false
 }
 
-// decision is the acceptance that carries all changes.
-func (r *request) decision(detail []byte) ledger.Decision {
+// hasVoted reports whether a human has used their vote.
+func (r *request) hasVoted(human nhi.ID) bool {
+	one, ok := r.voteOf(human)
+	return ok && !one.void
+}
+
+// accept returns the decision that stores all changes of a request and queues its notices. detail
+// may be nil.
+func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledger.Decision {
 	now, was := canon.MustMarshal(r.status), canon.MustMarshal(r.was)
 	if string(now) != string(was) {
 		r.writes = append(r.writes, ledger.Write{Table: TableStatus, Key: requestKey(r.id), Value: now})
 	}
-	return ledger.Decision{Detail: detail, Writes: r.writes, Timers: r.timers, Leaves: r.leaves}
+	if o.cfg.Notifier != nil && v.Active() >= level.Channels {
+		for _, n := range r.notices {
+			writes, timers := o.cfg.Notifier.Notify(v, at, n)
+			r.writes, r.timers = append(r.writes, writes...), append(r.timers, timers...)
+		}
+	}
+	d := ledger.Decision{Writes: r.writes, Timers: r.timers, Leaves: r.leaves}
+	if detail != nil {
+		d.Detail = canon.MustMarshal(detail)
+	}
+	return d
 }

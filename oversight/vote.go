@@ -1,10 +1,12 @@
 package oversight
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -22,7 +24,7 @@ func noRequest() ledger.Decision {
 // decideVote takes one human's one vote. A vote that comes too late, for its step or for the request, is accepted as
 // evidence, with Counted false, and changes nothing; if a chain that has passed its step's deadline asks its next step after
 // all, what was cast before that step's deadline counts for it.
-func decideVote(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (o *Oversight) decideVote(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeVoteBody(ev.Body)
 	if err == nil {
 		err = checkAddendum(ev.Event, b.Reason)
@@ -37,43 +39,44 @@ func decideVote(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decisio
 	if !ok {
 		return noRequest()
 	}
-	switch {
-	case kind.HasID(r.Members, ev.Agent):
-		return refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "whoever stands in the requester's delegation chain cannot decide"})
-	case b.ActionDigest != r.Digest || b.RequestDigest != r.Request:
-		return refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "the vote is about another action or request"})
+	if refused := r.checkBallot(ev.Agent, &kind.Ballot{ActionDigest: b.ActionDigest, RequestDigest: b.RequestDigest}); refused != nil {
+		return *refused
 	}
-	if old, voted := r.voteOf(ev.Agent); voted {
+	return o.vote(v, r, ev.Agent, voteRow{Choice: b.Choice, Reason: b.Reason}, at.Time)
+}
+
+// vote records a human's vote and ends the request if that decides it.
+func (o *Oversight) vote(v ledger.View, r *request, human nhi.ID, row voteRow, at int64) ledger.Decision {
+	r.settle(v, at)
+	pending := r.status.State == kind.StatePending
+	if old, voted := r.voteOf(human); voted && (!old.void || !pending) {
 		code := verify.OutcomeConflict
-		if old.Choice == b.Choice {
+		if old.Choice == row.Choice {
 			code = verify.OutcomeExists
 		}
 		return refuse(code, kind.Refusal{Reason: kind.ReasonAlreadyVoted, Hint: "one human has one vote", Index: old.Index})
 	}
-	r.settle(v, at.Time)
-	pending := r.status.State == kind.StatePending
-	row := voteRow{Choice: b.Choice, Index: v.NextIndex(), Time: at.Time, Reason: b.Reason, Cast: pending}
-	var asked bool
-	for i := range r.Chains {
-		step := int(r.status.Steps[i].Step)
-		if !pending {
-			step = len(r.Chains[i].Steps) - 1
-		}
-		asked = asked || kind.HasID(r.Chains[i].Asked(step), ev.Agent)
-	}
-	if !asked {
+	if !r.asks(v, human) {
 		hint := "the chains of this request do not ask this human"
-		if slices.Contains(r.humans(), ev.Agent) {
+		if r.lostSeats(v, human) != 0 {
+			hint = "this person is no longer in the group that the request asks"
+		} else if slices.Contains(r.humans(), human) {
 			hint = "this human is asked by a later step only"
 		}
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotEligible, Hint: hint})
 	}
-	r.setVote(ev.Agent, row)
-	counted := r.counts(&vote{ev.Agent, row})
-	if counted {
-		r.resolve(v, at.Time)
+	if refused := r.checkAssurance(human, cmp.Or(row.Assurance, kind.AssuranceKey)); refused != nil {
+		return *refused
 	}
-	return r.decision(canon.MustMarshal(kind.Voted{Request: r.id, Counted: counted, State: r.status.State}))
+	row.Index, row.Time, row.Cast = v.NextIndex(), at, pending
+	r.setVote(human, row)
+	one, _ := r.voteOf(human)
+	one.lost = r.lostSeats(v, human)
+	counted := r.counts(one)
+	if counted {
+		r.resolve(v, at)
+	}
+	return o.accept(v, r, at, kind.Voted{Request: r.id, Counted: counted, State: r.status.State})
 }
 
 // resolve ends a pending request whose votes decide it, at a stamp or, where time has passed since, when they did.
@@ -87,27 +90,33 @@ func (r *request) resolve(v ledger.View, at int64) {
 	if !r.quorum(&t) {
 		return
 	}
-	r.become(kind.StateApproved, at)
-	r.status.Opens = at
+	opens := at
 	for i := range r.Chains {
-		r.status.Opens = max(r.status.Opens, at+r.Chains[i].Hold)
+		opens = max(opens, at+r.Chains[i].Hold)
 	}
-	g := kind.Grant{
-		Request: r.id, ActionDigest: r.Digest, Agent: r.Agent, Key: r.Key, Link: r.Link, PolicyEpoch: r.Epoch, PolicyDigest: r.Policy,
-		NotBefore: r.status.Opens, NotAfter: r.End, Uses: 1, RequestDigest: r.Request, Votes: make([]uint64, 0, len(t.approve)),
-	}
+	var votes []uint64
 	for i := range t.approve {
 		if r.counts(&t.approve[i]) {
-			g.Votes = append(g.Votes, t.approve[i].Index)
+			votes = append(votes, t.approve[i].Index)
 		}
 	}
-	slices.Sort(g.Votes)
-	r.rawLeaf(kind.Granted, canon.MustMarshal(g))
+	slices.Sort(votes)
+	r.grant(at, opens, votes)
+}
+
+// grant approves the request. It can be claimed from opens.
+func (r *request) grant(at, opens int64, votes []uint64) {
+	r.become(kind.StateApproved, at)
+	r.status.Opens = opens
+	r.rawLeaf(kind.Granted, canon.MustMarshal(kind.Grant{
+		Request: r.id, ActionDigest: r.Digest, Agent: r.Agent, Key: r.Key, Link: r.Link, PolicyEpoch: r.Epoch, PolicyDigest: r.Policy,
+		NotBefore: opens, NotAfter: r.End, Uses: 1, RequestDigest: r.Request, Votes: votes, BreakGlass: !r.status.BreakGlass.IsZero(),
+	}))
 }
 
 // decideWithdraw takes an approval back until it is claimed. While the request is pending, the approval no longer counts and
 // the human has no other vote; once it is approved, the request ends.
-func decideWithdraw(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (o *Oversight) decideWithdraw(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeRefBody(ev.Body)
 	if err != nil {
 		return refuseInvalid(err)
@@ -119,27 +128,31 @@ func decideWithdraw(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Dec
 	if !ok {
 		return noRequest()
 	}
-	row, voted := r.voteOf(ev.Agent)
-	if !voted || row.Choice != kind.Approve || !row.Cast || row.Withdrawn != 0 {
+	return o.withdraw(v, r, ev.Agent, at.Time)
+}
+
+func (o *Oversight) withdraw(v ledger.View, r *request, human nhi.ID, at int64) ledger.Decision {
+	one, voted := r.voteOf(human)
+	if !voted || one.Choice != kind.Approve && one.Choice != kind.BreakGlass || !one.Cast || one.Withdrawn != 0 || one.void {
 		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotEligible, Hint: "this human has no approval that counts"})
 	}
-	r.settle(v, at.Time)
+	r.settle(v, at)
 	switch r.status.State {
 	case kind.StatePending:
 	case kind.StateApproved:
-		r.become(kind.StateWithdrawn, at.Time)
+		r.become(kind.StateWithdrawn, at)
 	default:
 		return r.over()
 	}
-	row.Withdrawn = v.NextIndex()
-	r.setVote(ev.Agent, row)
+	one.Withdrawn = v.NextIndex()
+	r.setVote(human, one.voteRow)
 	// A chain that waited for the others with its deadline behind it may have lost its quorum: the next step is asked now.
-	r.settle(v, at.Time)
-	return r.decision(canon.MustMarshal(kind.Voted{Request: r.id, Counted: true, State: r.status.State}))
+	r.settle(v, at)
+	return o.accept(v, r, at, kind.Voted{Request: r.id, Counted: true, State: r.status.State})
 }
 
 // decideCancel ends a request that nobody has claimed. The requester may, everybody in its chain, and the authority.
-func decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (o *Oversight) decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeRefBody(ev.Body)
 	if err != nil {
 		return refuseInvalid(err)
@@ -157,7 +170,7 @@ func decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decis
 		return r.over()
 	}
 	r.become(kind.StateCancelled, at.Time)
-	return r.decision(canon.MustMarshal(kind.Cancelled{Request: r.id, Was: was}))
+	return o.accept(v, r, at.Time, kind.Cancelled{Request: r.id, Was: was})
 }
 
 // over refuses what comes after the end of a request, or after its claim.

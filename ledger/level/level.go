@@ -57,4 +57,6 @@ const (
 	PricedUsage    = V3 // usage, leases and sandboxes draw their price from money budgets
 	Budgets        = V3 // quotas can be removed, and tokens can set them and hold leases
 	StripeResend   = V3 // lines that Stripe rejects later become problems and can be resent
+	Oversight      = V3 // passkeys, approver groups, standing grants, the kill switch and approvals with tokens
+	Channels       = V3 // notification channels and their outbox
 )

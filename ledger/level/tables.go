@@ -10,10 +10,11 @@ const (
 	SandboxTables    = 0x50
 	BillingTables    = 0x60
 	StripeTables     = 0x68
-	OutboxTables     = 0x70 // reserved
+	OutboxTables     = 0x70
 	MessagingTables  = 0x78 // reserved
 	ImportTables     = 0x80
 	InvoicingTables  = 0x84 // billing's second range
 	InferenceTables  = 0x88
-	UnassignedTables = 0x8c
+	ApproverTables   = 0x8c // oversight's second range
+	UnassignedTables = 0x90
 )

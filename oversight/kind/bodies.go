@@ -100,6 +100,16 @@ type RequestBody struct {
 	Reasoning nhi.Digest    `cbor:"3,keyasint,omitzero"`  // addendum with the agent's reasons, untrusted; zero = none
 	Reserve   []Reservation `cbor:"4,keyasint,omitempty"` // when claimed
 	TTL       int64         `cbor:"5,keyasint,omitzero"`  // ns: after it nothing is decided or claimed; 0 = as long as the chains allow
+
+	// The remaining fields need feature level 3.
+
+	// Key is an idempotency key. Another request of the agent with the same key and action is refused
+	// with ReasonDuplicate and the first one's index. With a key, an action that needs no approval
+	// is accepted, with 0 in Opened.Request, instead of being refused with ReasonNotNeeded.
+	Key        nhi.Digest `cbor:"6,keyasint,omitzero"`
+	Memory     nhi.Digest `cbor:"7,keyasint,omitzero"` // addendum: a JSON array of references that the agent relied on, untrusted
+	Checkpoint nhi.Digest `cbor:"8,keyasint,omitzero"` // addendum: the agent's own state
+	Supersedes uint64     `cbor:"9,keyasint,omitzero"` // the request whose suggested parameters this one uses
 }
 
 func (b *RequestBody) check() error {

@@ -2,6 +2,7 @@ package kind
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -20,6 +21,8 @@ const (
 	MinTimeout     = time.Second
 	MaxTimeout     = 30 * 24 * time.Hour
 	MaxHold        = 7 * 24 * time.Hour
+	MaxChannels    = 8 // of one chain
+	MinRemind      = time.Minute
 )
 
 // Chain says who decides and how, when a policy or a link names it. Each step asks more people: whoever was asked by an
@@ -28,15 +31,30 @@ type Chain struct {
 	Name  string `cbor:"1,keyasint"` // as in @oversight("name"): letters, digits, '_', '.', '-'
 	Steps []Step `cbor:"2,keyasint"`
 	Hold  int64  `cbor:"4,keyasint,omitzero"` // ns between approval and the earliest claim
+
+	// The remaining fields need feature level 3.
+
+	MinAssurance Assurance `cbor:"5,keyasint,omitzero"`  // see Minimum
+	Channels     []string  `cbor:"6,keyasint,omitempty"` // tried in order until one delivers; empty = notify all channels
+	BreakGlass   []nhi.ID  `cbor:"7,keyasint,omitempty"` // humans who can approve alone in an emergency, sorted
+	MaxStanding  int64     `cbor:"8,keyasint,omitzero"`  // ns: the longest standing grant that counts; 0 = none
 }
+
+// Minimum returns the lowest assurance that the chain accepts. The default is a passkey.
+func (c *Chain) Minimum() Assurance { return cmp.Or(c.MinAssurance, AssurancePasskey) }
 
 // Step is one stage of a chain: if its quorum is not reached within its timeout, the next step is asked as well; after the
 // last one the request expires.
 type Step struct {
-	Eligible []nhi.ID `cbor:"1,keyasint"` // humans, sorted, unique, at least one
+	Eligible []nhi.ID `cbor:"1,keyasint"` // humans, sorted, unique; at least one unless there are groups
 	Approve  uint32   `cbor:"2,keyasint"` // how many must approve, of those asked so far
 	Deny     uint32   `cbor:"3,keyasint"` // how many denials deny
 	Timeout  int64    `cbor:"4,keyasint"` // ns
+
+	// The remaining fields need feature level 3.
+
+	Groups []string `cbor:"5,keyasint,omitempty"` // whose members are also eligible, sorted
+	Remind int64    `cbor:"6,keyasint,omitzero"`  // ns between reminders; 0 = none
 }
 
 // EncodeChains sorts and encodes the chains of a policy for PublishBody. It changes the order of chains and eligible humans
@@ -48,10 +66,13 @@ func EncodeChains(chains []Chain) ([]byte, error) {
 	slices.SortFunc(chains, func(a, b Chain) int { return bytes.Compare([]byte(a.Name), []byte(b.Name)) })
 	for i := range chains {
 		for j := range chains[i].Steps {
-			e := chains[i].Steps[j].Eligible
-			slices.SortFunc(e, compareID)
-			chains[i].Steps[j].Eligible = slices.Compact(e)
+			s := &chains[i].Steps[j]
+			slices.SortFunc(s.Eligible, compareID)
+			slices.Sort(s.Groups)
+			s.Eligible, s.Groups = slices.Compact(s.Eligible), slices.Compact(s.Groups)
 		}
+		slices.SortFunc(chains[i].BreakGlass, compareID)
+		chains[i].BreakGlass = slices.Compact(chains[i].BreakGlass)
 	}
 	b, err := canon.Marshal(chains)
 	if err != nil {
@@ -96,11 +117,15 @@ func (c *Chain) check() error {
 	case c.Hold < 0 || c.Hold > int64(MaxHold):
 		return invalid(field, "holds for a time outside 0 to "+MaxHold.String())
 	}
+	if err := c.checkOptions(field); err != nil {
+		return err
+	}
 	var asked []nhi.ID
+	grouped := false
 	for i := range c.Steps {
 		s := &c.Steps[i]
 		step := fmt.Sprintf("%s step %d", field, i+1)
-		if len(s.Eligible) == 0 || len(s.Eligible) > MaxEligible {
+		if len(s.Eligible)+len(s.Groups) == 0 || len(s.Eligible) > MaxEligible {
 			return invalid(step, fmt.Sprintf("asks %d humans, not between 1 and %d", len(s.Eligible), MaxEligible))
 		}
 		for j, id := range s.Eligible {
@@ -113,13 +138,40 @@ func (c *Chain) check() error {
 		}
 		asked = Union(asked, s.Eligible)
 		n := uint32(len(asked))
+		if err := CheckGroups(s.Groups); err != nil {
+			return invalid(step+":", err.Error())
+		}
+		if grouped = grouped || len(s.Groups) > 0; grouped {
+			n = max(n, MaxEligible) // the members are known only when a request opens
+		}
 		switch {
+		case s.Remind != 0 && (s.Remind < int64(MinRemind) || s.Remind >= s.Timeout):
+			return invalid(step, "must remind after at least "+MinRemind.String()+" and before its timeout")
 		case s.Approve < 1 || s.Approve > n:
 			return invalid(step, fmt.Sprintf("wants %d approvals of %d humans", s.Approve, n))
 		case s.Deny < 1 || s.Deny > n:
 			return invalid(step, fmt.Sprintf("is denied by %d of %d humans", s.Deny, n))
 		case s.Timeout < int64(MinTimeout) || s.Timeout > int64(MaxTimeout):
 			return invalid(step, "has a timeout outside "+MinTimeout.String()+" to "+MaxTimeout.String())
+		}
+	}
+	return nil
+}
+
+func (c *Chain) checkOptions(field string) error {
+	switch {
+	case c.MinAssurance > AssuranceKey:
+		return invalid(field, "has an unknown minimum assurance")
+	case c.MaxStanding < 0 || c.MaxStanding > int64(MaxTTL):
+		return invalid(field, "allows standing grants outside 0 to "+MaxTTL.String())
+	case len(c.Channels) > MaxChannels:
+		return invalid(field, fmt.Sprintf("has %d channels; the limit is %d", len(c.Channels), MaxChannels))
+	case len(c.BreakGlass) > MaxEligible || !slices.IsSortedFunc(c.BreakGlass, compareID):
+		return invalid(field, fmt.Sprintf("must list at most %d break-glass humans, sorted", MaxEligible))
+	}
+	for i, name := range c.Channels {
+		if !validName(name) || slices.Contains(c.Channels[:i], name) {
+			return invalid(field, fmt.Sprintf("has an invalid or repeated channel name %q", name))
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -40,11 +41,19 @@ type RequestStatement struct {
 
 // Digest is SHA-256("creto/approval/request/v1\0" ‖ canonical CBOR of the statement).
 func (s *RequestStatement) Digest() nhi.Digest {
-	if s.Policies == nil { // no policies are an empty list, wherever they were read from
-		c := *s
-		c.Policies, s = []string{}, &c
+	c := *s
+	if c.Policies == nil { // no policies are an empty list, wherever they were read from
+		c.Policies = []string{}
 	}
-	return sha256.Sum256(append([]byte("creto/approval/request/v1\x00"), canon.MustMarshal(s)...))
+	// The policy digest covers the chain fields of level 3. Leaving them out lets older clients vote.
+	c.Chains = slices.Clone(s.Chains)
+	for i, chain := range c.Chains {
+		c.Chains[i] = Chain{Name: chain.Name, Steps: slices.Clone(chain.Steps), Hold: chain.Hold}
+		for j := range chain.Steps {
+			c.Chains[i].Steps[j].Groups, c.Chains[i].Steps[j].Remind = nil, 0
+		}
+	}
+	return sha256.Sum256(append([]byte("creto/approval/request/v1\x00"), canon.MustMarshal(&c)...))
 }
 
 var codeText = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
@@ -156,6 +165,20 @@ const (
 	ReasonTimeQuality    Reason = "time_quality"    // consensus time cannot be relied on at the moment: the same again later, with a new id
 )
 
+// The reasons of feature level 3. A failed passkey assertion has its webauthn.Error as the reason.
+const (
+	ReasonDuplicate       Reason = "duplicate"        // the request at Index has the same key and action
+	ReasonAssurance       Reason = "low_assurance"    // the chain requires stronger authentication
+	ReasonRevised         Reason = "revised"          // the agent commented after the approver read the request
+	ReasonStopped         Reason = "stopped"          // the kill switch at Index is set
+	ReasonReviewDue       Reason = "review_due"       // the break-glass approval of the request at Index is not reviewed
+	ReasonNotFound        Reason = "not_found"        // no such standing grant, passkey, session, review or agent
+	ReasonInvitation      Reason = "invitation"       // unknown, used or expired
+	ReasonTaken           Reason = "taken"            // the passkey or external user belongs to another person
+	ReasonPasskeyUnknown  Reason = "passkey_unknown"  // never enrolled for this person, or revoked
+	ReasonPasskeyReplayed Reason = "passkey_replayed" // the assertion was used before, or has expired
+)
+
 // Refusal is the detail of a refused event of oversight, except where the meter refused a claim: then it is the meter's.
 type Refusal struct {
 	Reason Reason `cbor:"1,keyasint"`
@@ -182,7 +205,8 @@ type Grant struct {
 	NotAfter      int64      `cbor:"9,keyasint"`  // ns
 	Uses          uint64     `cbor:"10,keyasint"` // 1
 	RequestDigest nhi.Digest `cbor:"11,keyasint"`
-	Votes         []uint64   `cbor:"12,keyasint"` // leaf indices of the approvals that made the quorum
+	Votes         []uint64   `cbor:"12,keyasint"`          // leaf indices of the approvals that made the quorum
+	BreakGlass    bool       `cbor:"13,keyasint,omitzero"` // one emergency approval replaced the quorum
 }
 
 // DecodeGrant parses the body of system.approval.granted.

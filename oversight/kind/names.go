@@ -91,7 +91,18 @@ const (
 	Abstain Choice = 3
 )
 
-var choiceNames = [...]string{Approve: "approve", Deny: "deny", Abstain: "abstain"}
+// The choices that only approval.decide offers. Edit and Respond count as denials of the action as
+// it was requested.
+const (
+	Edit       Choice = 4 // suggest other parameters
+	Respond    Choice = 5 // send feedback, or answer the agent's question
+	BreakGlass Choice = 6 // approve alone, in an emergency; another person must review it
+	Retract    Choice = 7 // withdraw an approval, like approval.withdraw
+)
+
+var choiceNames = [...]string{
+	Approve: "approve", Deny: "deny", Abstain: "abstain", Edit: "edit", Respond: "respond", BreakGlass: "break_glass", Retract: "withdraw",
+}
 
 // String returns the choice in one word.
 func (c Choice) String() string {

@@ -1,9 +1,11 @@
 package kind
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/gowebpki/jcs"
@@ -27,6 +29,26 @@ func Parameters(v any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode parameters: %w", err)
 	}
+	return canonicalParameters(raw)
+}
+
+// CanonicalParameters is Parameters for JSON text. It also refuses a number that is not written as an
+// integer, since canonicalization could round it to one.
+func CanonicalParameters(text []byte) ([]byte, error) {
+	tokens := json.NewDecoder(bytes.NewReader(text))
+	tokens.UseNumber()
+	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
+		if n, ok := token.(json.Number); ok && strings.ContainsAny(string(n), ".eE") {
+			return nil, invalid("parameters", fmt.Sprintf("have the number %.32s; use an integer in the smallest unit, or a string", n))
+		}
+	}
+	if !json.Valid(text) {
+		return nil, invalid("parameters", "are not valid JSON")
+	}
+	return canonicalParameters(text)
+}
+
+func canonicalParameters(raw []byte) ([]byte, error) {
 	if len(raw) > 8*MaxParameters {
 		return nil, invalid("parameters", fmt.Sprintf("have more than %d bytes", MaxParameters))
 	}

@@ -159,10 +159,18 @@ func (x *GetPolicyResponse) GetRead() *ReadInfo {
 }
 
 type Chain struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Steps         []*Step                `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
-	HoldNs        int64                  `protobuf:"varint,3,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Steps  []*Step                `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
+	HoldNs int64                  `protobuf:"varint,3,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	// One of key, passkey, session, slack, email or webhook. Empty means passkey.
+	MinAssurance string `protobuf:"bytes,4,opt,name=min_assurance,json=minAssurance,proto3" json:"min_assurance,omitempty"`
+	// Notification channels in failover order. Empty means all channels.
+	Channels []string `protobuf:"bytes,5,rep,name=channels,proto3" json:"channels,omitempty"`
+	// Humans who can approve alone in an emergency.
+	BreakGlass [][]byte `protobuf:"bytes,6,rep,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"`
+	// Longest standing grant that counts. 0 means none.
+	MaxStandingNs int64 `protobuf:"varint,7,opt,name=max_standing_ns,json=maxStandingNs,proto3" json:"max_standing_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -218,12 +226,44 @@ func (x *Chain) GetHoldNs() int64 {
 	return 0
 }
 
+func (x *Chain) GetMinAssurance() string {
+	if x != nil {
+		return x.MinAssurance
+	}
+	return ""
+}
+
+func (x *Chain) GetChannels() []string {
+	if x != nil {
+		return x.Channels
+	}
+	return nil
+}
+
+func (x *Chain) GetBreakGlass() [][]byte {
+	if x != nil {
+		return x.BreakGlass
+	}
+	return nil
+}
+
+func (x *Chain) GetMaxStandingNs() int64 {
+	if x != nil {
+		return x.MaxStandingNs
+	}
+	return 0
+}
+
 type Step struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Eligible      [][]byte               `protobuf:"bytes,1,rep,name=eligible,proto3" json:"eligible,omitempty"`
-	Approve       uint32                 `protobuf:"varint,2,opt,name=approve,proto3" json:"approve,omitempty"`
-	Deny          uint32                 `protobuf:"varint,3,opt,name=deny,proto3" json:"deny,omitempty"`
-	TimeoutNs     int64                  `protobuf:"varint,4,opt,name=timeout_ns,json=timeoutNs,proto3" json:"timeout_ns,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Eligible  [][]byte               `protobuf:"bytes,1,rep,name=eligible,proto3" json:"eligible,omitempty"`
+	Approve   uint32                 `protobuf:"varint,2,opt,name=approve,proto3" json:"approve,omitempty"`
+	Deny      uint32                 `protobuf:"varint,3,opt,name=deny,proto3" json:"deny,omitempty"`
+	TimeoutNs int64                  `protobuf:"varint,4,opt,name=timeout_ns,json=timeoutNs,proto3" json:"timeout_ns,omitempty"`
+	// Groups whose members are eligible. In a request, eligible already includes them.
+	Groups []string `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
+	// Time between reminders. 0 means none.
+	RemindNs      int64 `protobuf:"varint,6,opt,name=remind_ns,json=remindNs,proto3" json:"remind_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,10 +326,24 @@ func (x *Step) GetTimeoutNs() int64 {
 	return 0
 }
 
+func (x *Step) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Step) GetRemindNs() int64 {
+	if x != nil {
+		return x.RemindNs
+	}
+	return 0
+}
+
 type Vote struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Approver []byte                 `protobuf:"bytes,1,opt,name=approver,proto3" json:"approver,omitempty"`
-	// One of approve, deny or abstain.
+	// One of approve, deny, abstain, edit, respond or break_glass.
 	Decision string `protobuf:"bytes,2,opt,name=decision,proto3" json:"decision,omitempty"`
 	Index    uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	TimeNs   int64  `protobuf:"varint,4,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
@@ -1095,17 +1149,24 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\x06chains\x18\x04 \x03(\v2\x0f.creto.v1.ChainR\x06chains\x12'\n" +
 	"\x0fpublished_index\x18\x05 \x01(\x04R\x0epublishedIndex\x12\x16\n" +
 	"\x06digest\x18\x06 \x01(\fR\x06digest\x12&\n" +
-	"\x04read\x18\a \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"Z\n" +
+	"\x04read\x18\a \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe4\x01\n" +
 	"\x05Chain\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x05steps\x18\x02 \x03(\v2\x0e.creto.v1.StepR\x05steps\x12\x17\n" +
-	"\ahold_ns\x18\x03 \x01(\x03R\x06holdNs\"o\n" +
+	"\ahold_ns\x18\x03 \x01(\x03R\x06holdNs\x12#\n" +
+	"\rmin_assurance\x18\x04 \x01(\tR\fminAssurance\x12\x1a\n" +
+	"\bchannels\x18\x05 \x03(\tR\bchannels\x12\x1f\n" +
+	"\vbreak_glass\x18\x06 \x03(\fR\n" +
+	"breakGlass\x12&\n" +
+	"\x0fmax_standing_ns\x18\a \x01(\x03R\rmaxStandingNs\"\xa4\x01\n" +
 	"\x04Step\x12\x1a\n" +
 	"\beligible\x18\x01 \x03(\fR\beligible\x12\x18\n" +
 	"\aapprove\x18\x02 \x01(\rR\aapprove\x12\x12\n" +
 	"\x04deny\x18\x03 \x01(\rR\x04deny\x12\x1d\n" +
 	"\n" +
-	"timeout_ns\x18\x04 \x01(\x03R\ttimeoutNs\"\x87\x01\n" +
+	"timeout_ns\x18\x04 \x01(\x03R\ttimeoutNs\x12\x16\n" +
+	"\x06groups\x18\x05 \x03(\tR\x06groups\x12\x1b\n" +
+	"\tremind_ns\x18\x06 \x01(\x03R\bremindNs\"\x87\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bapprover\x18\x01 \x01(\fR\bapprover\x12\x1a\n" +
 	"\bdecision\x18\x02 \x01(\tR\bdecision\x12\x14\n" +

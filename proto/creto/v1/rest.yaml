@@ -177,6 +177,27 @@ http:
       get: /v1/tenants/{tenant}/approvals/{request_id}
     - selector: creto.v1.OversightService.AwaitApproval
       get: /v1/tenants/{tenant}/approvals/{request_id}/await
+    - selector: creto.v1.ApprovalService.RequestApproval
+      post: /v1/tenants/{tenant}/approvals
+      body: "*"
+    - selector: creto.v1.ApprovalService.DescribeApproval
+      get: /v1/tenants/{tenant}/approvals/{request_id}/detail
+    - selector: creto.v1.ApprovalService.ClaimApproval
+      post: /v1/tenants/{tenant}/approvals/{request_id}/claim
+      body: "*"
+    - selector: creto.v1.ApprovalService.ReportApproval
+      post: /v1/tenants/{tenant}/approvals/{request_id}/report
+      body: "*"
+    - selector: creto.v1.ApprovalService.CancelApproval
+      post: /v1/tenants/{tenant}/approvals/{request_id}/cancel
+      body: "*"
+    - selector: creto.v1.ApprovalService.CommentOnApproval
+      post: /v1/tenants/{tenant}/approvals/{request_id}/comments
+      body: "*"
+    - selector: creto.v1.ApprovalService.GetControls
+      get: /v1/tenants/{tenant}/controls
+    - selector: creto.v1.ApprovalService.ListApprovers
+      get: /v1/tenants/{tenant}/approvers
 
     # Sandboxes
     - selector: creto.v1.SandboxService.ListSandboxes

@@ -1,0 +1,242 @@
+package approver
+
+import (
+	"crypto/sha256"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+const timerSession = "approver.session" // Ref is the token's digest
+
+type handler struct{}
+
+// Kinds returns the directory's event kinds.
+func Kinds() []ledger.Kind {
+	var kinds []ledger.Kind
+	for _, name := range []string{kind.SetApprover, kind.Invite, kind.Enroll, kind.RevokePasskey, kind.Session, kind.SignOut, kind.Away} {
+		kinds = append(kinds, ledger.Kind{Name: name, Since: level.Oversight, Handler: handler{}, InApply: true, Nodes: true, Check: CheckBody})
+	}
+	kinds[0].About = about
+	return kinds
+}
+
+// CheckBody is the ledger.Kind.Check of every kind.Body.
+func CheckBody(ev *nhi.Event) error {
+	_, err := DecodeBody(ev)
+	return err
+}
+
+// DecodeBody decodes an event's body and checks that the event carries the addendum that the body
+// names, so that erasing the event's addenda erases the text.
+func DecodeBody(ev *nhi.Event) (kind.Body, error) {
+	body, err := kind.DecodeBody(ev.Kind, ev.Body)
+	var addendum nhi.Digest
+	switch b := body.(type) {
+	case *kind.ApproverBody:
+		addendum = b.Contact
+	case *kind.DecideBody:
+		addendum = b.Reason
+	case *kind.CommentBody:
+		addendum = b.Text
+	case *kind.ReviewBody:
+		addendum = b.Note
+	case *kind.StopBody:
+		addendum = b.Reason
+	}
+	if addendum != (nhi.Digest{}) && !slices.Contains(ev.Addenda, addendum) {
+		return nil, &kind.InvalidError{Field: "text", Reason: "is not among the event's addenda"}
+	}
+	return body, err
+}
+
+func (handler) Name() string { return "approver" }
+
+func (handler) Tables() []ledger.Table { return Tables() }
+
+// Expire deletes a session that has ended.
+func (handler) Expire(_ ledger.View, t ledger.Timer, _ ledger.Stamp) ledger.Decision {
+	return ledger.Decision{Writes: []ledger.Write{{Table: TableSession, Key: t.Ref, Delete: true}}}
+}
+
+func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	body, err := DecodeBody(ev.Event)
+	if err != nil {
+		return Refuse(verify.OutcomeInvalid, kind.ReasonInvalid, "the body is invalid")
+	}
+	authority := ev.Signer != nil && ev.Signer.Type == registry.Authority
+	switch b := body.(type) {
+	case *kind.ApproverBody:
+		if authority {
+			return set(v, b)
+		}
+	case *kind.InviteBody:
+		if authority {
+			return invite(v, b, at.Time)
+		}
+	case *kind.EnrollBody:
+		if ev.SignerSystem {
+			return enroll(v, ev, b, at.Time)
+		}
+	case *kind.SessionBody:
+		if ev.SignerSystem {
+			return signIn(v, b, at.Time)
+		}
+	case *kind.SignOutBody:
+		if ev.SignerSystem {
+			return ledger.Decision{Writes: []ledger.Write{{Table: TableSession, Key: b.Token[:], Delete: true}}}
+		}
+	case *kind.RevokePasskeyBody:
+		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver) *ledger.Decision { return revokePasskey(entry, b) })
+	case *kind.AwayBody:
+		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver) *ledger.Decision { return away(v, entry, b, at.Time) })
+	}
+	return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "the tenant's authority manages approvers, and nodes record sign-ins")
+}
+
+func unknownHuman() ledger.Decision {
+	return Refuse(verify.OutcomeNotFound, kind.ReasonUnknownHuman, "this person is suspended, revoked or not registered as a human")
+}
+
+// taken reports whether a digest identifies another human.
+func taken(v ledger.View, index Index, d nhi.Digest, human nhi.ID) bool {
+	other, ok := Find(v, index, d)
+	return ok && other != human
+}
+
+// set also accepts a suspended or revoked human, whose Slack user may have to be unlinked.
+func set(v ledger.View, b *kind.ApproverBody) ledger.Decision {
+	if who, err := registry.ResolveIdentity(ledger.RegistryView(v), b.Human, v.NextIndex()); err != nil || who.Type != registry.Human {
+		return unknownHuman()
+	}
+	if taken(v, BySlack, b.Slack, b.Human) {
+		return Refuse(verify.OutcomeConflict, kind.ReasonTaken, "this Slack user is linked to another person")
+	}
+	a := Get(v, b.Human)
+	a.Groups, a.Contact, a.Slack, a.SetIndex = b.Groups, b.Contact, b.Slack, v.NextIndex()
+	return ledger.Decision{Writes: append(a.Writes(v, b.Human), noteAddenda(v, b.Human))}
+}
+
+func invite(v ledger.View, b *kind.InviteBody, at int64) ledger.Decision {
+	if !Active(v, b.Human) {
+		return unknownHuman()
+	}
+	if taken(v, ByInvitation, b.Secret, b.Human) {
+		return Refuse(verify.OutcomeConflict, kind.ReasonTaken, "another person's invitation has the same secret")
+	}
+	a := Get(v, b.Human)
+	a.Invitation, a.InvitationEnd, a.InvitationIndex = b.Secret, at+b.Duration, v.NextIndex()
+	return ledger.Decision{Writes: a.Writes(v, b.Human)}
+}
+
+// Enrolled is the detail of an accepted approver.enroll: the event that authorized it. Both fields
+// are 0 on a test ledger that needed neither.
+type Enrolled struct {
+	Invitation uint64 `cbor:"1,keyasint,omitzero"`
+	Passkey    uint64 `cbor:"2,keyasint,omitzero"`
+}
+
+func enroll(v ledger.View, ev *ledger.Event, b *kind.EnrollBody, at int64) ledger.Decision {
+	if !Active(v, b.Human) {
+		return unknownHuman()
+	}
+	a := Get(v, b.Human)
+	var detail Enrolled
+	switch {
+	case b.By.Assurance == kind.AssurancePasskey && b.By.Human == b.Human:
+		actor, refused := Authenticate(v, ev, at, b)
+		if refused != nil {
+			return *refused
+		}
+		a, detail.Passkey = actor.Entry, actor.Passkey
+	case len(b.Invitation) > 0 && a.Invitation == sha256.Sum256(b.Invitation) && at < a.InvitationEnd:
+		detail.Invitation = a.InvitationIndex
+		a.Invitation, a.InvitationEnd, a.InvitationIndex = nhi.Digest{}, 0, 0
+	case len(b.Invitation) > 0 || !TestLedger(v):
+		return Refuse(verify.OutcomeUnauthorized, kind.ReasonInvitation, "the invitation is unknown, used or expired; ask for a new one")
+	}
+	if taken(v, BySubject, b.Subject, b.Human) || taken(v, ByPasskey, PasskeyDigest(b.Passkey.ID), b.Human) {
+		return Refuse(verify.OutcomeConflict, kind.ReasonTaken, "this passkey or account is linked to another person")
+	}
+	if b.Subject != (nhi.Digest{}) {
+		a.Subject = b.Subject
+	}
+	if len(b.Passkey.ID) > 0 {
+		if i := a.passkey(b.Passkey.ID); i >= 0 || len(a.Passkeys) == kind.MaxPasskeys {
+			a.Passkeys = slices.Delete(a.Passkeys, max(i, 0), max(i, 0)+1)
+		}
+		a.Passkeys = append(a.Passkeys, Passkey{Credential: b.Passkey, Index: v.NextIndex(), Time: at})
+	}
+	return ledger.Decision{Detail: canon.MustMarshal(detail), Writes: a.Writes(v, b.Human)}
+}
+
+// TestLedger reports whether the ledger's genesis marks it as a test ledger.
+func TestLedger(v ledger.View) bool {
+	leaf, ok := v.System().Leaf(0)
+	if !ok {
+		return false
+	}
+	genesis, err := ledger.DecodeGenesis(leaf.Event)
+	return err == nil && genesis.Test
+}
+
+func signIn(v ledger.View, b *kind.SessionBody, at int64) ledger.Decision {
+	if !Active(v, b.Human) {
+		return unknownHuman()
+	}
+	if b.Method == kind.SignInDev && !TestLedger(v) {
+		return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "only a test ledger allows sign-in without authentication")
+	}
+	s := Session{Human: b.Human, End: at + b.Duration, Index: v.NextIndex()}
+	d := ledger.Decision{
+		Writes: []ledger.Write{{Table: TableSession, Key: b.Token[:], Value: canon.MustMarshal(s)}},
+		Timers: []ledger.Timer{{Due: s.End, Name: timerSession, Ref: b.Token[:]}},
+	}
+	if a := Get(v, b.Human); b.Method == kind.SignInOIDC && !slices.Equal(a.ClaimedGroups, b.Groups) {
+		a.ClaimedGroups, a.ClaimIndex = b.Groups, v.NextIndex()
+		d.Writes = append(d.Writes, a.Writes(v, b.Human)...)
+	}
+	return d
+}
+
+// changeEntry applies a change that a human or a tenant admin can make to the human's entry.
+func changeEntry(v ledger.View, ev *ledger.Event, at int64, act kind.Act, human nhi.ID, change func(*Approver) *ledger.Decision) ledger.Decision {
+	actor, refused := Authenticate(v, ev, at, act)
+	if refused != nil {
+		return *refused
+	}
+	if self := actor.ID == human && actor.IsHuman() && actor.Assurance >= kind.AssuranceSession; !self && !actor.IsAdmin(v) {
+		return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "only the person or a tenant admin can change this")
+	}
+	entry, accept := actor.entryOf(v, human)
+	if refused := change(entry); refused != nil {
+		return *refused
+	}
+	return accept()
+}
+
+func revokePasskey(entry *Approver, b *kind.RevokePasskeyBody) *ledger.Decision {
+	i := slices.IndexFunc(entry.Passkeys, func(p Passkey) bool { return p.Index == b.Passkey })
+	if i < 0 {
+		return new(Refuse(verify.OutcomeNotFound, kind.ReasonNotFound, "this person has no such passkey"))
+	}
+	entry.Passkeys = slices.Delete(entry.Passkeys, i, i+1)
+	return nil
+}
+
+func away(v ledger.View, entry *Approver, b *kind.AwayBody, at int64) *ledger.Decision {
+	switch {
+	case !Active(v, b.Human) || !b.Substitute.IsZero() && !Active(v, b.Substitute):
+		return new(unknownHuman())
+	case b.Until != 0 && (b.Until <= at || b.Until-at > int64(kind.MaxAway)):
+		return new(Refuse(verify.OutcomeInvalid, kind.ReasonInvalid, "an absence must end in the future, within 366 days"))
+	}
+	entry.AwayUntil, entry.Substitute, entry.AwayIndex = b.Until, b.Substitute, v.NextIndex()
+	return nil
+}

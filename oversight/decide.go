@@ -1,0 +1,164 @@
+package oversight
+
+import (
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// decideAct handles the kinds that a person signs, or that a node signs for a person.
+func (o *Oversight) decideAct(v ledger.View, ev *ledger.Event, at int64) ledger.Decision {
+	body, err := approver.DecodeBody(ev.Event)
+	if err != nil {
+		return refuseInvalid(err)
+	}
+	act, ok := body.(kind.Act)
+	if !ok {
+		return refuse(verify.OutcomeUnsupported, kind.Refusal{Reason: kind.ReasonInvalid, Hint: "oversight has no such kind"})
+	}
+	by, refused := approver.Authenticate(v, ev, at, act)
+	if refused != nil {
+		return *refused
+	}
+	var d ledger.Decision
+	switch b := act.(type) {
+	case *kind.DecideBody:
+		d = o.decideBallots(v, by, b, at)
+	case *kind.CommentBody:
+		d = o.decideComment(v, by, b, at)
+	case *kind.ReviewBody:
+		d = o.decideReview(v, by, b, at)
+	case *kind.StandingBody:
+		d = decideStanding(v, by, b, at)
+	case *kind.RevokeStandingBody:
+		d = decideRevokeStanding(v, by, b)
+	case *kind.StopBody:
+		d = decideStop(v, by, b, at)
+	}
+	d.Writes = append(d.Writes, by.Writes(v)...)
+	return d
+}
+
+// decideBallots casts one person's choice on several requests. The requests share no rows, so their
+// writes can be concatenated.
+func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.DecideBody, at int64) ledger.Decision {
+	if !by.IsHuman() {
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only humans can decide, and not under a delegation"})
+	}
+	var all ledger.Decision
+	var decided kind.Decided
+	var refusals []ledger.Decision
+	for i := range b.Ballots {
+		d := o.castBallot(v, by, b, &b.Ballots[i], at)
+		var result kind.BallotResult
+		if d.Outcome == verify.OutcomeAccepted {
+			voted := decodeRow[kind.Voted](TableVote, nil, d.Detail)
+			result.Counted, result.State = voted.Counted, voted.State
+			all.Writes, all.Timers, all.Leaves = append(all.Writes, d.Writes...), append(all.Timers, d.Timers...), append(all.Leaves, d.Leaves...)
+		} else {
+			result.Refused = decodeRow[kind.Refusal](TableVote, nil, d.Detail).Reason
+			refusals = append(refusals, d)
+		}
+		if b.Atomic && result.Refused == "" && !result.Counted && b.Choice != kind.Abstain {
+			refusals = append(refusals, refuse(verify.OutcomeClosed, kind.Refusal{Reason: kind.ReasonOver, State: result.State, Index: b.Ballots[i].Request}))
+		}
+		decided.Results = append(decided.Results, result)
+	}
+	if len(refusals) == len(b.Ballots) || b.Atomic && len(refusals) > 0 {
+		return refusals[0]
+	}
+	all.Detail = canon.MustMarshal(decided)
+	return all
+}
+
+func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.DecideBody, ballot *kind.Ballot, at int64) ledger.Decision {
+	r, ok := load(v, ballot.Request)
+	if !ok {
+		return noRequest()
+	}
+	if b.Choice == kind.Retract {
+		if refused := r.checkAssurance(by.ID, by.Assurance); refused != nil {
+			return *refused
+		}
+		return o.withdraw(v, r, by.ID, at)
+	}
+	if refused := r.checkBallot(by.ID, ballot); refused != nil {
+		return *refused
+	}
+	row := voteRow{Choice: b.Choice, Reason: b.Reason, Parameters: b.Parameters, Assurance: by.Assurance, Passkey: by.Passkey}
+	switch b.Choice {
+	case kind.BreakGlass:
+		return o.breakGlass(v, r, by, row, at)
+	case kind.Edit:
+		edited := r.Action
+		edited.Parameters = b.Parameters
+		if _, err := edited.Check(); err != nil {
+			return refuseInvalid(err)
+		}
+		if edited.Digest() == r.Digest {
+			return refuseInvalid(&kind.InvalidError{Field: "parameters", Reason: "are unchanged; approve the request instead"})
+		}
+	}
+	return o.vote(v, r, by.ID, row, at)
+}
+
+// checkBallot refuses a ballot from the requester's delegation chain, or about something else than
+// the request as it is now.
+func (r *request) checkBallot(human nhi.ID, b *kind.Ballot) *ledger.Decision {
+	switch {
+	case kind.HasID(r.Members, human):
+		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "whoever stands in the requester's delegation chain cannot decide"}))
+	case b.ActionDigest != r.Digest || b.RequestDigest != r.Request:
+		return new(refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "the vote is about another action or request"}))
+	case b.Revision != r.status.Revision:
+		return new(refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonRevised, Hint: "the agent has added a comment; read the request again"}))
+	}
+	return nil
+}
+
+func (r *request) checkAssurance(human nhi.ID, got kind.Assurance) *ledger.Decision {
+	if least := r.minimum(human); got < least {
+		return new(refuse(verify.OutcomeUnauthorized, kind.Refusal{
+			Reason: kind.ReasonAssurance, Hint: "this request requires the assurance " + least.String() + " or higher, not " + got.String(),
+		}))
+	}
+	return nil
+}
+
+// canBreakGlass reports whether every chain lists a human for emergencies.
+func (r *requestRow) canBreakGlass(human nhi.ID) bool {
+	return !slices.ContainsFunc(r.Chains, func(c kind.Chain) bool { return !kind.HasID(c.BreakGlass, human) })
+}
+
+// breakGlass approves a pending request without its quorum or hold period, and opens a review.
+func (o *Oversight) breakGlass(v ledger.View, r *request, by *approver.Actor, row voteRow, at int64) ledger.Decision {
+	least := kind.AssurancePasskey
+	for i := range r.Chains {
+		least = max(least, r.Chains[i].Minimum())
+	}
+	switch {
+	case !r.canBreakGlass(by.ID):
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotEligible, Hint: "every chain of the request must list this person under break_glass"})
+	case by.Assurance < least:
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonAssurance, Hint: "break-glass requires the assurance " + least.String() + " or higher"})
+	case by.Entry.Unreviewed != 0:
+		return refuse(verify.OutcomeConflict, kind.Refusal{
+			Reason: kind.ReasonReviewDue, Index: by.Entry.Unreviewed, Hint: "another person must first review your last break-glass approval",
+		})
+	}
+	if r.settle(v, at); r.status.State != kind.StatePending {
+		return r.over()
+	}
+	row.Index, row.Time, row.Cast = v.NextIndex(), at, true
+	r.setVote(by.ID, row)
+	r.status.BreakGlass, by.Entry.Unreviewed = by.ID, r.id
+	r.grant(at, at, []uint64{row.Index})
+	r.requireReview()
+	r.notify(Notice{Topic: TopicBreakGlass, To: r.humans(), Channels: r.channels()})
+	return o.accept(v, r, at, kind.Voted{Request: r.id, Counted: true, State: r.status.State})
+}

@@ -1,0 +1,127 @@
+package kind
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/creto-systems/creto/nhi"
+)
+
+// The event kinds of standing grants and the kill switch. They need feature level 3.
+const (
+	Standing       = "approval.standing"
+	RevokeStanding = "approval.standing.revoke"
+	Stop           = "oversight.stop"
+)
+
+// MaxStandingUses is the most requests that one standing grant can approve.
+const MaxStandingUses = 10_000
+
+// StandingBody casts a person's approval in advance on each new request that matches. It fills
+// only that person's seat, and only in chains whose MaxStanding allows its duration.
+type StandingBody struct {
+	Agent     nhi.ID `cbor:"1,keyasint"`
+	Operation string `cbor:"2,keyasint"`
+	Resource  string `cbor:"3,keyasint"` // exact, or a prefix followed by *
+	// Equal and AtMost are canonical JSON objects. Each named parameter must be present and equal
+	// the value, or be an integer from 0 to the value. Other parameters are unrestricted.
+	Equal    []byte `cbor:"4,keyasint,omitempty"`
+	AtMost   []byte `cbor:"5,keyasint,omitempty"`
+	Uses     uint32 `cbor:"6,keyasint"`
+	Duration int64  `cbor:"7,keyasint"` // ns from the event's time
+	By       Actor  `cbor:"20,keyasint,omitzero"`
+}
+
+// Kind implements Body.
+func (*StandingBody) Kind() string { return Standing }
+
+// Actor implements Act.
+func (b *StandingBody) Actor() *Actor { return &b.By }
+
+func (b *StandingBody) check() error {
+	if _, err := (&Action{Operation: b.Operation, Resource: b.Resource, Agent: b.Agent, Parameters: []byte("{}")}).Check(); err != nil {
+		return err
+	}
+	switch {
+	case strings.Contains(strings.TrimSuffix(b.Resource, "*"), "*"):
+		return invalid("resource", "can have * only at its end")
+	case b.Uses == 0 || b.Uses > MaxStandingUses:
+		return invalid("uses", fmt.Sprintf("must be 1 to %d", MaxStandingUses))
+	case b.Duration < int64(MinTTL) || b.Duration > int64(MaxTTL):
+		return invalid("duration", "is outside "+MinTTL.String()+" to "+MaxTTL.String())
+	}
+	_, limits, err := b.conditions()
+	for _, limit := range limits {
+		if n, ok := limit.(int64); !ok || n < 0 {
+			return invalid("limits", "must be integers of 0 or more")
+		}
+	}
+	return err
+}
+
+func (b *StandingBody) conditions() (equal, limits map[string]any, err error) {
+	if len(b.Equal) > 0 {
+		equal, err = ParseParameters(b.Equal)
+	}
+	if len(b.AtMost) > 0 && err == nil {
+		limits, err = ParseParameters(b.AtMost)
+	}
+	return equal, limits, err
+}
+
+// Matches reports whether an action is within the grant's pattern.
+func (b *StandingBody) Matches(a *Action) bool {
+	prefix, wildcard := strings.CutSuffix(b.Resource, "*")
+	resource := a.Resource == b.Resource || wildcard && strings.HasPrefix(a.Resource, prefix)
+	if a.Agent != b.Agent || a.Operation != b.Operation || !resource {
+		return false
+	}
+	params, actionErr := a.Check()
+	equal, limits, err := b.conditions()
+	if actionErr != nil || err != nil {
+		return false
+	}
+	for key, want := range equal {
+		if !reflect.DeepEqual(params[key], want) {
+			return false
+		}
+	}
+	for key, value := range limits {
+		limit, _ := value.(int64)
+		if n, ok := params[key].(int64); !ok || n < 0 || n > limit {
+			return false
+		}
+	}
+	return true
+}
+
+// RevokeStandingBody ends a standing grant. Its approvals of unclaimed requests no longer count.
+type RevokeStandingBody struct {
+	Grant uint64 `cbor:"1,keyasint"` // index of the approval.standing event
+	By    Actor  `cbor:"20,keyasint,omitzero"`
+}
+
+// Kind implements Body.
+func (*RevokeStandingBody) Kind() string { return RevokeStanding }
+
+// Actor implements Act.
+func (b *RevokeStandingBody) Actor() *Actor { return &b.By }
+
+func (b *RevokeStandingBody) check() error { return checkIndex(b.Grant) }
+
+// StopBody sets or clears the kill switch of an agent and everything that it delegated to.
+type StopBody struct {
+	Agent  nhi.ID     `cbor:"1,keyasint,omitzero"` // zero means the whole tenant
+	Resume bool       `cbor:"2,keyasint,omitzero"`
+	Reason nhi.Digest `cbor:"3,keyasint,omitzero"` // addendum
+	By     Actor      `cbor:"20,keyasint,omitzero"`
+}
+
+// Kind implements Body.
+func (*StopBody) Kind() string { return Stop }
+
+// Actor implements Act.
+func (b *StopBody) Actor() *Actor { return &b.By }
+
+func (*StopBody) check() error { return nil }

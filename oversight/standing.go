@@ -1,0 +1,119 @@
+package oversight
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// MaxStandingGrants is the most standing grants that one agent can have at a time.
+const MaxStandingGrants = 32
+
+// StandingGrant is a person's approval in advance.
+type StandingGrant struct {
+	ID        uint64            `cbor:"1,keyasint"` // index of its event
+	Human     nhi.ID            `cbor:"2,keyasint"`
+	Assurance kind.Assurance    `cbor:"3,keyasint"`
+	Passkey   uint64            `cbor:"4,keyasint,omitzero"`
+	Terms     kind.StandingBody `cbor:"5,keyasint"` // without By
+	End       int64             `cbor:"6,keyasint"`
+	Used      uint32            `cbor:"7,keyasint"`
+	Revoked   uint64            `cbor:"8,keyasint,omitzero"` // index of the revocation
+}
+
+// GetStandingGrant returns a standing grant, even one that has ended.
+func GetStandingGrant(v ledger.View, id uint64) (*StandingGrant, bool) {
+	value, ok := v.Get(TableStanding, requestKey(id))
+	if !ok {
+		return nil, false
+	}
+	return decodeRow[StandingGrant](TableStanding, requestKey(id), value), true
+}
+
+// StandingGrants returns up to limit grants that have uses left and have not ended, for one agent
+// or, if agent is zero, for all.
+func StandingGrants(v ledger.View, agent nhi.ID, limit int) (grants []*StandingGrant) {
+	var prefix []byte
+	if !agent.IsZero() {
+		prefix = agent[:]
+	}
+	var ids []uint64
+	v.Scan(TableStandingByAgent, prefix, nil, false, func(key, _ []byte) bool {
+		ids = append(ids, keyIndex(key))
+		return len(ids) < limit
+	})
+	for _, id := range ids {
+		if g, ok := GetStandingGrant(v, id); ok {
+			grants = append(grants, g)
+		}
+	}
+	return grants
+}
+
+func (g *StandingGrant) writes() []ledger.Write {
+	return []ledger.Write{
+		{Table: TableStanding, Key: requestKey(g.ID), Value: canon.MustMarshal(g)},
+		{Table: TableStandingByAgent, Key: agentKey(g.Terms.Agent, g.ID), Delete: g.Revoked != 0 || g.Used >= g.Terms.Uses},
+	}
+}
+
+// decideStanding refuses a grant that no published chain would accept, so that it is not silently useless.
+func decideStanding(v ledger.View, by *approver.Actor, b *kind.StandingBody, at int64) ledger.Decision {
+	policy, index := currentPolicy(v)
+	accepts := func(c kind.Chain) bool {
+		asked, _ := freeze(v, []kind.Chain{c}, nil, math.MaxInt64) // after every absence
+		return b.Duration <= c.MaxStanding && by.Assurance >= c.Minimum() && kind.HasID(asked[0].Asked(len(c.Steps)-1), by.ID)
+	}
+	switch {
+	case !by.IsHuman() || !by.Has(v, roles.Approver):
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "a standing grant requires the approver role, and a console session or stronger"})
+	case !registered(v, b.Agent):
+		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "the agent is not registered"})
+	case !slices.ContainsFunc(policy.chains(index), func(c kind.Chain) bool { return c.MaxStanding > 0 && accepts(c) }):
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
+			Reason: kind.ReasonNotEligible, Hint: "no chain that asks this person allows a standing grant of this duration and assurance; see max_standing and min_assurance",
+		})
+	case len(StandingGrants(v, b.Agent, MaxStandingGrants)) == MaxStandingGrants:
+		return refuse(verify.OutcomeLimit, kind.Refusal{Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("an agent can have at most %d standing grants", MaxStandingGrants)})
+	}
+	g := StandingGrant{ID: v.NextIndex(), Human: by.ID, Assurance: by.Assurance, Passkey: by.Passkey, Terms: *b, End: at + b.Duration}
+	g.Terms.By = kind.Actor{}
+	return ledger.Decision{Writes: g.writes(), Timers: []ledger.Timer{{Due: g.End, Name: timerStanding, Ref: agentKey(b.Agent, g.ID)}}}
+}
+
+func decideRevokeStanding(v ledger.View, by *approver.Actor, b *kind.RevokeStandingBody) ledger.Decision {
+	g, ok := GetStandingGrant(v, b.Grant)
+	switch {
+	case !ok || g.Revoked != 0:
+		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "the standing grant does not exist or is already revoked"})
+	case (by.ID != g.Human || !by.IsHuman()) && !by.IsAdmin(v):
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only its author or a tenant admin can revoke a standing grant"})
+	}
+	g.Revoked = v.NextIndex()
+	return ledger.Decision{Writes: g.writes()}
+}
+
+// applyStandingGrants casts the votes of matching grants on a new request, oldest grant first,
+// until the request is approved.
+func (r *request) applyStandingGrants(v ledger.View, at int64) {
+	for _, g := range StandingGrants(v, r.Agent, MaxStandingGrants) {
+		_, voted := r.voteOf(g.Human)
+		tooLong := slices.ContainsFunc(r.chainsOf(g.Human), func(c *kind.Chain) bool { return g.Terms.Duration > c.MaxStanding })
+		if r.status.State != kind.StatePending || voted || tooLong || at >= g.End ||
+			!r.asks(v, g.Human) || g.Assurance < r.minimum(g.Human) || !g.Terms.Matches(&r.Action) {
+			continue
+		}
+		g.Used++
+		r.writes = append(r.writes, g.writes()...)
+		r.setVote(g.Human, voteRow{Choice: kind.Approve, Index: g.ID, Time: at, Cast: true, Assurance: g.Assurance, Passkey: g.Passkey, Standing: true})
+		r.resolve(v, at)
+	}
+}

@@ -1,0 +1,84 @@
+package oversight
+
+import (
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Stop is a kill switch that is set.
+type Stop struct {
+	Agent  nhi.ID     `cbor:"1,keyasint"` // zero means the whole tenant
+	By     nhi.ID     `cbor:"2,keyasint"`
+	Index  uint64     `cbor:"3,keyasint"`
+	Time   int64      `cbor:"4,keyasint"`
+	Reason nhi.Digest `cbor:"5,keyasint,omitzero"` // addendum
+}
+
+// Stops returns up to limit kill switches that are set, the tenant's first.
+func Stops(v ledger.View, limit int) (stops []Stop) {
+	v.Scan(TableStop, nil, nil, false, func(key, value []byte) bool {
+		stops = append(stops, *decodeRow[Stop](TableStop, key, value))
+		return len(stops) < limit
+	})
+	return stops
+}
+
+// Stopped returns the kill switch of the tenant, or of any identity of a delegation chain.
+func Stopped(v ledger.View, members []nhi.ID) (*Stop, bool) {
+	if v.Active() < level.Oversight {
+		return nil, false
+	}
+	for _, id := range append([]nhi.ID{{}}, members...) {
+		if value, ok := v.Get(TableStop, id[:]); ok {
+			return decodeRow[Stop](TableStop, id[:], value), true
+		}
+	}
+	return nil, false
+}
+
+func refuseStopped(s *Stop) ledger.Decision {
+	return refuse(verify.OutcomeFrozen, kind.Refusal{
+		Reason: kind.ReasonStopped, Index: s.Index, Time: s.Time, Hint: "a kill switch stops this agent; a tenant admin can clear it",
+	})
+}
+
+func registered(v ledger.View, id nhi.ID) bool {
+	_, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex())
+	return err == nil
+}
+
+// decideStop lets any approver stop an agent, because waiting for an admin can be costly. Stopping
+// the tenant requires an admin, and so does clearing another person's switch.
+func decideStop(v ledger.View, by *approver.Actor, b *kind.StopBody, at int64) ledger.Decision {
+	var set *Stop
+	if value, ok := v.Get(TableStop, b.Agent[:]); ok {
+		set = decodeRow[Stop](TableStop, b.Agent[:], value)
+	}
+	approverMay := !b.Agent.IsZero() && by.Has(v, roles.Approver) && (!b.Resume || set == nil || set.By == by.ID)
+	switch {
+	case !approverMay && !by.IsAdmin(v):
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
+			Reason: kind.ReasonNotSigner, Hint: "approvers can stop an agent and clear their own switch; anything else requires the tenant-admin or security role",
+		})
+	case !b.Agent.IsZero() && !registered(v, b.Agent):
+		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "the agent is not registered"})
+	case b.Resume && set == nil:
+		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "this kill switch is not set"})
+	case !b.Resume && set != nil && !by.IsAdmin(v):
+		// Taking the switch over would let this approver clear it.
+		return refuse(verify.OutcomeExists, kind.Refusal{Reason: kind.ReasonStopped, Index: set.Index, Time: set.Time, Hint: "the agent is already stopped"})
+	}
+	write := ledger.Write{Table: TableStop, Key: b.Agent[:], Delete: true}
+	if !b.Resume {
+		write.Delete, write.Value = false, canon.MustMarshal(Stop{Agent: b.Agent, By: by.ID, Index: v.NextIndex(), Time: at, Reason: b.Reason})
+	}
+	// Policy verdicts depend on the switch, so those in flight must be made again.
+	return ledger.Decision{Writes: []ledger.Write{write}, Bump: ledger.BumpEntities}
+}
