@@ -108,6 +108,9 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 	if err := errors.Join(tenantErr, err); err != nil {
 		return 0, err
 	}
+	if _, digest, ok := ParseSessionToken(string(token)); ok {
+		return sessionRoles(snap, owner, digest, now)
+	}
 	_, id, ok := registry.ParseToken(string(token))
 	if held != 0 || !ok {
 		return held, nil
@@ -122,10 +125,10 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 	return agentTokenRoles(snap, owner, agent, now)
 }
 
-// usesBudgets reports whether a token names an action for which it must read its own budgets. Wider
-// wildcards do not count, so that a token made to record usage never gains read access.
-func usesBudgets(token *registry.Token) bool {
-	return slices.ContainsFunc([]string{kind.Reserve, kind.Set, kind.CallReserve, "inference.*"}, func(action string) bool {
+// readsOwnData reports whether a token names an action for which it must read its own budgets or
+// approvals. Wider wildcards do not count, so that a token made to record usage never gains read access.
+func readsOwnData(token *registry.Token) bool {
+	return slices.ContainsFunc([]string{kind.Reserve, kind.Set, kind.CallReserve, "inference.*", "approval.request", "approval.*"}, func(action string) bool {
 		return slices.Contains(token.Actions, action)
 	})
 }
@@ -134,7 +137,7 @@ func usesBudgets(token *registry.Token) bool {
 // the agent or inference role while its identity is active and has it. Revoking the delegation leaves
 // the role, so that an enforcer can learn of the revocation and settle its leases. A token that
 // names invoice.issue has the billing role while its identity and delegation are valid. A token that
-// uses budgets has the agent role also if its identity is a developer, who can read more.
+// uses budgets or approvals has the agent role also if its identity is a developer, who can read more.
 func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Token, now int64) (roles.Set, error) {
 	v, err := snap.View(t)
 	if err != nil {
@@ -146,7 +149,7 @@ func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Tok
 		if err == nil && who.Status == registry.Active {
 			identity := ledger.RolesOf(v, who)
 			held |= identity & roles.SetOf(roles.Agent, roles.Inference)
-			if identity.Has(roles.Developer) && usesBudgets(token) {
+			if identity.Has(roles.Developer) && readsOwnData(token) {
 				held |= roles.SetOf(roles.Agent)
 			}
 		}

@@ -147,6 +147,16 @@ var methods = map[string]rule{
 	cretov1.OversightService_ListApprovals_FullMethodName: of(roles.ApprovalRead),
 	cretov1.OversightService_AwaitApproval_FullMethodName: of(roles.ApprovalRead),
 
+	// The ledger checks the token of a write again.
+	cretov1.ApprovalService_DescribeApproval_FullMethodName:  of(roles.ApprovalRead),
+	cretov1.ApprovalService_GetControls_FullMethodName:       of(roles.ApprovalRead),
+	cretov1.ApprovalService_ListApprovers_FullMethodName:     of(roles.ApprovalRead),
+	cretov1.ApprovalService_RequestApproval_FullMethodName:   of(roles.UsageRecord),
+	cretov1.ApprovalService_ClaimApproval_FullMethodName:     of(roles.UsageRecord),
+	cretov1.ApprovalService_ReportApproval_FullMethodName:    of(roles.UsageRecord),
+	cretov1.ApprovalService_CancelApproval_FullMethodName:    of(roles.UsageRecord),
+	cretov1.ApprovalService_CommentOnApproval_FullMethodName: of(roles.UsageRecord),
+
 	cretov1.SandboxService_Connect_FullMethodName:       accessSandbox,
 	cretov1.SandboxService_GetSandbox_FullMethodName:    of(roles.SandboxRead),
 	cretov1.SandboxService_ListSandboxes_FullMethodName: of(roles.SandboxRead),

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"slices"
 
@@ -15,29 +14,9 @@ import (
 // newBudgetService wires BudgetService to the node.
 func (s *Server) newBudgetService() cretov1.BudgetServiceServer {
 	g := &gatewayService{s: s}
-	return budgetapi.New(budgetapi.Config{Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: g.submitForToken})
-}
-
-// submitForToken signs one event for a token's holder and commits it.
-func (g *gatewayService) submitForToken(ctx context.Context, tenant nhi.ID, token *registry.Token, ev budgetapi.Event) (*cretov1.Result, error) {
-	e := &nhi.Event{
-		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.Kind, Agent: token.Agent, Link: token.Link, Account: ev.Account,
-		ID: gatewayID(tenant, token.Agent, ev.Key), ClientTime: g.s.now(), Body: ev.Body,
-		Gateway: &nhi.Gateway{Token: token.ID, Intent: sha256.Sum256(slices.Concat(ev.Account[:], ev.Body))},
+	submit := func(ctx context.Context, tenant nhi.ID, token *registry.Token, e budgetapi.Event) (*cretov1.Result, error) {
+		intent := sha256.Sum256(slices.Concat(e.Account[:], e.Body))
+		return g.submitForToken(ctx, tenant, token, tokenEvent{key: e.Key, kind: e.Kind, account: e.Account, body: e.Body, intent: intent})
 	}
-	rand.Read(e.Nonce[:]) // never fails
-	payload, err := e.Encode()
-	if err != nil {
-		return nil, err
-	}
-	signed, err := g.sign(tenant, [][]byte{payload}, [][]nhi.Addendum{nil})
-	if err != nil {
-		return nil, err
-	}
-	resp, err := (&eventService{s: g.s}).Submit(ctx, &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: envelopes(signed)})
-	if err != nil {
-		return nil, err
-	}
-	g.explainRefusals(ctx, tenant, token, resp.GetResults())
-	return resp.GetResults()[0], nil
+	return budgetapi.New(budgetapi.Config{Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit})
 }

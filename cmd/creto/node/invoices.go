@@ -5,11 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 
 	"github.com/creto-systems/creto/internal/invoiceapi"
-	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -26,10 +24,8 @@ func (s *Server) newInvoiceService() cretov1.InvoiceServiceServer {
 			_, err := (&ledgerService{s: s}).Published(ctx, tenant)
 			return err
 		},
-		OpenAddendum: func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
-			return keyring.OpenAddendum(s.keys, ledgerID, tenant, sealed)
-		},
-		Issuer: (&gatewayService{s: s}).invoiceIssuer,
+		OpenAddendum: s.openAddendum,
+		Issuer:       (&gatewayService{s: s}).invoiceIssuer,
 	})
 }
 
@@ -59,32 +55,15 @@ func (g *gatewayService) invoiceIssuer(ctx context.Context, tenant nhi.ID) (invo
 
 func (g *gatewayService) issueInvoice(ctx context.Context, tenant nhi.ID, token *registry.Token, body, document []byte) (*cretov1.Result, error) {
 	intent := sha256.Sum256(body)
-	e := &nhi.Event{
-		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: kind.InvoiceIssue, Agent: token.Agent, Link: token.Link, Account: tenant,
-		ID: gatewayID(tenant, token.Agent, hex.EncodeToString(intent[:])), ClientTime: g.s.now(), Body: body,
-		Gateway: &nhi.Gateway{Token: token.ID, Intent: intent},
-	}
-	addendum := nhi.Addendum{Data: document}
-	_, nonceErr := rand.Read(e.Nonce[:])
-	_, saltErr := rand.Read(addendum.Salt[:])
-	var addenda []nhi.Addendum
+	e := tokenEvent{key: hex.EncodeToString(intent[:]), kind: kind.InvoiceIssue, account: tenant, body: body, intent: intent}
 	if document != nil {
-		addenda, e.Addenda = []nhi.Addendum{addendum}, []nhi.Digest{nhi.AddendumDigest(addendum)}
+		e.addenda = []nhi.Addendum{{Data: document}}
+		rand.Read(e.addenda[0].Salt[:]) // never fails
 	}
-	payload, err := e.Encode()
-	if err := errors.Join(nonceErr, saltErr, err); err != nil {
-		return nil, err
-	}
-	signed, err := g.sign(tenant, [][]byte{payload}, [][]nhi.Addendum{addenda})
+	r, err := g.submitForToken(ctx, tenant, token, e)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&eventService{s: g.s}).Submit(ctx, &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: envelopes(signed)})
-	if err != nil {
-		return nil, err
-	}
-	g.explainRefusals(ctx, tenant, token, resp.GetResults())
-	r := resp.GetResults()[0]
 	outcome := verify.OutcomeCode(r.GetOutcomeCode())
 	refusal := &Error{Kind: KindDenied, Message: fmt.Sprintf("invoice.issue refused: %s: %s", r.GetOutcome(), r.GetReason())}
 	if why, err := kind.DecodeRefusal(r.GetDetail()); err == nil && why.Hint != "" {

@@ -15,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // Bounds of the authorizer's caches. A full one is emptied: what is in use comes back at once.
@@ -100,6 +102,9 @@ func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority)
 }
 
 func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error) {
+	if stopped(v, ev, by) {
+		return ledger.Verdict{Outcome: ledger.VerdictDeny, Policies: []string{"kill-switch"}, Epochs: v.Epochs()}, nil
+	}
 	engine, err := a.engine(v)
 	if err != nil {
 		return ledger.Verdict{}, err
@@ -137,6 +142,21 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 	clipNames(&verdict.Chains)
 	clipNames(&verdict.Policies)
 	return verdict, nil
+}
+
+// stopped reports whether a kill switch forbids an agent or service to start spending. Usage that has
+// happened is still recorded, and oversight checks requests and claims itself.
+func stopped(v ledger.View, ev *nhi.Event, by ledger.Authority) bool {
+	starts := ev.Kind == meterkind.Reserve || ev.Kind == meterkind.CallReserve || ev.Kind == sandboxkind.Claim
+	if !starts || by.Signer.Identity.Type == registry.Human {
+		return false
+	}
+	members := []nhi.ID{ev.Agent}
+	if by.Chain != nil {
+		members = by.Chain.Members()
+	}
+	_, ok := oversight.Stopped(v, members)
+	return ok
 }
 
 // tooManyPoliciesError refuses to ask for an approval that more policies want than one verdict can name.

@@ -57,7 +57,7 @@ var register = []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) erro
 	cretov1.RegisterGatewayServiceHandler, cretov1.RegisterEventServiceHandler, cretov1.RegisterLedgerServiceHandler,
 	cretov1.RegisterIdentityServiceHandler, cretov1.RegisterMeterServiceHandler, cretov1.RegisterCatalogServiceHandler,
 	cretov1.RegisterCustomerServiceHandler, cretov1.RegisterBillingServiceHandler, cretov1.RegisterStripeServiceHandler, cretov1.RegisterCostServiceHandler,
-	cretov1.RegisterInvoiceServiceHandler, cretov1.RegisterInferenceServiceHandler, cretov1.RegisterBudgetServiceHandler,
+	cretov1.RegisterInvoiceServiceHandler, cretov1.RegisterInferenceServiceHandler, cretov1.RegisterBudgetServiceHandler, cretov1.RegisterApprovalServiceHandler,
 	cretov1.RegisterOversightServiceHandler, cretov1.RegisterSandboxServiceHandler, cretov1.RegisterRetentionServiceHandler, cretov1.RegisterWatchServiceHandler,
 }
 

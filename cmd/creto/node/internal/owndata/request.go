@@ -49,9 +49,10 @@ var rules = map[string]rule{
 
 	cretov1.InvoiceService_GetBookText_FullMethodName: typed(Owner.getBookText),
 
-	cretov1.OversightService_GetApproval_FullMethodName:   typed(Owner.getApproval),
-	cretov1.OversightService_AwaitApproval_FullMethodName: typed(Owner.getApproval),
-	cretov1.OversightService_ListApprovals_FullMethodName: typed(Owner.listApprovals),
+	cretov1.OversightService_GetApproval_FullMethodName:     typed(Owner.getApproval),
+	cretov1.OversightService_AwaitApproval_FullMethodName:   typed(Owner.getApproval),
+	cretov1.OversightService_ListApprovals_FullMethodName:   typed(Owner.listApprovals),
+	cretov1.ApprovalService_DescribeApproval_FullMethodName: typed(Owner.getApproval),
 
 	cretov1.SandboxService_GetSandbox_FullMethodName:    typed(Owner.getSandbox),
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:  typed(Owner.getSandbox),

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"time"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// relayTimeout is how long a decision waits for a leader, which covers an election.
+const relayTimeout = 20 * time.Second
+
+// newApprovalService wires ApprovalService to the node.
+func (s *Server) newApprovalService() *approvalapi.Service {
+	g := &gatewayService{s: s}
+	return approvalapi.New(approvalapi.Config{
+		Reads: snapshots{s}, OpenAddendum: s.openAddendum, Token: g.token, SubmitAsNode: s.submitAsNode, RequestURL: s.requestURL,
+		Caller: func(ctx context.Context, tenant nhi.ID) nhi.ID {
+			if token, err := g.token(ctx, tenant); err == nil {
+				return token.Agent
+			}
+			return callerOf(ctx).principal.ID
+		},
+		SubmitForToken: func(ctx context.Context, tenant nhi.ID, token *registry.Token, e approvalapi.Event) (*cretov1.Result, error) {
+			return g.submitForToken(ctx, tenant, token, tokenEvent{
+				key: e.Key, kind: e.Kind, account: token.Account, body: e.Body, intent: e.Intent, addenda: e.Addenda,
+			})
+		},
+	})
+}
+
+// requestURL returns a request's page in the console.
+func (s *Server) requestURL(nhi.ID, uint64) string { return "" }
+
+func (s *Server) openAddendum(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
+	return keyring.OpenAddendum(s.keys, ledgerID, tenant, sealed)
+}
+
+// submitAsNode signs an event in a tenant's log with the node's key. It resubmits the same envelope
+// while there is no leader, so the event takes effect at most once.
+func (s *Server) submitAsNode(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error) {
+	e, err := newEvent(rand.Reader, s.identity.LedgerID, tenant, kind, s.identity.ID, s.now(), body)
+	if err != nil {
+		return edge.Result{}, err
+	}
+	signed, err := (&gatewayService{s: s}).signOne(e, addenda)
+	if err != nil {
+		return edge.Result{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	for {
+		results, err := s.edge.Submit(ctx, tenant, signed)
+		if err == nil {
+			return results[0], nil
+		}
+		if retry := errors.Is(err, edge.ErrUnavailable) || errors.Is(err, edge.ErrPushback); !retry || pause(ctx) != nil {
+			return edge.Result{}, toStatus(ctx, s.log, kind, err)
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package approvalapi
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+var errNoRequest = status.Error(codes.NotFound, oversight.ErrNoApproval.Error())
+
+// DescribeApproval returns a request, once it has changed or the wait is over.
+func (s *Service) DescribeApproval(ctx context.Context, req *cretov1.DescribeApprovalRequest) (*cretov1.DescribeApprovalResponse, error) {
+	tenant := nhi.ID(req.GetTenant())
+	reader := s.cfg.Caller(ctx, tenant)
+	deadline := time.NewTimer(time.Duration(req.GetWaitMs()) * time.Millisecond)
+	defer deadline.Stop()
+	waiting := req.GetWaitMs() > 0
+	// Only the first read is linearizable. Later ones follow what this node applies.
+	for c := cretov1.Consistency_CONSISTENCY_LINEARIZABLE; ; c = cretov1.Consistency_CONSISTENCY_STALE {
+		changed := s.cfg.Reads.Changed(ctx, tenant)
+		var resp *cretov1.DescribeApprovalResponse
+		err := s.Read(ctx, tenant, c, func(state *State) error {
+			if waiting && oversight.Unchanged(state.View, req.GetRequestId(), req.GetKnownComments()) {
+				return nil
+			}
+			detail, err := state.Detail(req.GetRequestId(), reader)
+			resp = &cretov1.DescribeApprovalResponse{Detail: detail, Read: state.Info}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		if resp != nil {
+			return resp, nil
+		}
+		select {
+		case <-changed:
+		case <-deadline.C:
+			waiting = false
+		case <-ctx.Done():
+			return nil, status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}
+
+// Detail returns a request with its texts and names. It has the checkpoint only if reader is the
+// request's agent.
+func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, error) {
+	a, ok := oversight.GetApproval(s.View, request)
+	if !ok {
+		return nil, errNoRequest
+	}
+	d := &cretov1.ApprovalDetail{
+		Approval: a.Proto(), Outcome: a.Outcome(), SuggestedParameters: string(a.Suggested), Names: s.names,
+		Action: &cretov1.ApprovalAction{Operation: a.Action.Operation, Resource: a.Action.Resource, Parameters: string(a.Action.Parameters), Run: a.Action.Run},
+		Reason: s.text(a.ID, a.Reasoning), Supersedes: a.Supersedes, SupersededBy: a.SupersededBy, ReviewDue: a.ReviewDue,
+		NotBeforeNs: a.Opens, PolicyIndex: a.PolicyIndex, ClaimIndex: a.Claim, ReportIndex: a.Report,
+		ConsoleUrl: s.cfg.RequestURL(s.Tenant().ID, a.ID),
+	}
+	if e, err := s.snap.Event(s.Tenant().Slot, a.ID); err == nil {
+		d.Erased = e.Erased != nil && len(e.Leaf.Addenda) > 0
+	}
+	if memory := s.text(a.ID, a.Memory); memory != "" && json.Unmarshal([]byte(memory), &d.Memory) != nil {
+		d.Memory = []string{memory}
+	}
+	if reader == a.Agent {
+		d.Checkpoint = s.Addendum(a.ID, a.Checkpoint)
+	}
+	if a.Revision != (nhi.Digest{}) {
+		d.Revision = a.Revision[:]
+	}
+	_, d.Stopped = oversight.Stopped(s.View, a.Members)
+	s.addDelegation(d, a)
+	s.addApprovers(d, a)
+	s.addThread(d, a)
+	texts := authz.PolicyTexts([]byte(oversight.SoftPolicy(s.View, a.PolicyIndex)))
+	for _, id := range a.Policies {
+		d.Rules = append(d.Rules, &cretov1.PolicyRule{Id: id, Text: texts[id]})
+	}
+	return d, nil
+}
+
+func (s *State) addDelegation(d *cretov1.ApprovalDetail, a *oversight.Approval) {
+	members := []nhi.ID{a.Agent}
+	// A revoked chain no longer resolves, so read it as it was when the request opened.
+	if chain, err := registry.ResolveChain(ledger.RegistryView(s.View), a.Link, a.ID); err == nil {
+		members, d.Purpose = chain.Members(), chain.Purpose.Label
+	}
+	for _, id := range members {
+		d.Delegation = append(d.Delegation, s.mention(id))
+	}
+}
+
+func (s *State) addApprovers(d *cretov1.ApprovalDetail, a *oversight.Approval) {
+	for i := range a.Chains {
+		c := &a.Chains[i]
+		for _, id := range kind.Union(c.BreakGlass, c.Asked(len(c.Steps)-1)) {
+			s.mention(id)
+		}
+	}
+	for _, b := range a.Bases {
+		d.Bases = append(d.Bases, &cretov1.ApproverBasis{
+			Chain: a.Chains[b.Chain].Name, Approver: s.mention(b.Human), Group: b.Group, GroupIndex: b.GroupIndex,
+			SubstituteFor: s.mention(b.For), AwayIndex: b.AwayIndex,
+		})
+	}
+}
+
+func (s *State) addThread(d *cretov1.ApprovalDetail, a *oversight.Approval) {
+	for _, v := range a.Votes {
+		vote := &cretov1.VoteDetail{
+			Approver: s.mention(v.Human), Decision: v.Choice.String(), Assurance: v.Assurance.String(), Reason: s.text(v.Index, v.Reason),
+			Index: v.Index, TimeNs: v.Time, Counted: v.Counted && v.Withdrawn == 0, Standing: v.Standing, PasskeyIndex: v.Passkey,
+			WithdrawnIndex: v.Withdrawn,
+		}
+		if d.Votes = append(d.Votes, vote); v.Index == a.Denial {
+			d.Response = vote.GetReason()
+		}
+	}
+	for _, c := range oversight.Comments(s.View, a.ID) {
+		d.Comments = append(d.Comments, &cretov1.ApprovalComment{
+			Author: s.mention(c.Author), Text: s.text(c.Index, c.Text), Index: c.Index, TimeNs: c.Time, FromAgent: c.Author == a.Agent,
+		})
+	}
+	if a.Review != 0 {
+		d.Review = &cretov1.ApprovalComment{Author: s.mention(a.Reviewer), Text: s.text(a.Review, a.ReviewNote), Index: a.Review}
+		if leaf, ok := s.Leaf(a.Review); ok {
+			d.Review.TimeNs = leaf.Time
+		}
+	}
+}

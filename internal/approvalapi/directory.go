@@ -1,0 +1,104 @@
+package approvalapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// pageSize bounds the rows that one list reads.
+const pageSize = 1000
+
+// GetControls returns kill switches, standing grants and due reviews.
+func (s *Service) GetControls(ctx context.Context, req *cretov1.GetControlsRequest) (*cretov1.GetControlsResponse, error) {
+	resp := new(cretov1.GetControlsResponse)
+	return resp, s.Current(ctx, nhi.ID(req.GetTenant()), func(s *State) error {
+		for _, stop := range oversight.Stops(s.View, pageSize) {
+			resp.KillSwitches = append(resp.KillSwitches, &cretov1.KillSwitch{
+				Agent: s.mention(stop.Agent), SetBy: s.mention(stop.By), Reason: s.text(stop.Index, stop.Reason), Index: stop.Index, TimeNs: stop.Time,
+			})
+		}
+		for _, g := range oversight.StandingGrants(s.View, nhi.ID{}, pageSize) {
+			resp.StandingGrants = append(resp.StandingGrants, &cretov1.StandingGrant{
+				Id: g.ID, Approver: s.mention(g.Human), Assurance: g.Assurance.String(), Agent: s.mention(g.Terms.Agent),
+				Operation: g.Terms.Operation, Resource: g.Terms.Resource, Equal: string(g.Terms.Equal), AtMost: string(g.Terms.AtMost),
+				Uses: g.Terms.Uses, Used: g.Used, EndsAtNs: g.End,
+			})
+		}
+		resp.ReviewsDue, resp.Names, resp.Read = oversight.ReviewsDue(s.View, pageSize), s.names, s.Info
+		return nil
+	})
+}
+
+// ListApprovers returns the humans among a page of identities, or one human.
+func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversRequest) (*cretov1.ListApproversResponse, error) {
+	after, err := nhi.ParseID(cmp.Or(req.GetCursor(), nhi.ID{}.String()))
+	if err != nil {
+		return nil, status.Error(codes.InvalidArgument, "invalid cursor: use the one returned with the previous page")
+	}
+	if n := len(req.GetHuman()); n != 0 && n != len(after) {
+		return nil, status.Error(codes.InvalidArgument, "human must be an ID, not a name")
+	}
+	resp := new(cretov1.ListApproversResponse)
+	return resp, s.Current(ctx, nhi.ID(req.GetTenant()), func(s *State) error {
+		resp.Read = s.Info
+		if len(req.GetHuman()) > 0 {
+			one, ok := s.Approver(nhi.ID(req.GetHuman()))
+			if !ok {
+				return status.Error(codes.NotFound, "no human has this ID")
+			}
+			resp.Approvers = append(resp.Approvers, one)
+			return nil
+		}
+		page := registry.ListIdentities(ledger.RegistryView(s.View), after, pageSize, s.NextIndex())
+		for _, who := range page {
+			if one, ok := s.Approver(who.ID); ok {
+				resp.Approvers = append(resp.Approvers, one)
+			}
+		}
+		if len(page) == pageSize {
+			resp.NextCursor = page[pageSize-1].ID.String()
+		}
+		return nil
+	})
+}
+
+// Approver returns a human's directory entry. Without a contact address, it has the e-mail address
+// of the registration.
+func (s *State) Approver(human nhi.ID) (*cretov1.Approver, bool) {
+	who, err := registry.ResolveIdentity(ledger.RegistryView(s.View), human, s.NextIndex())
+	if err != nil || who.Type != registry.Human {
+		return nil, false
+	}
+	entry, personal := approver.Get(s.View, human), s.Personal(human)
+	var contact kind.Contact
+	if json.Unmarshal(s.Addendum(entry.SetIndex, entry.Contact), &contact) != nil {
+		contact = kind.Contact{} // never set, or erased
+	}
+	out := &cretov1.Approver{
+		Id: human.String(), Name: personal.Name, Status: who.Status.String(), Email: cmp.Or(contact.Email, personal.Email),
+		SlackUser: contact.SlackUser, Groups: entry.Groups, ClaimedGroups: entry.ClaimedGroups, Sso: entry.Subject != nhi.Digest{},
+	}
+	for _, p := range entry.Passkeys {
+		out.Passkeys = append(out.Passkeys, &cretov1.PasskeyInfo{Index: p.Index, CredentialId: p.Credential.ID, Origin: p.Credential.Origin, EnrolledAtNs: p.Time})
+	}
+	now := s.Info.GetTimeNs()
+	if now < entry.InvitationEnd {
+		out.InvitationEndsAtNs = entry.InvitationEnd
+	}
+	if now < entry.AwayUntil {
+		out.AwayUntilNs, out.Substitute = entry.AwayUntil, s.mention(entry.Substitute)
+	}
+	return out, true
+}
