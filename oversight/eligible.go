@@ -40,6 +40,9 @@ func freeze(v ledger.View, chains []kind.Chain, members []nhi.ID, at int64) ([]k
 	var bases []Basis
 	for i := range out {
 		out[i].Steps = slices.Clone(out[i].Steps)
+		away := func(entry *approver.Approver) bool {
+			return at < entry.AwayUntil && entry.AwayAssurance >= out[i].Minimum()
+		}
 		var named []nhi.ID
 		var derived []Basis
 		for j := range out[i].Steps {
@@ -49,9 +52,9 @@ func freeze(v ledger.View, chains []kind.Chain, members []nhi.ID, at int64) ([]k
 				if !canVote(b.Human) {
 					continue
 				}
-				if entry := entryOf(v, b.Human); at < entry.AwayUntil {
+				if entry := entryOf(v, b.Human); away(entry) {
 					b.For, b.Human, b.AwayIndex = b.Human, entry.Substitute, entry.AwayIndex
-					if !canVote(b.Human) || at < entryOf(v, b.Human).AwayUntil {
+					if !canVote(b.Human) || away(entryOf(v, b.Human)) {
 						continue
 					}
 				}

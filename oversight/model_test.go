@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -29,12 +30,14 @@ type model struct {
 	votes    map[string]*modelVote
 	token    kind.FencingToken
 	reported bool
+	revised  bool // the agent has commented
 }
 
 type modelChain struct {
 	steps    []modelStep
 	step     int
 	deadline int64
+	least    kind.Assurance
 }
 
 type modelStep struct {
@@ -50,12 +53,13 @@ type modelVote struct {
 	time      int64
 	cast      bool // while the request was pending
 	withdrawn bool
+	outdated  bool // an approval from before the agent's last comment
 }
 
 // chains are those in which a vote counts, as they stand.
 func (m *model) chainsOf(v *modelVote) (in []int) {
 	for i := range m.chains {
-		if c := &m.chains[i]; v.cast && !v.withdrawn && c.asks(v.who) && v.time < c.deadline {
+		if c := &m.chains[i]; v.cast && !v.withdrawn && !v.outdated && c.asks(v.who) && v.time < c.deadline {
 			in = append(in, i)
 		}
 	}
@@ -170,14 +174,17 @@ func (m *model) advance(at int64) {
 }
 
 // vote returns whether it is accepted and whether it counts.
-func (m *model) vote(who string, c kind.Choice, at int64) (accepted, counted bool) {
-	if who == "alice" || m.votes[who] != nil {
+func (m *model) vote(who string, c kind.Choice, how kind.Assurance, at int64) (accepted, counted bool) {
+	m.advance(at)
+	if old := m.votes[who]; who == "alice" || old != nil && (!old.outdated || m.state != kind.StatePending) {
 		return false, false
 	}
-	m.advance(at)
 	v := &modelVote{who: who, choice: c, time: at, cast: m.state == kind.StatePending}
 	asked := false
 	for i := range m.chains {
+		if m.chains[i].ever(who) && how < m.chains[i].least {
+			return false, false
+		}
 		if v.cast {
 			asked = asked || m.chains[i].asks(who)
 		} else {
@@ -210,7 +217,7 @@ func (m *model) decide(at int64) {
 
 func (m *model) withdraw(who string, at int64) bool {
 	v := m.votes[who]
-	if v == nil || v.choice != kind.Approve || !v.cast || v.withdrawn {
+	if v == nil || v.choice != kind.Approve || !v.cast || v.withdrawn || v.outdated {
 		return false
 	}
 	m.advance(at)
@@ -290,7 +297,7 @@ func newModel(w *world, id uint64, chains []kind.Chain, at, ttl int64) *model {
 		names[w.id[n].ID] = n
 	}
 	for _, c := range chains {
-		mc := modelChain{}
+		mc := modelChain{least: c.Minimum()}
 		for _, s := range c.Steps {
 			ms := modelStep{approve: int(s.Approve), deny: int(s.Deny), timeout: s.Timeout}
 			for _, h := range s.Eligible {
@@ -321,19 +328,26 @@ func newModel(w *world, id uint64, chains []kind.Chain, at, ttl int64) *model {
 // against the model: outcomes, whether votes count, and states.
 func TestModel(t *testing.T) {
 	lane.Volume(t)
+	checkModel(t, level.V1)
+}
+
+func checkModel(t *testing.T, featureLevel uint32) {
 	// Runs share a ledger, because making one costs more than a run; not for long, because its links last a year.
 	var w *world
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		if runs++; w == nil || runs%25 == 0 {
-			w = newWorld(t)
+			w = newWorldAt(t, featureLevel)
 		}
-		runModel(w, rt)
+		runModel(w, rt, featureLevel)
 	})
 }
 
-func runModel(w *world, rt *rapid.T) {
+func runModel(w *world, rt *rapid.T, featureLevel uint32) {
 	payments, wires := drawChain(rt, w, "payments"), drawChain(rt, w, "wires")
+	if featureLevel >= level.Oversight {
+		payments.MinAssurance, wires.MinAssurance = modelAssurances.Draw(rt, "payments minimum"), modelAssurances.Draw(rt, "wires minimum")
+	}
 	w.publish(payments, wires)
 	var requests []*model
 	check := func(what string, r ledger.EventResult, accepted bool) {
@@ -377,7 +391,7 @@ func runModel(w *world, rt *rapid.T) {
 			rt.Fatalf("%s: got counted %v, state %v, want %v, %v", what, v.Counted, v.State, counted, m.state)
 		}
 	}
-	rt.Repeat(map[string]func(*rapid.T){
+	steps := map[string]func(*rapid.T){
 		"request": ask,
 		"vote":    func(rt *rapid.T) { modelVoteStep(rt, w, pick(rt), counts) },
 		"another vote": func(rt *rapid.T) {
@@ -444,7 +458,13 @@ func runModel(w *world, rt *rapid.T) {
 				}
 			}
 		},
-	})
+	}
+	if featureLevel >= level.Oversight {
+		steps["another vote"] = func(rt *rapid.T) { modelDecideStep(rt, w, pick(rt), pick(rt)) }
+		steps["decide"] = steps["another vote"]
+		steps["comment"] = func(rt *rapid.T) { modelCommentStep(rt, w, pick(rt)) }
+	}
+	rt.Repeat(steps)
 	// At the end of time everything is final, and no timer is left.
 	w.f.Now += int64(3 * time.Hour)
 	w.f.Tick()
@@ -462,10 +482,13 @@ func runModel(w *world, rt *rapid.T) {
 }
 
 func modelVoteStep(rt *rapid.T, w *world, m *model, counts func(string, ledger.EventResult, *model, bool, bool)) {
+	if m.revised {
+		rt.Skip("approval.vote cannot name a revision")
+	}
 	who := rapid.SampledFrom(modelHumans).Draw(rt, "who")
 	c := rapid.SampledFrom([]kind.Choice{kind.Approve, kind.Approve, kind.Approve, kind.Deny, kind.Abstain}).Draw(rt, "choice")
 	r := w.vote(m.id, who, c)
-	accepted, counted := m.vote(who, c, r.Time)
+	accepted, counted := m.vote(who, c, kind.AssuranceKey, r.Time)
 	counts(who+" votes "+c.String(), r, m, accepted, counted)
 	if who == "alice" && r.Outcome != verify.OutcomeSelfApproval {
 		rt.Fatalf("got %v for a self-approval", r.Outcome)

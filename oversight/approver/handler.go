@@ -93,9 +93,9 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 			return ledger.Decision{Writes: []ledger.Write{{Table: TableSession, Key: b.Token[:], Delete: true}}}
 		}
 	case *kind.RevokePasskeyBody:
-		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver) *ledger.Decision { return revokePasskey(entry, b) })
+		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver, _ *Actor) *ledger.Decision { return revokePasskey(entry, b) })
 	case *kind.AwayBody:
-		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver) *ledger.Decision { return away(v, entry, b, at.Time) })
+		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver, by *Actor) *ledger.Decision { return away(v, entry, by, b, at.Time) })
 	}
 	return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "the tenant's authority manages approvers, and nodes record sign-ins")
 }
@@ -193,12 +193,16 @@ func signIn(v ledger.View, b *kind.SessionBody, at int64) ledger.Decision {
 	if b.Method == kind.SignInDev && !TestLedger(v) {
 		return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "only a test ledger allows sign-in without authentication")
 	}
+	a := Get(v, b.Human)
+	if b.Method == kind.SignInOIDC && a.Subject == (nhi.Digest{}) {
+		return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotEligible, "this person is not linked to the identity provider")
+	}
 	s := Session{Human: b.Human, End: at + b.Duration, Index: v.NextIndex()}
 	d := ledger.Decision{
 		Writes: []ledger.Write{{Table: TableSession, Key: b.Token[:], Value: canon.MustMarshal(s)}},
 		Timers: []ledger.Timer{{Due: s.End, Name: timerSession, Ref: b.Token[:]}},
 	}
-	if a := Get(v, b.Human); b.Method == kind.SignInOIDC && !slices.Equal(a.ClaimedGroups, b.Groups) {
+	if b.Method == kind.SignInOIDC && !slices.Equal(a.ClaimedGroups, b.Groups) {
 		a.ClaimedGroups, a.ClaimIndex = b.Groups, v.NextIndex()
 		d.Writes = append(d.Writes, a.Writes(v, b.Human)...)
 	}
@@ -206,7 +210,7 @@ func signIn(v ledger.View, b *kind.SessionBody, at int64) ledger.Decision {
 }
 
 // changeEntry applies a change that a human or a tenant admin can make to the human's entry.
-func changeEntry(v ledger.View, ev *ledger.Event, at int64, act kind.Act, human nhi.ID, change func(*Approver) *ledger.Decision) ledger.Decision {
+func changeEntry(v ledger.View, ev *ledger.Event, at int64, act kind.Act, human nhi.ID, change func(*Approver, *Actor) *ledger.Decision) ledger.Decision {
 	actor, refused := Authenticate(v, ev, at, act)
 	if refused != nil {
 		return *refused
@@ -215,7 +219,7 @@ func changeEntry(v ledger.View, ev *ledger.Event, at int64, act kind.Act, human 
 		return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "only the person or a tenant admin can change this")
 	}
 	entry, accept := actor.entryOf(v, human)
-	if refused := change(entry); refused != nil {
+	if refused := change(entry, actor); refused != nil {
 		return *refused
 	}
 	return accept()
@@ -230,13 +234,13 @@ func revokePasskey(entry *Approver, b *kind.RevokePasskeyBody) *ledger.Decision 
 	return nil
 }
 
-func away(v ledger.View, entry *Approver, b *kind.AwayBody, at int64) *ledger.Decision {
+func away(v ledger.View, entry *Approver, by *Actor, b *kind.AwayBody, at int64) *ledger.Decision {
 	switch {
 	case !Active(v, b.Human) || !b.Substitute.IsZero() && !Active(v, b.Substitute):
 		return new(unknownHuman())
 	case b.Until != 0 && (b.Until <= at || b.Until-at > int64(kind.MaxAway)):
 		return new(Refuse(verify.OutcomeInvalid, kind.ReasonInvalid, "an absence must end in the future, within 366 days"))
 	}
-	entry.AwayUntil, entry.Substitute, entry.AwayIndex = b.Until, b.Substitute, v.NextIndex()
+	entry.AwayUntil, entry.Substitute, entry.AwayIndex, entry.AwayAssurance = b.Until, b.Substitute, v.NextIndex(), by.Assurance
 	return nil
 }

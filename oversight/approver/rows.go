@@ -52,6 +52,8 @@ type Approver struct {
 	AwayUntil  int64  `cbor:"13,keyasint,omitzero"`
 	Substitute nhi.ID `cbor:"14,keyasint,omitzero"`
 	AwayIndex  uint64 `cbor:"15,keyasint,omitzero"`
+	// AwayAssurance is that of the event. A chain with a higher minimum ignores the absence.
+	AwayAssurance kind.Assurance `cbor:"17,keyasint,omitzero"`
 
 	Unreviewed uint64 `cbor:"16,keyasint,omitzero"` // the request of a break-glass approval that awaits review
 }

@@ -185,7 +185,7 @@ func (*SignOutBody) Kind() string { return SignOut }
 func (*SignOutBody) check() error { return nil }
 
 // AwayBody marks a human as out of office: new requests ask the substitute instead. The human or
-// a tenant admin signs it.
+// a tenant admin signs it. It affects only chains that accept the signer's assurance.
 type AwayBody struct {
 	Human      nhi.ID `cbor:"1,keyasint"`
 	Until      int64  `cbor:"2,keyasint,omitzero"` // ns; 0 ends the absence
