@@ -223,6 +223,7 @@ type Reservation struct {
 	TTL     int64  // ns; 0 = DefaultLeaseTTL
 	Slice   bool   // at most a sixteenth of what the tightest level has left, but no less than Min
 	Quotes  string // ledger.Verdict.Quotes of the event: the lease also holds its price in money budgets
+	ByToken bool   // see Lease.ByToken
 }
 
 func (r Reservation) check() error {
@@ -287,7 +288,7 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 		}
 		l := Lease{
 			ID: v.NextIndex() | uint64(i)<<leaseShift, State: LeaseOpen, Holder: holder, Account: r.Account, Meter: r.Meter,
-			Granted: g, GrantedAt: at.Time, Expires: at.Time + ttl, charges: make([]counterRef, 0, len(list)),
+			Granted: g, GrantedAt: at.Time, Expires: at.Time + ttl, charges: make([]counterRef, 0, len(list)), ByToken: r.ByToken,
 		}
 		if chain != nil {
 			l.Link = chain.ID()
@@ -344,7 +345,7 @@ func (m *Meter) decideReserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	if err != nil {
 		return refuseBody(err)
 	}
-	r := Reservation{Account: ev.Account, Meter: b.Meter, Want: b.Want, Min: b.Min, TTL: b.TTL, Slice: b.Slice, Quotes: ev.Verdict.Quotes}
+	r := Reservation{Account: ev.Account, Meter: b.Meter, Want: b.Want, Min: b.Min, TTL: b.TTL, Slice: b.Slice, Quotes: ev.Verdict.Quotes, ByToken: ev.Gateway != nil}
 	if hasCaps(ev.Chain) {
 		req := registry.RequestOf(ev.Event, ev.Signer.ID, at.Time, Tree{v})
 		if most, capped := ev.Chain.Cap(req, b.Meter); capped && r.Want > most {
@@ -356,9 +357,6 @@ func (m *Meter) decideReserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	g, writes, timers, refused := m.Reserve(v, at, ev.Chain, ev.Agent, r)
 	if refused != nil {
 		return refused.Decision()
-	}
-	if ev.Gateway != nil {
-		writes[0].Value = append(writes[0].Value, leaseByToken) // leases precede counters
 	}
 	return ledger.Decision{Detail: g.Encode(), Writes: writes, Timers: timers}
 }

@@ -67,7 +67,10 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		}
 		want := make([]Reservation, len(r.Reserve))
 		for i, w := range r.Reserve {
-			want[i] = Reservation{Account: w.Account, Meter: w.Meter, Amount: w.Amount, TTL: int64(StartWindow + ReportWindow), Quotes: ev.Verdict.Quotes}
+			want[i] = Reservation{
+				Account: w.Account, Meter: w.Meter, Amount: w.Amount, TTL: int64(StartWindow + ReportWindow), Quotes: ev.Verdict.Quotes,
+				ByToken: ev.Gateway != nil,
+			}
 		}
 		leases, writes, timers, refused := o.cfg.Reserver.ReserveAll(v, at, ev.Chain, ev.Agent, want)
 		if refused != nil {

@@ -32,6 +32,7 @@ type Reservation struct {
 	Amount  uint64
 	TTL     int64  // ns
 	Quotes  string // ledger.Verdict.Quotes of the claim
+	ByToken bool   // a token made the claim, and can settle the lease
 }
 
 // QuotaRefusal says why nothing could be reserved, in the words of whoever counts.

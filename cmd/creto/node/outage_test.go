@@ -182,6 +182,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 	submit := &cretov1.SubmitRequest{Tenant: tenant, Envelopes: []*cretov1.Envelope{c.sign(key, c.usage(service, 2))}}
 	joinToken := c.joinToken(admin, registry.RoleVoter)
 	newNode, newKey := nhi.ID{7}, make([]byte, 16)
+	pay := &cretov1.ApprovalAction{Operation: "pay", Resource: "invoice"}
 	calls := []outageCall{
 		{row: "EventService.Submit", as: token, req: submit},
 		{row: "EventService.GetEvent", as: token, req: &cretov1.GetEventRequest{Tenant: tenant, Index: event.GetIndex()}},
@@ -274,6 +275,14 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "OversightService.GetApproval", as: token, req: &cretov1.GetApprovalRequest{Tenant: tenant, RequestId: 1}},
 		{row: "OversightService.ListApprovals", as: token, req: &cretov1.ListApprovalsRequest{Tenant: tenant}},
 		{row: "OversightService.AwaitApproval", as: token, req: &cretov1.AwaitApprovalRequest{Tenant: tenant, RequestId: 1, TimeoutMs: 500}},
+		{row: "ApprovalService.DescribeApproval", as: token, req: &cretov1.DescribeApprovalRequest{Tenant: tenant, RequestId: 1}},
+		{row: "ApprovalService.GetControls", as: token, req: &cretov1.GetControlsRequest{Tenant: tenant}},
+		{row: "ApprovalService.ListApprovers", as: token, req: &cretov1.ListApproversRequest{Tenant: tenant}},
+		{row: "ApprovalService.RequestApproval", as: holder, req: &cretov1.RequestApprovalRequest{Tenant: tenant, Action: pay, IdempotencyKey: "k"}},
+		{row: "ApprovalService.ClaimApproval", as: holder, req: &cretov1.ClaimApprovalRequest{Tenant: tenant, Action: pay, ExecutionId: rand.Text()}},
+		{row: "ApprovalService.ReportApproval", as: holder, req: &cretov1.ReportApprovalRequest{Tenant: tenant, FencingToken: strings.Repeat("0", 32), Result: "failed"}},
+		{row: "ApprovalService.CancelApproval", as: holder, req: &cretov1.CancelApprovalRequest{Tenant: tenant}},
+		{row: "ApprovalService.CommentOnApproval", as: holder, req: &cretov1.CommentOnApprovalRequest{Tenant: tenant, Text: "text"}},
 
 		{row: "SandboxService.Connect", as: sandbox, req: &cretov1.NodeMessage{Message: &cretov1.NodeMessage_Hello{Hello: &cretov1.NodeHello{NodeId: joined.NodeID[:], Tenant: tenant}}}},
 		{row: "SandboxService.GetSandbox", as: token, req: &cretov1.GetSandboxRequest{Tenant: tenant, Claim: 1}},

@@ -144,28 +144,29 @@ func (s *strictTenant) requestsFor(a *strictAgent) map[protoreflect.Name]proto.M
 	cost := &cretov1.QueryCostRequest{Tenant: tenant, Agent: a.id[:], FromTimeNs: usage.GetFromTimeNs()}
 	run := &cretov1.GetSandboxRequest{Tenant: tenant, Claim: a.claim, TimeoutMs: 1}
 	return map[protoreflect.Name]proto.Message{
-		"GetEvent":      &cretov1.GetEventRequest{Tenant: tenant, Index: a.approval, WithAddenda: true},
-		"ListEvents":    &cretov1.ListEventsRequest{Tenant: tenant, Filter: filter, WithPayload: true},
-		"TailEvents":    &cretov1.TailEventsRequest{Tenant: tenant, Filter: filter, WithPayload: true},
-		"GetProof":      &cretov1.GetProofRequest{Tenant: tenant, Index: a.usage, Wait: true},
-		"GetIdentity":   &cretov1.GetIdentityRequest{Tenant: tenant, Id: a.id[:]},
-		"GetKey":        &cretov1.GetKeyRequest{Tenant: tenant, KeyId: a.key[:]},
-		"GetChain":      &cretov1.GetChainRequest{Tenant: tenant, LinkId: a.link[:]},
-		"GetAuthority":  &cretov1.GetAuthorityRequest{Tenant: tenant, Identity: s.me.id[:], LinkId: a.link[:]},
-		"GetQuota":      &cretov1.GetQuotaRequest{Tenant: tenant, AccountText: a.account.String(), LinkId: s.me.link[:]},
-		"GetBudget":     &cretov1.GetBudgetRequest{Tenant: tenant, AccountText: a.account.String()},
-		"QueryCost":     cost,
-		"StreamCost":    cost,
-		"QueryUsage":    usage,
-		"StreamUsage":   usage,
-		"GetLease":      &cretov1.GetLeaseRequest{Tenant: tenant, LeaseId: a.lease},
-		"WatchRecalls":  &cretov1.WatchRecallsRequest{Tenant: tenant, Holder: a.id[:], FromLeaseId: a.lease},
-		"GetApproval":   &cretov1.GetApprovalRequest{Tenant: tenant, RequestId: a.approval},
-		"AwaitApproval": &cretov1.AwaitApprovalRequest{Tenant: tenant, RequestId: a.approval, WhileState: "pending", TimeoutMs: 1},
-		"ListApprovals": &cretov1.ListApprovalsRequest{Tenant: tenant, Agent: a.id[:]},
-		"GetSandbox":    run,
-		"AwaitSandbox":  run,
-		"ListSandboxes": &cretov1.ListSandboxesRequest{Tenant: tenant, Agent: a.id[:]},
+		"GetEvent":         &cretov1.GetEventRequest{Tenant: tenant, Index: a.approval, WithAddenda: true},
+		"ListEvents":       &cretov1.ListEventsRequest{Tenant: tenant, Filter: filter, WithPayload: true},
+		"TailEvents":       &cretov1.TailEventsRequest{Tenant: tenant, Filter: filter, WithPayload: true},
+		"GetProof":         &cretov1.GetProofRequest{Tenant: tenant, Index: a.usage, Wait: true},
+		"GetIdentity":      &cretov1.GetIdentityRequest{Tenant: tenant, Id: a.id[:]},
+		"GetKey":           &cretov1.GetKeyRequest{Tenant: tenant, KeyId: a.key[:]},
+		"GetChain":         &cretov1.GetChainRequest{Tenant: tenant, LinkId: a.link[:]},
+		"GetAuthority":     &cretov1.GetAuthorityRequest{Tenant: tenant, Identity: s.me.id[:], LinkId: a.link[:]},
+		"GetQuota":         &cretov1.GetQuotaRequest{Tenant: tenant, AccountText: a.account.String(), LinkId: s.me.link[:]},
+		"GetBudget":        &cretov1.GetBudgetRequest{Tenant: tenant, AccountText: a.account.String()},
+		"QueryCost":        cost,
+		"StreamCost":       cost,
+		"QueryUsage":       usage,
+		"StreamUsage":      usage,
+		"GetLease":         &cretov1.GetLeaseRequest{Tenant: tenant, LeaseId: a.lease},
+		"WatchRecalls":     &cretov1.WatchRecallsRequest{Tenant: tenant, Holder: a.id[:], FromLeaseId: a.lease},
+		"GetApproval":      &cretov1.GetApprovalRequest{Tenant: tenant, RequestId: a.approval},
+		"AwaitApproval":    &cretov1.AwaitApprovalRequest{Tenant: tenant, RequestId: a.approval, WhileState: "pending", TimeoutMs: 1},
+		"ListApprovals":    &cretov1.ListApprovalsRequest{Tenant: tenant, Agent: a.id[:]},
+		"DescribeApproval": &cretov1.DescribeApprovalRequest{Tenant: tenant, RequestId: a.approval},
+		"GetSandbox":       run,
+		"AwaitSandbox":     run,
+		"ListSandboxes":    &cretov1.ListSandboxesRequest{Tenant: tenant, Agent: a.id[:]},
 	}
 }
 
@@ -199,8 +200,8 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	foreign["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.other)}
 	own["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "cost_usd"}
 	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
-	// DeleteBudget and Settle are denied here because the token lacks their actions.
-	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true}
+	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
+	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true}
 	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0

@@ -45,6 +45,11 @@ var notReads = map[string]bool{
 	cretov1.BudgetService_DeleteBudget_FullMethodName:        true,
 	cretov1.BudgetService_Reserve_FullMethodName:             true,
 	cretov1.BudgetService_Settle_FullMethodName:              true,
+	cretov1.ApprovalService_RequestApproval_FullMethodName:   true,
+	cretov1.ApprovalService_ClaimApproval_FullMethodName:     true,
+	cretov1.ApprovalService_ReportApproval_FullMethodName:    true,
+	cretov1.ApprovalService_CancelApproval_FullMethodName:    true,
+	cretov1.ApprovalService_CommentOnApproval_FullMethodName: true,
 	cretov1.WatchService_Watch_FullMethodName:                true, // tells what happens, each message with its index and time
 }
 
@@ -66,6 +71,7 @@ var needsMore = map[string]string{
 	cretov1.InvoiceService_GetBookText_FullMethodName:        "internal/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.OversightService_GetApproval_FullMethodName:      "TestApproval",
 	cretov1.OversightService_AwaitApproval_FullMethodName:    "TestApproval",
+	cretov1.ApprovalService_DescribeApproval_FullMethodName:  "TestApprovalsWithToken",
 	cretov1.RetentionService_GetErasure_FullMethodName:       "TestErasureAndRotationOfACluster",
 	cretov1.SandboxService_GetSandbox_FullMethodName:         "sandbox: TestGetListAwait",
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:       "sandbox: TestGetListAwait",

@@ -104,7 +104,7 @@ func (r reserver) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Cha
 	rs := make([]meter.Reservation, len(want))
 	for i, w := range want {
 		// All of it or nothing: what was approved is one amount.
-		rs[i] = meter.Reservation{Account: w.Account, Meter: w.Meter, Want: w.Amount, Min: w.Amount, TTL: w.TTL, Quotes: w.Quotes}
+		rs[i] = meter.Reservation{Account: w.Account, Meter: w.Meter, Want: w.Amount, Min: w.Amount, TTL: w.TTL, Quotes: w.Quotes, ByToken: w.ByToken}
 	}
 	grants, writes, timers, refused := r.meter.ReserveAll(v, at, chain, holder, rs)
 	if refused != nil {
