@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const scenarioID = `(?:Raft|Tlog|Fault|Identity)[0-9]{2}`
+const scenarioID = `(?:Raft|Tlog|Fault|Identity|Oversight)[0-9]{2}`
 
 // TestEveryScenarioIsShown checks test/SCENARIOS.md against the numbered tests in both directions.
 // A scenario without its own test must name the tested scenarios that cover it.
@@ -52,7 +52,7 @@ func TestEveryScenarioIsShown(t *testing.T) {
 			t.Errorf("Test%s has no row in test/SCENARIOS.md", id)
 		}
 	}
-	for group, count := range map[string]int{"Raft": 35, "Tlog": 25, "Fault": 24, "Identity": 29} {
+	for group, count := range map[string]int{"Raft": 35, "Tlog": 25, "Fault": 24, "Identity": 29, "Oversight": 40} {
 		for i := 1; i <= count; i++ {
 			if id := fmt.Sprintf("%s%02d", group, i); !listed[id] {
 				t.Errorf("%s was removed from test/SCENARIOS.md", id)
