@@ -27,20 +27,39 @@ const DefaultTTL = 90 * 24 * time.Hour
 // InferenceActions allows model calls. It does not allow inference.resolve, which must be named.
 const InferenceActions = "inference.*"
 
+// approvalActions are the events with which an agent requests and uses approvals.
+var approvalActions = []string{oversight.Cancel, oversight.Claim, oversight.Comment, oversight.Report, oversight.Request}
+
 // defaultActions lets an agent spend and ask for approval. It has no other wildcard, so that kinds
 // added by later releases are not granted implicitly.
-var defaultActions = []string{
-	oversight.Cancel, oversight.Claim, oversight.Report, oversight.Request,
-	InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage,
-}
+var defaultActions = append([]string{InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage}, approvalActions...)
 
 // tokenActions returns the sorted actions of an agent's token. The delegation can narrow them.
 func tokenActions(p *Profile) []string {
-	actions := []string{InferenceActions, meter.Close, meter.Reserve, meter.Usage}
+	actions := append([]string{InferenceActions, meter.Close, meter.Reserve, meter.Usage}, approvalActions...)
 	if class, err := meter.ParseDataClass(p.DataClass); err == nil {
-		return slices.Insert(actions, 0, class.Action())
+		actions = append(actions, class.Action())
 	}
+	slices.Sort(actions)
 	return actions
+}
+
+// impliesApprovals reports whether scopes name an operation, which only an approval request can
+// use, and say nothing about approval events.
+func impliesApprovals(scopes []registry.Scope) bool {
+	operation := false
+	for _, s := range scopes {
+		for _, action := range s.Actions {
+			switch family, _, _ := strings.Cut(action, "."); family {
+			case "*", "approval":
+				return false
+			case "usage", "quota", "inference", "sandbox":
+			default:
+				operation = true
+			}
+		}
+	}
+	return operation
 }
 
 // ErrNoOwner reports that a top-level agent has nobody to delegate to it.
@@ -146,6 +165,8 @@ func (m *Manager) chain(ctx context.Context, id []byte) (*cretov1.GetChainRespon
 func (i *issuer) scopesFor(account nhi.ID, asked []registry.Scope) []registry.Scope {
 	scopes := slices.Clone(asked)
 	switch {
+	case impliesApprovals(scopes):
+		scopes = append(scopes, registry.Scope{Actions: approvalActions})
 	case len(scopes) > 0:
 	case i.link == nil:
 		scopes = []registry.Scope{{Actions: defaultActions}}

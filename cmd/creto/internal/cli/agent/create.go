@@ -34,12 +34,14 @@ The tenant's authority signs too. "creto dev" provides both keys.
 
 By default the agent can call models, record usage, reserve quota, request approvals and run
 sandboxes on its own account. It cannot change budgets or quotas. --scope replaces this default.
+To request approval for an operation such as pay, the agent needs that operation in its scope.
+Naming one also allows the agent to request, claim, report, cancel and comment on approvals.
 
 The command is safe to repeat. It finishes an interrupted run, applies changed budgets and quotas,
 and returns the same token.`,
 		Example: `  creto agent create bot --budget 5USD/day --data-class internal
   creto agent create reviewer --parent bot --quota tokens=200/day
-  creto agent create payer --account finance --scope 'usage,approval.*,pay' --as owner.key`,
+  creto agent create payer --account finance --scope usage,pay --as owner.key`,
 		Args: cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error { return runCreate(c.Context(), env, args[0], &o) },
 	}

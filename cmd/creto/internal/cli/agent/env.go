@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +15,7 @@ import (
 // variables are environment variables with their values.
 type variables map[string]string
 
-func (v variables) QuietID() string { return v["OPENAI_API_KEY"] }
+func (v variables) QuietID() string { return cmp.Or(v["OPENAI_API_KEY"], v["CRETO_TOKEN"]) }
 
 func (v variables) print(env *cmdenv.Env, shell string) error {
 	export, err := cmdenv.ShellExport(shell)
@@ -39,6 +38,17 @@ func clientVariables(url, token string) variables {
 	}
 }
 
+// apiVariables returns the settings with which the SDKs and the CLI use an agent's token.
+func apiVariables(env *cmdenv.Env, token string) variables {
+	v := variables{"CRETO_TOKEN": token}
+	for _, s := range cmdenv.SettingTable {
+		if value := env.Settings.Values[s.Name]; value != "" && slices.Contains([]string{"addr", "api_url", "ca", "tenant"}, s.Name) {
+			v[s.Env] = value
+		}
+	}
+	return v
+}
+
 // inferenceURL returns the gateway's base URL, ending in /v1, or "" if none is configured.
 func inferenceURL(env *cmdenv.Env) string {
 	url := cmp.Or(env.Settings.Values["inference_url"], env.Getenv("CRETO_INFERENCE_URL"))
@@ -50,20 +60,20 @@ func inferenceURL(env *cmdenv.Env) string {
 
 func newEnvCmd(env *cmdenv.Env) *cobra.Command {
 	var shell string
+	var api bool
 	c := &cobra.Command{
-		Use: "env NAME", Short: "Print an agent's settings for OpenAI and Anthropic clients",
+		Use: "env NAME", Short: "Print an agent's settings for model clients or the SDKs",
 		Long: `Print shell commands that point unmodified OpenAI and Anthropic clients at the inference gateway,
-with the agent's stored token as API key. The gateway's address comes from CRETO_INFERENCE_URL.`,
+with the agent's stored token as API key. The gateway's address comes from CRETO_INFERENCE_URL.
+
+With --api, or if there is no gateway, print CRETO_TOKEN and the cluster's addresses for Creto's
+SDKs instead. Later creto commands in that shell also use the agent's token, so set these variables
+only for the agent's process.`,
 		Example: `  eval "$(creto agent env bot)"
+  (eval "$(creto agent env bot --api)"; python3 agent.py)
   creto agent env bot --shell fish | source`,
 		Args: cmdenv.ExactArgs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			// With only the API key set, a client would send the token to the provider.
-			url := inferenceURL(env)
-			if url == "" {
-				return cmdenv.UsageError(errors.New("the address of the inference gateway is unknown"),
-					"set CRETO_INFERENCE_URL, or start a gateway with `creto dev --upstream URL --prices FILE`")
-			}
 			store, err := env.KeyStore()
 			if err != nil {
 				return err
@@ -76,13 +86,22 @@ with the agent's stored token as API key. The gateway's address comes from CRETO
 			if err != nil {
 				return cmdenv.LocalError(err, "issue a new token with `creto agent renew "+p.Name+"`")
 			}
+			vars := apiVariables(env, token)
+			switch url := inferenceURL(env); {
+			case api:
+			case url == "": // with only the API key set, a model client would send the token to the provider
+				env.Infof("CRETO_INFERENCE_URL is not set, so these settings are for Creto's SDKs, not for model clients")
+			default:
+				vars = clientVariables(url, token)
+			}
 			// What a shell evaluates must not depend on CRETO_OUTPUT.
 			if env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
-				return env.PrintObject(clientVariables(url, token))
+				return env.PrintObject(vars)
 			}
-			return clientVariables(url, token).print(env, shell)
+			return vars.print(env, shell)
 		},
 	}
+	c.Flags().BoolVar(&api, "api", false, "print the settings for Creto's SDKs")
 	cmdenv.ShellFlag(c, &shell)
 	return c
 }
