@@ -28,6 +28,17 @@ type Question struct {
 	Statement     kind.RequestStatement
 	ActionDigest  nhi.Digest
 	RequestDigest nhi.Digest // of Statement: nothing but exactly this can be approved by a vote that names it
+
+	// Node is the node that signed the event for the agent's token. It is zero if the agent signed
+	// with its own key. Only that node vouches that the request came from the agent.
+	Node nhi.ID
+	// Detail has the names, texts and comments. Of these, only the agent's comments are checked.
+	Detail *cretov1.ApprovalDetail
+	// Revision identifies the agent's comments in Detail. It is zero if there are none.
+	Revision nhi.Digest
+	// CommentsUnchecked is set if the caller's role cannot read addenda, so that Revision comes from
+	// the server.
+	CommentsUnchecked bool
 }
 
 // Vote returns the body of a vote on the question.
@@ -63,12 +74,12 @@ func (e *MismatchError) Hint() string {
 // CheckApproval fetches a request and everything that it takes to verify it: the agent's event, its signature, and the key that
 // the registry has for the agent. It holds each thing that Approval shows about the question against what was signed, and
 // computes what a vote signs from what is shown, never from a digest that the server names. Differences are
-// *MismatchError.
+// *MismatchError. A request made with a token is checked against the signing node's key; see Question.Node.
 func (a *Agent) CheckApproval(ctx context.Context, request uint64) (*Question, error) {
 	if a.c.Client == nil {
 		return nil, errors.New("check approval: no client")
 	}
-	p, err := a.GetApproval(ctx, request)
+	described, err := DescribeApproval(ctx, a.c.Client, a.c.Tenant, request)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +91,11 @@ func (a *Agent) CheckApproval(ctx context.Context, request uint64) (*Question, e
 	if err != nil {
 		return nil, err
 	}
-	if err := q.hold(p, leaf); err != nil {
+	q.Detail = described.GetDetail()
+	if err := q.hold(q.Detail.GetApproval(), leaf); err != nil {
+		return nil, err
+	}
+	if err := a.checkRevision(ctx, q); err != nil {
 		return nil, err
 	}
 	return q, nil
@@ -114,7 +129,7 @@ func (a *Agent) signedQuestion(ctx context.Context, request uint64, v *cretov1.E
 	case sha256.Sum256(v.GetSignature()) != leaf.Signature:
 		return nil, nil, differs(request, "signature", errors.New("the leaf commits to a different value"))
 	}
-	key, err := a.registeredKey(ctx, request, ev.Agent, v.GetKeyId())
+	key, node, err := a.registeredKey(ctx, request, ev, v.GetKeyId())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -128,31 +143,39 @@ func (a *Agent) signedQuestion(ctx context.Context, request uint64, v *cretov1.E
 	if b.Action.Agent != ev.Agent {
 		return nil, nil, differs(request, "agent", nil)
 	}
-	return &Question{Event: ev, Body: b, Key: key, ActionDigest: b.Action.Digest()}, leaf, nil
+	return &Question{Event: ev, Body: b, Key: key, Node: node, ActionDigest: b.Action.Digest()}, leaf, nil
 }
 
-// registeredKey asks the registry for the key that signed, as of the request.
-func (a *Agent) registeredKey(ctx context.Context, request uint64, agent nhi.ID, id []byte) (*nhi.PublicKey, error) {
-	r, err := cretov1.NewIdentityServiceClient(a.c.Client).GetKey(ctx, &cretov1.GetKeyRequest{Tenant: a.c.Tenant[:], KeyId: id, AsOfIndex: &request})
+// registeredKey returns the key that signed a request and, if a node signed it for a token, that node.
+func (a *Agent) registeredKey(ctx context.Context, request uint64, ev *nhi.Event, id []byte) (key *nhi.PublicKey, node nhi.ID, err error) {
+	req := &cretov1.GetKeyRequest{Tenant: a.c.Tenant[:], KeyId: id, AsOfIndex: &request}
+	if ev.Gateway != nil {
+		var system nhi.ID
+		req.Tenant, req.AsOfIndex = system[:], nil
+	}
+	r, err := cretov1.NewIdentityServiceClient(a.c.Client).GetKey(ctx, req)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the agent's key: %w", err)
+		return nil, node, fmt.Errorf("ask for the key that signed the request: %w", err)
 	}
 	suite, err := nhi.ParseSuite(r.GetSuite())
 	if err != nil {
-		return nil, differs(request, "key", err)
+		return nil, node, differs(request, "key", err)
 	}
-	key, err := nhi.ParsePublicKey(suite, r.GetPublicKey())
-	if err != nil {
-		return nil, differs(request, "key", err)
+	if key, err = nhi.ParsePublicKey(suite, r.GetPublicKey()); err != nil {
+		return nil, node, differs(request, "key", err)
 	}
 	keyID := key.ID()
 	switch {
 	case !bytes.Equal(keyID[:], id) || !bytes.Equal(r.GetKeyId(), id):
-		return nil, differs(request, "key", errors.New("the key does not match its ID"))
-	case !bytes.Equal(r.GetOwner(), agent[:]):
-		return nil, differs(request, "key", errors.New("the key does not belong to the agent"))
+		return nil, node, differs(request, "key", errors.New("the key does not match its ID"))
+	case ev.Gateway != nil:
+		if copy(node[:], r.GetOwner()); node.IsZero() {
+			return nil, node, differs(request, "key", errors.New("the key has no owner"))
+		}
+	case !bytes.Equal(r.GetOwner(), ev.Agent[:]):
+		return nil, node, differs(request, "key", errors.New("the key does not belong to the agent"))
 	}
-	return key, nil
+	return key, node, nil
 }
 
 // checkEventSignature verifies the signature of an event as the API returns it, alone or in a batch.
@@ -312,11 +335,10 @@ func (q *Question) derived(p *cretov1.Approval) string {
 	case pending && deadline != p.GetDeadlineNs(), !pending && p.GetDeadlineNs() != 0:
 		return "deadline"
 	}
-	// Whoever is asked may decide until the first vote.
-	asked = slices.DeleteFunc(slices.Clone(asked), func(id nhi.ID) bool {
-		return !pending || slices.ContainsFunc(p.GetVotes(), func(v *cretov1.Vote) bool { return bytes.Equal(v.GetApprover(), id[:]) })
-	})
-	if !slices.EqualFunc(p.GetEligible(), asked, func(got []byte, want nhi.ID) bool { return bytes.Equal(got, want[:]) }) {
+	if !pending {
+		asked = nil
+	}
+	if !q.eligibleMatches(asked) {
 		return "eligible humans"
 	}
 	return ""

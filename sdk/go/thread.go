@@ -1,0 +1,101 @@
+package creto
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// DescribeApproval returns a request with its names, texts and comments. If the server is too old
+// to provide those, only the detail's Approval is set.
+func DescribeApproval(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64) (*cretov1.DescribeApprovalResponse, error) {
+	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
+	if code := status.Code(err); code != codes.Unimplemented && code != codes.PermissionDenied {
+		return r, err
+	}
+	old, err := cretov1.NewOversightServiceClient(conn).GetApproval(ctx, &cretov1.GetApprovalRequest{Tenant: tenant[:], RequestId: request})
+	if err != nil {
+		return nil, err
+	}
+	return &cretov1.DescribeApprovalResponse{Detail: &cretov1.ApprovalDetail{Approval: old.GetApproval()}, Read: old.GetRead()}, nil
+}
+
+// checkRevision computes the revision from the agent's comments in q.Detail, so that a vote covers
+// exactly those comments. A caller who cannot read addenda has to use the server's revision.
+func (a *Agent) checkRevision(ctx context.Context, q *Question) error {
+	request := q.Statement.Request
+	for _, c := range q.Detail.GetComments() {
+		if !c.GetFromAgent() {
+			continue
+		}
+		r, err := cretov1.NewEventServiceClient(a.c.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: a.c.Tenant[:], Index: c.GetIndex(), WithAddenda: true})
+		if status.Code(err) == codes.PermissionDenied {
+			copy(q.Revision[:], q.Detail.GetRevision())
+			q.CommentsUnchecked = true
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read comment %d: %w", c.GetIndex(), err)
+		}
+		digest, err := commentDigest(r.GetEvent(), c.GetText())
+		if err != nil {
+			return differs(request, "comment", err)
+		}
+		q.Revision = kind.NextRevision(q.Revision, digest)
+	}
+	if !equalOrAbsent(q.Detail.GetRevision(), q.Revision[:], q.Revision == nhi.Digest{}) {
+		return differs(request, "list of comments", nil)
+	}
+	return nil
+}
+
+// commentDigest returns the digest of a comment's text. An erased comment is shown as empty.
+func commentDigest(v *cretov1.EventView, shown string) (nhi.Digest, error) {
+	ev, err := nhi.DecodeEvent(v.GetPayload())
+	if err != nil {
+		return nhi.Digest{}, err
+	}
+	body, err := kind.DecodeBody(kind.Comment, ev.Body)
+	if err != nil {
+		return nhi.Digest{}, err
+	}
+	digest := body.(*kind.CommentBody).Text
+	matches := func(p *cretov1.Addendum) bool {
+		ad := nhi.Addendum{Data: p.GetData()}
+		copy(ad.Salt[:], p.GetSalt())
+		return nhi.AddendumDigest(ad) == digest && strings.ToValidUTF8(string(ad.Data), "\uFFFD") == shown
+	}
+	if erased := shown == "" && len(v.GetAddenda()) == 0; !erased && !slices.ContainsFunc(v.GetAddenda(), matches) {
+		return nhi.Digest{}, errors.New("its text does not match its digest")
+	}
+	return digest, nil
+}
+
+// eligibleMatches checks the humans who are shown as able to vote against those whom the chains ask.
+func (q *Question) eligibleMatches(asked []nhi.ID) bool {
+	p, listed := q.Approval, 0
+	for _, id := range asked {
+		shown := slices.ContainsFunc(p.GetEligible(), func(b []byte) bool { return bytes.Equal(b, id[:]) })
+		vote := slices.IndexFunc(p.GetVotes(), func(v *cretov1.Vote) bool { return bytes.Equal(v.GetApprover(), id[:]) })
+		// Group members and substitutes can lose their seat. A vote that no longer counts may be cast again.
+		canLoseSeat := slices.ContainsFunc(q.Detail.GetBases(), func(b *cretov1.ApproverBasis) bool { return b.GetApprover() == id.String() })
+		switch {
+		case shown && vote >= 0 && p.GetVotes()[vote].GetCounted(), !shown && vote < 0 && !canLoseSeat:
+			return false
+		case shown:
+			listed++
+		}
+	}
+	return listed == len(p.GetEligible())
+}
