@@ -2,7 +2,6 @@ package approval
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -10,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/policy"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -19,60 +18,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
-
-// chainFile is an oversight chain as a file says it.
-type chainFile struct {
-	Name  string        `yaml:"name" json:"name"`
-	Steps []stepFile    `yaml:"steps" json:"steps"`
-	Hold  time.Duration `yaml:"hold,omitempty" json:"-"`
-}
-
-type stepFile struct {
-	Eligible []string      `yaml:"eligible"`
-	Approve  uint32        `yaml:"approve"`
-	Deny     uint32        `yaml:"deny"`
-	Timeout  time.Duration `yaml:"timeout"`
-}
-
-// resolver returns the identity that an approver's name or ID refers to.
-type resolver func(text string) (nhi.ID, error)
-
-// placeholderID gives each name a distinct ID, so that chains can be validated without a cluster.
-func placeholderID(text string) (nhi.ID, error) {
-	if id, err := nhi.ParseID(text); err == nil {
-		return id, nil
-	}
-	sum := sha256.Sum256([]byte(text))
-	return nhi.ID(sum[:]), nil
-}
-
-// parseChains parses a file of oversight chains strictly.
-func parseChains(b []byte, resolve resolver) ([]kind.Chain, error) {
-	var files []chainFile
-	if err := yamlfile.DecodeConfig(b, &files); err != nil {
-		return nil, err
-	}
-	var out []kind.Chain
-	for _, f := range files {
-		c := kind.Chain{Name: f.Name, Hold: int64(f.Hold)}
-		for _, s := range f.Steps {
-			if s.Deny == 0 {
-				s.Deny = 1
-			}
-			var eligible []nhi.ID
-			for _, text := range s.Eligible {
-				id, err := resolve(text)
-				if err != nil {
-					return nil, fmt.Errorf("chain %q: %w", f.Name, err)
-				}
-				eligible = append(eligible, id)
-			}
-			c.Steps = append(c.Steps, kind.Step{Eligible: eligible, Approve: s.Approve, Deny: s.Deny, Timeout: int64(s.Timeout)})
-		}
-		out = append(out, c)
-	}
-	return out, nil
-}
 
 type policyFiles struct{ hard, soft, chains string }
 
@@ -93,16 +38,22 @@ Approval chains are written in YAML:
 
   - name: payments
     hold: 0s                   # delay between the approval and the earliest claim
+    min_assurance: passkey     # webhook, email, slack, session, passkey or key
+    channels: [chat, mail]     # notification channels in failover order (default: all)
+    break_glass: [NAME]        # humans who can approve alone in an emergency
+    max_standing: 1h           # longest standing grant (default: none)
     steps:
       - eligible: [NAME, ID]   # names or IDs of the approvers
+        groups: [finance]      # groups whose members can also vote
         approve: 1             # votes needed to approve
         deny: 1                # votes needed to deny
         timeout: 1h            # after this, the next step's approvers can also vote
+        remind: 30m            # time between reminders
 
 See docs/guides/policies.md for actions, context fields and examples.`
 
 // read reads and checks the files.
-func (p *policyFiles) read(env *cmdenv.Env, resolve resolver) (*kind.PublishBody, error) {
+func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.PublishBody, error) {
 	b := &kind.PublishBody{Hard: authz.DefaultHard}
 	for _, f := range []struct {
 		path string
@@ -122,7 +73,7 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve resolver) (*kind.PublishBody
 		if err != nil {
 			return nil, cmdenv.LocalError(fmt.Errorf("read chains: %w", err))
 		}
-		chains, err := parseChains(text, resolve)
+		chains, err := policy.ParseChains(text, resolve)
 		if err != nil {
 			return nil, fmt.Errorf("read chains %s: %w", p.chains, err)
 		}
@@ -173,15 +124,38 @@ func (p policyView) QuietID() string { return p.Epoch.String() }
 
 type chainStep struct {
 	Eligible []string `json:"eligible" table:"identity"`
+	Groups   []string `json:"groups,omitempty"`
 	Approve  uint32   `json:"approve"`
 	Deny     uint32   `json:"deny"`
 	Timeout  string   `json:"timeout"`
+	Remind   string   `json:"remind,omitempty"`
 }
 
 type oversightChain struct {
-	Name  string      `json:"name"`
-	Steps []chainStep `json:"steps"`
-	Hold  string      `json:"hold"`
+	Name         string      `json:"name"`
+	Steps        []chainStep `json:"steps"`
+	Hold         string      `json:"hold"`
+	MinAssurance string      `json:"min_assurance,omitempty"`
+	Channels     []string    `json:"channels,omitempty"`
+	BreakGlass   []string    `json:"break_glass,omitempty" table:"identity"`
+	MaxStanding  string      `json:"max_standing,omitempty"`
+}
+
+func chainView(c policy.Chain) oversightChain {
+	optional := func(d time.Duration) string {
+		if d == 0 {
+			return ""
+		}
+		return d.String()
+	}
+	v := oversightChain{
+		Name: c.Name, Hold: c.Hold.String(), MinAssurance: c.MinAssurance, Channels: c.Channels, BreakGlass: c.BreakGlass,
+		MaxStanding: optional(c.MaxStanding),
+	}
+	for _, s := range c.Steps {
+		v.Steps = append(v.Steps, chainStep{s.Eligible, s.Groups, s.Approve, s.Deny, s.Timeout.String(), optional(s.Remind)})
+	}
+	return v
 }
 
 // NewPolicyCmd returns the "creto policy" command group.
@@ -232,7 +206,7 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				if _, err := nhi.ParseID(text); err != nil {
 					env.Infof("warning: approver %q is not an id; names are checked only by `creto policy publish`", text)
 				}
-				return placeholderID(text)
+				return policy.PlaceholderID(text)
 			}); err != nil {
 				return err
 			}
@@ -251,11 +225,7 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				v := policyView{Epoch: cmdenv.Count(r.GetEpoch()), Digest: cmdenv.HexOf(r.GetDigest()), Index: cmdenv.Count(r.GetPublishedIndex()), Hard: r.GetHard(), Soft: r.GetSoft(), Chains: []oversightChain{}, Read: cmdenv.ReadOf(r.GetRead())}
 				for _, p := range r.GetChains() {
-					c := oversightChain{Name: p.GetName(), Hold: time.Duration(p.GetHoldNs()).String()}
-					for _, s := range p.GetSteps() {
-						c.Steps = append(c.Steps, chainStep{cmdenv.Map(s.GetEligible(), cmdenv.IDOf), s.GetApprove(), s.GetDeny(), time.Duration(s.GetTimeoutNs()).String()})
-					}
-					v.Chains = append(v.Chains, c)
+					v.Chains = append(v.Chains, chainView(policy.ChainOf(p)))
 				}
 				return env.PrintObject(v)
 			})

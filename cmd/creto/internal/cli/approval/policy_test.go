@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/policy"
 )
 
 // TestPolicyPage holds the examples of docs/guides/policies.md against the check that publishing makes.
@@ -29,25 +30,11 @@ func TestPolicyPage(t *testing.T) {
 			continue // its chains follow
 		}
 		p := &policyFiles{hard: args["cedar hard"], soft: args["cedar soft"], chains: args["yaml"]}
-		if _, err := p.read(new(cmdenv.Env), placeholderID); err != nil {
+		if _, err := p.read(new(cmdenv.Env), policy.PlaceholderID); err != nil {
 			t.Errorf("%s\n%v %q", f[2], err, cmdenv.Explain(err).Hints)
 		}
 	}
 	if len(args) != 3 {
 		t.Errorf("got examples of %v, want hard, soft and chains", args)
 	}
-}
-
-func FuzzParseChains(f *testing.F) {
-	f.Add([]byte("- name: payments\n  hold: 1m\n  steps:\n  - {approve: 2, timeout: 1h}\n"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		chains, _ := parseChains(b, placeholderID)
-		for _, c := range chains {
-			for _, s := range c.Steps {
-				if s.Deny == 0 {
-					t.Fatalf("chain %q has a step that is denied without a vote", c.Name)
-				}
-			}
-		}
-	})
 }
