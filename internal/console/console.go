@@ -1,0 +1,117 @@
+// Package console serves the web console: approvals, controls, spend and events of one tenant.
+//
+// Pages are rendered on the server with html/template. A node keeps no state for a browser: the
+// session is a replicated row, so every node serves every session. Reads use the session's token on
+// the public API, or check the person's roles first. Writes are events that the node signs for the
+// person, with a passkey assertion if the person has a passkey.
+//
+// static/htmx.min.js is dist/htmx.min.js of the npm package htmx.org 2.0.11, unchanged.
+package console
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+)
+
+// Prefix is the path under which the console is served.
+const Prefix = "/console/"
+
+// maxBody is the largest request body in bytes. It fits URL-encoded suggested parameters.
+const maxBody = 512 << 10
+
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// Config names the console's dependencies.
+type Config struct {
+	// Conn reaches the node's API. It must add no credentials: each call carries a session token.
+	Conn      grpc.ClientConnInterface
+	Approvals *approvalapi.Service
+	// URL is where browsers reach the console, such as https://creto.example.com. Its path is ignored.
+	URL    string
+	Logger *slog.Logger
+}
+
+// Console is the HTTP handler for Prefix.
+type Console struct {
+	cfg    Config
+	origin *url.URL // scheme and host only
+	mux    *http.ServeMux
+	csrf   *http.CrossOriginProtection
+	roles  *roles.Engine
+	assets *assets
+	names  nameCache
+}
+
+// New returns the console.
+func New(cfg Config) (*Console, error) {
+	u, err := url.Parse(cfg.URL)
+	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
+		return nil, fmt.Errorf("console URL %q is not an http or https URL", cfg.URL)
+	}
+	c := &Console{
+		cfg: cfg, origin: &url.URL{Scheme: u.Scheme, Host: u.Host}, mux: http.NewServeMux(), csrf: http.NewCrossOriginProtection(),
+	}
+	if err := c.csrf.AddTrustedOrigin(c.origin.String()); err != nil {
+		return nil, fmt.Errorf("console URL: %w", err)
+	}
+	if c.roles, err = roles.New(); err != nil {
+		return nil, err
+	}
+	if c.assets, err = loadAssets(); err != nil {
+		return nil, err
+	}
+	c.mux.HandleFunc("GET "+Prefix+"static/{file}", c.assets.serve)
+	c.public("/", func(*request) error { return errNotFound })
+	c.public("GET /{$}", c.home)
+	c.private("GET /{$}", c.home)
+
+	return c, nil
+}
+
+// ServeHTTP implements http.Handler.
+func (c *Console) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Frame-Options", "DENY")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	if c.csrf.Check(req) != nil {
+		c.fail(&request{Request: req, w: w}, failure(http.StatusForbidden, "This form was sent from another site, so nothing was changed."))
+		return
+	}
+	req.Body = http.MaxBytesReader(w, req.Body, maxBody)
+	c.mux.ServeHTTP(w, req)
+}
+
+// Handle serves a pattern of http.ServeMux with the console's headers, cross-origin check and body
+// limit, but without a session. Call it before the console serves requests.
+func (c *Console) Handle(pattern string, h http.Handler) { c.mux.Handle(pattern, h) }
+
+// TenantPath returns the path of a tenant's page, such as "/approvals".
+func TenantPath(tenant nhi.ID, page string) string { return Prefix + "t/" + tenant.String() + page }
+
+// RequestPath returns the path of an approval request's page.
+func RequestPath(tenant nhi.ID, request uint64) string {
+	return TenantPath(tenant, fmt.Sprintf("/approvals/%d", request))
+}
+
+// home redirects to the first page that the person can read.
+func (c *Console) home(r *request) error {
+	if r.session == nil {
+		if err := c.authenticate(r); err != nil {
+			return err
+		}
+	}
+	return r.redirect(r.navigation("")[0].Path)
+}

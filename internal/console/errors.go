@@ -1,0 +1,118 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+)
+
+// pageError is an error whose message is meant for the person.
+type pageError struct {
+	Status  int
+	Message string
+}
+
+func (e *pageError) Error() string { return e.Message }
+
+func failure(status int, format string, args ...any) *pageError {
+	return &pageError{status, fmt.Sprintf(format, args...)}
+}
+
+var (
+	errNotFound    = failure(http.StatusNotFound, "This page does not exist, or it belongs to a tenant that you are not signed in to.")
+	errForbidden   = failure(http.StatusForbidden, "Your roles do not allow this. Ask a tenant admin for access.")
+	errUnavailable = failure(http.StatusServiceUnavailable, "The cluster did not answer. You are still signed in; try again in a moment.")
+	errInternal    = failure(http.StatusInternalServerError, "The console could not complete the request. The node's log has the details.")
+
+	errSignedOut = errors.New("not signed in")
+	// errResponded ends a handler whose response is already written.
+	errResponded = errors.New("response already written")
+)
+
+var errorTitles = map[int]string{
+	http.StatusForbidden:           "Permission denied",
+	http.StatusNotFound:            "Page not found",
+	http.StatusServiceUnavailable:  "Cluster unavailable",
+	http.StatusInternalServerError: "Something went wrong",
+}
+
+// explain returns what to tell the person about an error.
+func explain(err error) *pageError {
+	if e, ok := errors.AsType[*pageError](err); ok {
+		return e
+	}
+	if refusal, ok := errors.AsType[*approvalapi.Refusal](err); ok && status.Code(err) != codes.NotFound {
+		return failure(http.StatusConflict, "%s", sentence(refusal.Hint))
+	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		return errUnavailable
+	}
+	switch st := status.Convert(err); st.Code() {
+	case codes.NotFound:
+		return errNotFound
+	case codes.PermissionDenied, codes.Unauthenticated:
+		return errForbidden
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted:
+		return errUnavailable
+	case codes.ResourceExhausted:
+		return failure(http.StatusTooManyRequests, "%s", sentence(st.Message()))
+	case codes.InvalidArgument, codes.OutOfRange, codes.FailedPrecondition, codes.AlreadyExists:
+		return failure(http.StatusBadRequest, "%s", sentence(st.Message()))
+	}
+	return errInternal
+}
+
+// sentence capitalizes an error message and ends it with a period.
+func sentence(s string) string {
+	if s == "" {
+		return ""
+	}
+	first, size := utf8.DecodeRuneInString(s)
+	return string(unicode.ToUpper(first)) + strings.TrimSuffix(s[size:], ".") + "."
+}
+
+// fail answers with an error page, or with the message alone if a script asked.
+func (c *Console) fail(r *request, err error) {
+	if errors.Is(err, errResponded) {
+		return
+	}
+	if errors.Is(err, errSignedOut) {
+		_ = r.redirect(Prefix + "signin?next=" + url.QueryEscape(r.returnPath())) // never fails
+		return
+	}
+	e := explain(err)
+	if e == errInternal {
+		c.cfg.Logger.Error("console request failed", "route", r.Pattern, "error", err)
+	}
+	if e.Status == http.StatusServiceUnavailable {
+		r.w.Header().Set("Retry-After", "2")
+	}
+	title, ok := errorTitles[e.Status]
+	if !ok {
+		title = "Request refused"
+	}
+	if r.scripted() || c.render(r, "error", page{Title: title, Status: e.Status, Data: e}) != nil {
+		http.Error(r.w, e.Message, e.Status)
+	}
+}
+
+// returnPath is the page to open after signing in.
+func (r *request) returnPath() string {
+	if r.Method == http.MethodGet && !r.scripted() {
+		return r.URL.RequestURI()
+	}
+	if from, err := url.Parse(r.Referer()); err == nil && strings.HasPrefix(from.Path, Prefix) {
+		return from.RequestURI()
+	}
+	return Prefix
+}

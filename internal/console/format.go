@@ -1,0 +1,76 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"strings"
+	"time"
+	"unicode"
+)
+
+var templateFuncs = template.FuncMap{
+	"text":     visibleText,
+	"time":     func(ns int64) template.HTML { return timeElement(ns, "absolute") },
+	"relative": func(ns int64) template.HTML { return timeElement(ns, "relative") },
+	"duration": formatDuration,
+	"plural":   plural,
+	"list":     func(items ...any) []any { return items },
+}
+
+// visibleText escapes untrusted text and isolates its direction. Characters that are invisible or
+// reorder text are shown as code points.
+func visibleText(s string) template.HTML {
+	var b strings.Builder
+	b.WriteString("<bdi>")
+	s, start := strings.ToValidUTF8(s, "\uFFFD"), 0
+	for i, r := range s {
+		if invisible(r) {
+			fmt.Fprintf(&b, `%s<span class="codepoint">U+%04X</span>`, template.HTMLEscapeString(s[start:i]), r)
+			start = i + len(string(r))
+		}
+	}
+	b.WriteString(template.HTMLEscapeString(s[start:]) + "</bdi>")
+	return template.HTML(b.String())
+}
+
+func invisible(r rune) bool {
+	const blankBraille = 0x2800
+	if r == ' ' || r == '\n' || r == '\t' {
+		return false
+	}
+	return !unicode.IsPrint(r) || r == blankBraille || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+}
+
+// timeElement shows a time in UTC. console.js rewrites it in the browser's time zone.
+func timeElement(ns int64, style string) template.HTML {
+	t := time.Unix(0, ns).UTC()
+	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-style="%s">%s</time>`, t.Format(time.RFC3339), style, t.Format("Jan 2, 2006, 15:04 UTC")))
+}
+
+// formatDuration returns a duration in its two largest units, such as "1 hour 30 minutes".
+func formatDuration(ns int64) string {
+	var parts []string
+	rest := time.Duration(ns)
+	for _, unit := range []struct {
+		name string
+		size time.Duration
+	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
+		if rest >= unit.size && len(parts) < 2 {
+			parts = append(parts, plural(int64(rest/unit.size), unit.name))
+			rest %= unit.size
+		}
+	}
+	if len(parts) == 0 {
+		return "0 seconds"
+	}
+	return strings.Join(parts, " ")
+}
+
+// plural returns an integer and a noun, such as "2 approvals".
+func plural(count any, noun string) string {
+	n := fmt.Sprint(count)
+	if n != "1" {
+		noun += "s"
+	}
+	return n + " " + noun
+}

@@ -1,0 +1,127 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+
+	"github.com/creto-systems/creto/nhi/authz/roles"
+)
+
+//go:embed templates/*.html static
+var files embed.FS
+
+// assets holds the parsed pages and serves the static files.
+type assets struct {
+	pages   map[string]*template.Template // by file name without .html
+	version string                        // changes with any static file
+}
+
+// loadAssets parses each page together with the shared templates, whose names start with "_".
+func loadAssets() (*assets, error) {
+	a := &assets{pages: make(map[string]*template.Template)}
+	static := template.FuncMap{"static": func(name string) string { return Prefix + "static/" + name + "?v=" + a.version }}
+	shared, err := template.New("").Funcs(templateFuncs).Funcs(static).ParseFS(files, "templates/_*.html")
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.New()
+	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), "_") {
+			return err
+		}
+		if path.Dir(name) == "static" {
+			data, err := files.ReadFile(name)
+			sum.Write(data)
+			return err
+		}
+		t, err := shared.Clone()
+		if err == nil {
+			a.pages[strings.TrimSuffix(entry.Name(), ".html")], err = t.ParseFS(files, name)
+		}
+		return err
+	})
+	a.version = fmt.Sprintf("%.6x", sum.Sum(nil))
+	return a, err
+}
+
+func (a *assets) serve(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Get("v") == a.version {
+		w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
+	}
+	http.ServeFileFS(w, r, files, path.Join("static", path.Base(r.PathValue("file"))))
+}
+
+// page is what a template receives.
+type page struct {
+	Title   string
+	Section string // the navigation item to highlight, such as "approvals"
+	Status  int    // 0 means 200
+	Bare    bool   // no navigation; implied without a session
+	Data    any
+
+	// render sets the remaining fields.
+
+	Session    *session
+	Navigation []navigationItem
+	Notice     string
+	URL        string // path and query of this page
+	Stopped    string // whom a kill switch stops
+}
+
+type navigationItem struct {
+	Section, Label, Path string
+	Current              bool
+}
+
+var sections = []struct {
+	name, label string
+	needs       roles.Action
+}{
+	{"approvals", "Approvals", roles.ApprovalRead},
+	{"controls", "Controls", roles.ApprovalRead},
+	{"spend", "Spend", roles.MeterSplit},
+	{"budgets", "Budgets", roles.MeterRead},
+	{"invoices", "Invoices", roles.InvoiceRead},
+	{"events", "Events", roles.EventRead},
+	{"cluster", "Cluster", roles.Public},
+	{"account", "Account", roles.Public},
+}
+
+// navigation returns the sections that the person can open. There is always at least one.
+func (s *session) navigation(current string) (items []navigationItem) {
+	for _, section := range sections {
+		if s.Can(section.needs) || section.name == "controls" && s.IsAdmin() {
+			items = append(items, navigationItem{section.name, section.label, s.Path("/" + section.name), section.name == current})
+		}
+	}
+	return items
+}
+
+// render answers with templates/NAME.html inside the layout. "NAME#BLOCK" renders one block alone.
+func (c *Console) render(r *request, name string, p page) error {
+	name, block, _ := strings.Cut(name, "#")
+	t, ok := c.assets.pages[name]
+	if !ok {
+		return fmt.Errorf("template %s.html does not exist", name)
+	}
+	p.Session, p.Notice, p.URL = r.session, c.takeNotice(r), r.URL.RequestURI()
+	if p.Bare = p.Bare || r.session == nil; !p.Bare {
+		p.Navigation, p.Stopped = r.navigation(p.Section), r.stopped
+	}
+	var body bytes.Buffer
+	if err := t.ExecuteTemplate(&body, cmp.Or(block, "layout"), p); err != nil {
+		return err
+	}
+	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	r.w.WriteHeader(cmp.Or(p.Status, http.StatusOK))
+	_, _ = body.WriteTo(r.w) // fails only if the browser has gone
+	return nil
+}

@@ -1,0 +1,139 @@
+// Behavior shared by the console's pages: local times, forms, passkeys and live updates.
+
+/** @param {string} text @returns {Uint8Array} */
+export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
+
+/** @param {ArrayBuffer} bytes @returns {string} */
+export const toBase64 = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
+
+const absolute = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const relative = new Intl.RelativeTimeFormat("en");
+const units = [["day", 86400], ["hour", 3600], ["minute", 60]];
+
+/** @param {Date} date @returns {string} */
+function fromNow(date) {
+  const seconds = (date.getTime() - Date.now()) / 1000;
+  const unit = units.find(([, size]) => Math.abs(seconds) >= size);
+  if (!unit) return seconds > 5 ? "in under a minute" : "just now";
+  return relative.format(Math.round(seconds / unit[1]), unit[0]);
+}
+
+function showTimes() {
+  for (const element of document.querySelectorAll("time[data-style]")) {
+    const date = new Date(element.dateTime);
+    const text = element.dataset.style === "relative" ? fromNow(date) : absolute.format(date);
+    if (element.textContent !== text) element.textContent = text;
+    element.title = element.dateTime;
+  }
+}
+
+showTimes();
+setInterval(showTimes, 10_000);
+document.addEventListener("htmx:afterSwap", showTimes);
+
+/**
+ * Posts a form. Follows the console's redirects, and throws the server's message on an error.
+ * @param {string} url @param {URLSearchParams} body @returns {Promise<Response>}
+ */
+export async function post(url, body) {
+  let response;
+  try {
+    response = await fetch(url, { method: "POST", body, headers: { "HX-Request": "true" } });
+  } catch {
+    throw new Error("The console did not answer. Check the current state before you try again.");
+  }
+  if (!response.ok) throw new Error(await response.text());
+  const next = response.headers.get("HX-Redirect");
+  if (next) {
+    location.assign(next);
+    await new Promise(() => {}); // the page is being replaced
+  }
+  return response;
+}
+
+/**
+ * Asks for a passkey's signature over a form, and adds it to the form's fields.
+ * @param {string} url @param {URLSearchParams} fields
+ */
+async function sign(url, fields) {
+  fields.set("passkey", "prepare");
+  const prompt = await (await post(url, fields)).json();
+  let credential;
+  try {
+    credential = await navigator.credentials.get({
+      publicKey: {
+        challenge: fromBase64(prompt.challenge),
+        allowCredentials: (prompt.credentials ?? []).map((id) => ({ type: "public-key", id: fromBase64(id) })),
+        userVerification: "required",
+      },
+    });
+  } catch {
+    throw new Error("The passkey prompt was canceled or failed, so nothing was recorded.");
+  }
+  const assertion = {
+    CredentialID: toBase64(credential.rawId),
+    AuthenticatorData: toBase64(credential.response.authenticatorData),
+    ClientData: toBase64(credential.response.clientDataJSON),
+    Signature: toBase64(credential.response.signature),
+  };
+  fields.set("passkey", JSON.stringify({ state: prompt.state, assertion }));
+}
+
+/** Shows an error at the end of a form. @param {HTMLElement} form @param {string} message */
+export function showError(form, message) {
+  const notice = document.createElement("p");
+  notice.className = "notice danger form-error";
+  notice.role = "alert";
+  notice.textContent = message;
+  form.append(notice);
+}
+
+// A form with data-submit is posted in the background, so an error keeps what was typed. With
+// data-submit="passkey" it is signed first. An HTML response replaces the content of data-result.
+document.addEventListener("submit", async (event) => {
+  const form = event.target;
+  if (!("submit" in form.dataset)) return;
+  event.preventDefault();
+  if (form.ariaBusy === "true") return;
+  const url = form.getAttribute("action");
+  const fields = new URLSearchParams(new FormData(form, event.submitter));
+  form.querySelector(".form-error")?.remove();
+  form.ariaBusy = "true";
+  try {
+    if (form.dataset.submit === "passkey") await sign(url, fields);
+    const response = await post(url, fields);
+    const result = document.getElementById(form.dataset.result);
+    if (result) {
+      result.innerHTML = await response.text();
+      result.focus();
+      form.reset();
+    }
+  } catch (error) {
+    showError(form, error.message);
+  } finally {
+    form.ariaBusy = null;
+  }
+});
+
+// A filter form applies a changed select at once.
+document.addEventListener("change", (event) => {
+  if (event.target.matches("form.filters select")) event.target.form.requestSubmit();
+});
+
+// An element with data-live polls through htmx. It is replaced only if the response changed.
+const lastResponses = new Map();
+
+document.addEventListener("htmx:beforeRequest", (event) => {
+  if (document.hidden && "live" in event.detail.elt.dataset) event.preventDefault();
+});
+
+document.addEventListener("htmx:beforeSwap", ({ detail }) => {
+  if (!("live" in detail.target.dataset) || !detail.shouldSwap) return;
+  detail.shouldSwap = lastResponses.get(detail.target.id) !== detail.serverResponse;
+  lastResponses.set(detail.target.id, detail.serverResponse);
+});
+
+document.addEventListener("htmx:afterRequest", ({ detail }) => {
+  const notice = document.getElementById("offline");
+  if (notice) notice.hidden = detail.xhr.status >= 200 && detail.xhr.status < 500;
+});
