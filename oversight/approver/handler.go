@@ -158,6 +158,9 @@ func enroll(v ledger.View, ev *ledger.Event, b *kind.EnrollBody, at int64) ledge
 	case len(b.Invitation) > 0 && a.Invitation == sha256.Sum256(b.Invitation) && at < a.InvitationEnd:
 		detail.Invitation = a.InvitationIndex
 		a.Invitation, a.InvitationEnd, a.InvitationIndex = nhi.Digest{}, 0, 0
+		if a.Subject != b.Subject { // the person has another account, or the tenant no longer has a provider
+			a.Subject, a.ClaimedGroups, a.ClaimIndex = nhi.Digest{}, nil, 0
+		}
 	case len(b.Invitation) > 0 || !TestLedger(v):
 		return Refuse(verify.OutcomeUnauthorized, kind.ReasonInvitation, "the invitation is unknown, used or expired; ask for a new one")
 	}
@@ -201,6 +204,14 @@ func signIn(v ledger.View, b *kind.SessionBody, at int64) ledger.Decision {
 	d := ledger.Decision{
 		Writes: []ledger.Write{{Table: TableSession, Key: b.Token[:], Value: canon.MustMarshal(s)}},
 		Timers: []ledger.Timer{{Due: s.End, Name: timerSession, Ref: b.Token[:]}},
+	}
+	if b.Challenge != (nhi.Digest{}) {
+		if _, used := v.Get(TableSession, b.Challenge[:]); used {
+			return Refuse(verify.OutcomeConflict, kind.ReasonPasskeyReplayed, "this sign-in was already used; sign in again")
+		}
+		// This row has no human, so it is not a session. Signing out leaves it.
+		d.Writes = append(d.Writes, ledger.Write{Table: TableSession, Key: b.Challenge[:], Value: canon.MustMarshal(Session{End: s.End})})
+		d.Timers = append(d.Timers, ledger.Timer{Due: s.End, Name: timerSession, Ref: b.Challenge[:]})
 	}
 	if b.Method == kind.SignInOIDC && !slices.Equal(a.ClaimedGroups, b.Groups) {
 		a.ClaimedGroups, a.ClaimIndex = b.Groups, v.NextIndex()

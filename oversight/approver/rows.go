@@ -21,7 +21,7 @@ import (
 const (
 	TableApprover ledger.Table = 0x8c // human → Approver
 	TableIndex    ledger.Table = 0x8d // Index ‖ digest → human
-	TableSession  ledger.Table = 0x8e // SHA-256 of the token → Session
+	TableSession  ledger.Table = 0x8e // SHA-256 of the token, or a used challenge → Session
 	TableAddenda  ledger.Table = 0x8f // human ‖ index → nothing: events of others with the human's personal data
 )
 

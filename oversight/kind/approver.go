@@ -156,6 +156,8 @@ type SessionBody struct {
 	Duration int64      `cbor:"3,keyasint"` // ns
 	Method   string     `cbor:"4,keyasint"`
 	Groups   []string   `cbor:"5,keyasint,omitempty"` // with SignInOIDC, these replace the groups from earlier claims
+	// Challenge is the random value that the person's passkey or provider signed. It starts one session.
+	Challenge nhi.Digest `cbor:"6,keyasint,omitzero"`
 }
 
 // Kind implements Body.
