@@ -137,6 +137,13 @@ func WithAddendum(data []byte) EventOption {
 			d.err = fmt.Errorf("draw salt: %w", err)
 			return
 		}
+		WithSaltedAddendum(ad)(d)
+	}
+}
+
+// WithSaltedAddendum is WithAddendum for a body that contains the addendum's digest. The salt must be random.
+func WithSaltedAddendum(ad nhi.Addendum) EventOption {
+	return func(d *draft) {
 		d.addenda = append(d.addenda, ad)
 		d.event.Addenda = append(d.event.Addenda, nhi.AddendumDigest(ad))
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/agent"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/apply"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/approval"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/approver"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/billing"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cluster"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
@@ -39,7 +40,9 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		billing.NewPriceCmd(env), billing.NewInvoiceCmd(env), billing.NewWalletCmd(env),
 		billing.NewContractCmd(env), billing.NewStripeCmd(env))
 	add("Approvals and sandboxes",
-		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), sandbox.NewSandboxCmd(env),
+		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env),
+		approver.NewApproverCmd(env),
+		sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",
 		ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewVerifyCmd(env),

@@ -132,6 +132,7 @@ func TestStoppedCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	asks := []string{
+		"approver invite ada", "approver set ada --group x", "approver list", "approver show ada", "approver away ada --clear", "approver passkey revoke ada 1",
 		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot",
 		"budget set bot 5USD/day", "budget get", "budget remove bot", "budget raise bot +1USD --for 1h --reason x", "budget request bot +1USD --for 1h --reason x",
 		"account create", "account list", "approval approve 1 --yes", "approval await 1", "approval cancel 1", "approval claim 1", "approval deny 1 --yes",
