@@ -50,7 +50,7 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 	if n := len(req.GetHuman()); n != 0 && n != len(after) {
 		return nil, status.Error(codes.InvalidArgument, "human must be an ID, not a name")
 	}
-	resp := new(cretov1.ListApproversResponse)
+	resp := &cretov1.ListApproversResponse{ConsoleUrl: s.cfg.ConsoleURL}
 	return resp, s.Current(ctx, nhi.ID(req.GetTenant()), func(s *State) error {
 		resp.Read = s.Info
 		if len(req.GetHuman()) > 0 {

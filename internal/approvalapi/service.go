@@ -43,6 +43,8 @@ type Config struct {
 	SubmitAsNode func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	// RequestURL returns a request's page in the console, or "".
 	RequestURL func(tenant nhi.ID, request uint64) string
+	// ConsoleURL is the console's address, ending in /console/, or "".
+	ConsoleURL string
 }
 
 // Service implements cretov1.ApprovalServiceServer. Its methods do not authorize their caller, so

@@ -63,9 +63,28 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.conn.Close())
 	}
-	a.http = s.httpServer(s.hooked(h))
+	a.http = s.httpServer(s.routes(h))
 	a.http.ReadTimeout = apiReadTime
 	return a, nil
+}
+
+// routes is the route table of the api listener. Every other request goes to the JSON API with its
+// path unchanged, which a catch-all pattern would clean and redirect.
+func (s *Server) routes(jsonAPI http.Handler) http.Handler {
+	table := map[string]http.Handler{
+		stripeHook: http.HandlerFunc(s.serveStripe),
+	}
+	mux := http.NewServeMux()
+	for pattern, h := range table {
+		mux.Handle(pattern, h)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, pattern := mux.Handler(r); table[pattern] != nil {
+			mux.ServeHTTP(w, r)
+			return
+		}
+		jsonAPI.ServeHTTP(w, r)
+	})
 }
 
 // fedMeters are the meters that events over HTTP feed. They are read behind a barrier: whoever was told that a meter is defined can use it at any node.

@@ -22,6 +22,7 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 	g := &gatewayService{s: s}
 	return approvalapi.New(approvalapi.Config{
 		Reads: snapshots{s}, OpenAddendum: s.openAddendum, Token: g.token, SubmitAsNode: s.submitAsNode, RequestURL: s.requestURL,
+		ConsoleURL: s.ConsoleURL(),
 		Caller: func(ctx context.Context, tenant nhi.ID) nhi.ID {
 			if token, err := g.token(ctx, tenant); err == nil {
 				return token.Agent
@@ -35,9 +36,6 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 		},
 	})
 }
-
-// requestURL returns a request's page in the console.
-func (s *Server) requestURL(nhi.ID, uint64) string { return "" }
 
 func (s *Server) openAddendum(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
 	return keyring.OpenAddendum(s.keys, ledgerID, tenant, sealed)

@@ -632,7 +632,7 @@ func (d *Dev) Ready() (*ReadyFile, error) {
 		r.Sockets = append(r.Sockets, d.of(n).AdminSocket())
 	}
 	url := nodes[0].server.ReadURL()
-	r.API = nodes[0].server.APIURL()
+	r.API, r.ConsoleURL = nodes[0].server.APIURL(), nodes[0].server.ConsoleURL()
 	r.TenantURL, r.SpineURL = url+"/t/"+r.Tenant, url+"/spine"
 	return r, nil
 }

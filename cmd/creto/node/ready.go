@@ -47,6 +47,8 @@ type ReadyFile struct {
 	InferenceMetrics string `json:"inference_metrics,omitempty"` // URL of its metrics
 
 	APIURLs []string `json:"api_urls,omitempty"` // HTTP API of each node, in the order of GRPC
+
+	ConsoleURL string `json:"console_url,omitempty"` // of the first node, ending in /console/
 }
 
 // WriteReady writes the file whole or not at all, readable by its owner only: it holds a token.

@@ -83,19 +83,6 @@ func (s *Server) stripeNotice(ctx context.Context, tenant nhi.ID, n *kind.Stripe
 	return err
 }
 
-// hooked returns a handler that answers Stripe, and leaves all other requests to next as they are.
-func (s *Server) hooked(next http.Handler) http.Handler {
-	hooks := http.NewServeMux()
-	hooks.HandleFunc(stripeHook, s.serveStripe)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, pattern := hooks.Handler(r); pattern == stripeHook {
-			hooks.ServeHTTP(w, r)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
 // serveStripe answers Stripe. A tenant that takes no events in is as unknown as one that does not exist.
 func (s *Server) serveStripe(w http.ResponseWriter, r *http.Request) {
 	id, err := nhi.ParseID(r.PathValue("tenant"))

@@ -1984,9 +1984,11 @@ func (x *ListApproversRequest) GetHumanText() string {
 type ListApproversResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A page can be empty and still have a next_cursor.
-	Approvers     []*Approver `protobuf:"bytes,1,rep,name=approvers,proto3" json:"approvers,omitempty"`
-	NextCursor    string      `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
-	Read          *ReadInfo   `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	Approvers  []*Approver `protobuf:"bytes,1,rep,name=approvers,proto3" json:"approvers,omitempty"`
+	NextCursor string      `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
+	Read       *ReadInfo   `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// The console's address, ending in /console/. Empty if the node has none configured.
+	ConsoleUrl    string `protobuf:"bytes,4,opt,name=console_url,json=consoleUrl,proto3" json:"console_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2040,6 +2042,13 @@ func (x *ListApproversResponse) GetRead() *ReadInfo {
 		return x.Read
 	}
 	return nil
+}
+
+func (x *ListApproversResponse) GetConsoleUrl() string {
+	if x != nil {
+		return x.ConsoleUrl
+	}
+	return ""
 }
 
 type Approver struct {
@@ -2457,12 +2466,14 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12&\n" +
 	"\n" +
-	"human_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\thumanText\"\x92\x01\n" +
+	"human_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\thumanText\"\xb3\x01\n" +
 	"\x15ListApproversResponse\x120\n" +
 	"\tapprovers\x18\x01 \x03(\v2\x12.creto.v1.ApproverR\tapprovers\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xf6\x02\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1f\n" +
+	"\vconsole_url\x18\x04 \x01(\tR\n" +
+	"consoleUrl\"\xf6\x02\n" +
 	"\bApprover\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +

@@ -94,6 +94,9 @@ type Config struct {
 	// usage, and any node can receive webhooks. Secret files are read on each use, so you can
 	// rotate them without a restart.
 	Stripe []StripeConfig `yaml:"stripe,omitempty"`
+	// The web console, which `listen.api` serves under `/console/`. Use the same settings on every
+	// node.
+	Console ConsoleConfig `yaml:"console,omitempty"`
 	// Free space and integrity checks for the data directory.
 	Disk DiskConfig `yaml:"disk,omitempty"`
 }
@@ -106,7 +109,7 @@ type ListenConfig struct {
 	GRPC string `yaml:"grpc"`
 	// Log tiles and checkpoints over HTTP.
 	Read string `yaml:"read,omitempty"`
-	// The HTTP/JSON API, for callers with tokens.
+	// The HTTP/JSON API and the web console.
 	API string `yaml:"api,omitempty"`
 	// The admin socket, as `unix:PATH` or `off`. Default: `unix:admin.sock`.
 	Admin string `yaml:"admin,omitempty"`
@@ -295,6 +298,34 @@ func (s *StripeConfig) check() error {
 	return nil
 }
 
+// ConsoleConfig configures the web console.
+type ConsoleConfig struct {
+	// The origin at which browsers reach the console, such as `https://creto.example.org`. It needs
+	// a host name and HTTPS, except for `http://localhost`. Passkeys are bound to it. Without it,
+	// nobody can sign in, except on a test ledger with `plain_api`.
+	URL string `yaml:"url,omitempty"`
+	// OpenID Connect providers, at most one per tenant. Register `URL/console/oidc/callback` as the
+	// redirect URI. In a tenant without one, people sign in with passkeys.
+	OIDC []OIDCConfig `yaml:"oidc,omitempty"`
+}
+
+// OIDCConfig is a tenant's OpenID Connect provider.
+type OIDCConfig struct {
+	// The tenant's ID. Required.
+	Tenant nhi.ID `yaml:"tenant"`
+	// The issuer URL, exactly as in the provider's discovery document. Must be HTTPS except on
+	// loopback. Required.
+	Issuer string `yaml:"issuer"`
+	// The client ID. Required.
+	ClientID string `yaml:"client_id"`
+	// File with the client secret, mode 0600. It is read on each use. Omit it for a public client.
+	ClientSecretFile string `yaml:"client_secret_file,omitempty"`
+	// The ID token claim that lists the user's groups. Default: `groups`.
+	GroupsClaim string `yaml:"groups_claim,omitempty"`
+	// Scopes to request in addition to `openid`. Some providers need `groups`.
+	Scopes []string `yaml:"scopes,omitempty"`
+}
+
 // DiskConfig configures free space and integrity checks.
 type DiskConfig struct {
 	// Percentage of free space below which a leader rejects events, at most 90. The threshold is
@@ -460,6 +491,9 @@ func (c *Config) EnsureDefaults() {
 		dur(&c.Stripe[i].GracePeriod, remote.DefaultGrace)
 		def(&c.Stripe[i].URL, remote.URL)
 	}
+	for i := range c.Console.OIDC {
+		def(&c.Console.OIDC[i].GroupsClaim, "groups")
+	}
 	dur(&c.Raft.Heartbeat, time.Second)
 	dur(&c.Raft.Election, c.Raft.Heartbeat)
 	dur(&c.Raft.LeaderLease, c.Raft.Heartbeat/2)
@@ -602,6 +636,7 @@ func (c *Config) Validate() error {
 		}
 		billed[s.Tenant] = true
 	}
+	errs = append(errs, c.Console.check()...)
 	if c.Disk.MinFreePercent < -1 || c.Disk.MinFreePercent > 90 || c.Disk.BallastBytes < -1 {
 		bad("disk.min_free_percent must be between -1 and 90, and disk.ballast_bytes must be -1 or a size")
 	}

@@ -92,6 +92,7 @@ var SettingTable = []Setting{
 	{Name: "key_dir", Env: "CRETO_KEY_DIR", noFlag: true, Usage: "directory for the credentials of named agents and humans (default creto/keys in the user's configuration directory)", set: func(s *Settings, v string) error { s.keyDir = v; return nil }},
 	{Name: "api_url", Env: "CRETO_API_URL", noFlag: true, Usage: "HTTP API URLs of the nodes, separated by commas; read by the Python and TypeScript clients", set: func(*Settings, string) error { return nil }},
 	{Name: "inference_url", Env: "CRETO_INFERENCE_URL", noFlag: true, Usage: "base URL of the inference gateway, ending in /v1; printed for new agents", set: func(*Settings, string) error { return nil }},
+	{Name: "console_url", Env: "CRETO_CONSOLE_URL", noFlag: true, Usage: "address of the web console; for browsers and scripts", set: func(*Settings, string) error { return nil }},
 	{Name: "link", Env: "CRETO_LINK", Usage: "id of the delegation to act under", set: func(s *Settings, v string) (err error) { s.Link, err = nhi.ParseLinkID(v); return err }},
 	{Name: "account", Env: "CRETO_ACCOUNT", Usage: "account to charge: name, path or id", set: func(s *Settings, v string) error {
 		s.Account, _ = nhi.ParseID(v) // Prepare resolves a name
@@ -302,6 +303,7 @@ func ReadySettings(r *node.ReadyFile) map[string]string {
 		"addr": strings.Join(r.GRPC, ","), "ca": r.CA, "cert": r.AdminCert, "key": r.AdminKey, "token": r.ReadToken,
 		"tenant": r.Tenant, "trust": r.Trust, "authority": r.AuthorityKey, "admin": r.AdminSigner,
 		"owner": r.OwnerKey, "key_dir": r.KeyDir, "inference_url": r.InferenceURL, "api_url": strings.Join(r.APIURLs, ","),
+		"console_url": r.ConsoleURL,
 	}
 	for k, v := range m {
 		if v == "" {

@@ -34,8 +34,9 @@ func NewDevCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
 		Long: `Run a three-node cluster in this process, on loopback, with one tenant and two humans:
-dev-owner and dev-approver. With --upstream, it also runs an inference gateway that passes every
-model in --prices to that server.
+dev-owner and dev-approver. The web console signs them in without a password; dev-owner becomes a
+tenant admin at that point. With --upstream, the command also runs an inference gateway that passes
+every model in --prices to that server.
 
 For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
 clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
@@ -193,6 +194,7 @@ func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took t
 	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
 For development only: the clock can be moved, keys have no passphrase.
 
+  console    %s
   grpc       %s
   http       %s/v1%s
   tenant     %s  (demo)
@@ -211,7 +213,7 @@ Try, in another shell:
 %s
 
 Press Ctrl-C to stop.
-`, took.Seconds(), strings.Join(r.GRPC, " "), r.API, gateway, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
+`, took.Seconds(), r.ConsoleURL, strings.Join(r.GRPC, " "), r.API, gateway, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
 		data, ready, cmdenv.ShellQuote(ready), try)
 	return err
 }
