@@ -38,6 +38,7 @@ type Config struct {
 	// URL is where browsers reach the console, such as https://creto.example.com. Its path is ignored.
 	URL    string
 	Logger *slog.Logger
+	Dev    *Dev // nil in production
 }
 
 // Console is the HTTP handler for Prefix.
@@ -73,6 +74,7 @@ func New(cfg Config) (*Console, error) {
 	c.public("/", func(*request) error { return errNotFound })
 	c.public("GET /{$}", c.home)
 	c.private("GET /{$}", c.home)
+	c.signInRoutes()
 
 	return c, nil
 }
@@ -86,6 +88,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
+	if c.foreignHost(req) {
+		http.Error(w, "This development console answers only at "+c.origin.String()+Prefix, http.StatusMisdirectedRequest)
+		return
+	}
 	if c.csrf.Check(req) != nil {
 		c.fail(&request{Request: req, w: w}, failure(http.StatusForbidden, "This form was sent from another site, so nothing was changed."))
 		return

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
+	"github.com/creto-systems/creto/internal/console"
 	"github.com/creto-systems/creto/internal/ingest"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -63,16 +64,22 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.conn.Close())
 	}
-	a.http = s.httpServer(s.routes(h))
+	web, err := s.newConsole(a.conn)
+	if err != nil {
+		return nil, errors.Join(err, a.conn.Close())
+	}
+	a.http = s.httpServer(s.routes(h, web))
 	a.http.ReadTimeout = apiReadTime
 	return a, nil
 }
 
 // routes is the route table of the api listener. Every other request goes to the JSON API with its
 // path unchanged, which a catch-all pattern would clean and redirect.
-func (s *Server) routes(jsonAPI http.Handler) http.Handler {
+func (s *Server) routes(jsonAPI, web http.Handler) http.Handler {
 	table := map[string]http.Handler{
-		stripeHook: http.HandlerFunc(s.serveStripe),
+		"GET /{$}":     redirectBrowsers(jsonAPI),
+		console.Prefix: web,
+		stripeHook:     http.HandlerFunc(s.serveStripe),
 	}
 	mux := http.NewServeMux()
 	for pattern, h := range table {

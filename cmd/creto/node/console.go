@@ -1,11 +1,71 @@
 package node
 
 import (
-	"fmt"
+	"context"
 	"net"
+	"net/http"
+	"strings"
 
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/console"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
 )
+
+// DevOwner is the name of the human who owns a development cluster's new agents.
+const DevOwner = "dev-owner"
+
+// newConsole returns the handler of the web console. conn reaches the node's own API.
+func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error) {
+	if s.consoleOrigin() == "" {
+		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "The console is not configured. Set console.url in node.yaml and restart the node.", http.StatusNotFound)
+		}), nil
+	}
+	cfg := console.Config{Conn: conn, Approvals: s.newApprovalService(), URL: s.consoleOrigin(), Logger: s.log}
+	if d := s.opt.dev; d != nil && s.identity.Genesis.Test && s.cfg.Console.URL == "" {
+		cfg.Dev = &console.Dev{Tenant: d.Tenant, BeforeSignIn: func(ctx context.Context, human nhi.ID, name string) error {
+			if name != DevOwner {
+				return nil
+			}
+			return d.grantTenantAdmin(ctx, s, human)
+		}}
+	}
+	return console.New(cfg)
+}
+
+// grantTenantAdmin adds the role that opens every page of the console. It runs at sign-in, so a
+// cluster whose console is never used keeps its default roles and log indexes.
+func (d *Dev) grantTenantAdmin(ctx context.Context, s *Server, human nhi.ID) error {
+	var held roles.Set
+	err := s.newApprovalService().Current(ctx, d.Tenant, func(state *approvalapi.State) error {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), human, state.NextIndex())
+		if err == nil {
+			held = ledger.RolesOf(state.View, who)
+		}
+		return err
+	})
+	if err != nil || held.Has(roles.TenantAdmin) {
+		return err
+	}
+	grant := &ledger.RoleSetBody{ID: human, Roles: (held | roles.SetOf(roles.TenantAdmin)).Roles()}
+	return d.submit(ctx, s, d.Tenant, d.AuthorityKey, d.Authority, ledger.KindRoleSet, grant)
+}
+
+// redirectBrowsers sends requests for HTML to the console, and all others to next.
+func redirectBrowsers(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Accept"), "text/html") {
+			http.Redirect(w, r, console.Prefix, http.StatusFound)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
 
 // consoleOrigin returns the origin at which browsers reach the console, or "" if it is unknown.
 func (s *Server) consoleOrigin() string {
@@ -21,15 +81,15 @@ func (s *Server) consoleOrigin() string {
 // ConsoleURL returns the console's address, ending in /console/, or "" if none is configured.
 func (s *Server) ConsoleURL() string {
 	if origin := s.consoleOrigin(); origin != "" {
-		return origin + "/console/"
+		return origin + console.Prefix
 	}
 	return ""
 }
 
 // requestURL returns a request's page in the console, or "".
 func (s *Server) requestURL(tenant nhi.ID, request uint64) string {
-	if base := s.ConsoleURL(); base != "" {
-		return fmt.Sprintf("%st/%s/approvals/%d", base, tenant, request)
+	if origin := s.consoleOrigin(); origin != "" {
+		return origin + console.RequestPath(tenant, request)
 	}
 	return ""
 }

@@ -259,8 +259,10 @@ func (d *Dev) prepare(listeners []Listeners) error {
 		return err
 	}
 	d.Admin = k.ID
-	d.AdminKey, err = k.Private()
-	return err
+	if d.AdminKey, err = k.Private(); err != nil {
+		return err
+	}
+	return d.tenantKeys()
 }
 
 func (d *Dev) adminKeyFile() string          { return filepath.Join(d.Dir, "admin", "admin.key") }
@@ -306,7 +308,7 @@ func (d *Dev) startNode(ctx context.Context, i int, listeners []Listeners) error
 	if d.cfg.configure != nil {
 		d.cfg.configure(i, cfg)
 	}
-	opt := Options{Clock: d.Clock, Logger: d.cfg.Logger, Version: d.cfg.Version}
+	opt := Options{Clock: d.Clock, Logger: d.cfg.Logger, Version: d.cfg.Version, dev: d}
 	if d.cfg.clocks != nil {
 		opt.Clock = d.cfg.clocks[i]
 	}
@@ -463,12 +465,6 @@ func (d *Dev) Close() error {
 // makeTenant makes the tenant "demo": ids, authority key and read token are on disk before they are on the log, so that an
 // interrupted start goes on where it was.
 func (d *Dev) makeTenant(ctx context.Context) error {
-	if err := os.MkdirAll(filepath.Join(d.Dir, "tenant"), 0o700); err != nil {
-		return err
-	}
-	if err := d.tenantKeys(); err != nil {
-		return err
-	}
 	s := d.running()[0].server
 	have, registered, err := d.lookTenant(ctx, s)
 	if err != nil || registered {
@@ -531,6 +527,9 @@ func pause(ctx context.Context) error {
 }
 
 func (d *Dev) tenantKeys() error {
+	if err := os.MkdirAll(filepath.Join(d.Dir, "tenant"), 0o700); err != nil {
+		return err
+	}
 	path := d.tenantFile("authority.key")
 	k, _, err := keyfile.Read(path, nil)
 	if errors.Is(err, fs.ErrNotExist) {

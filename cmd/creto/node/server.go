@@ -61,6 +61,8 @@ type Options struct {
 	// Listeners that are open already, used instead of the configured addresses; they belong to the server.
 	Listeners Listeners
 
+	// dev is the development cluster that the node belongs to, if any.
+	dev *Dev
 	// transferStage is told as each stage of a transfer of state ends, and an error of it ends the process there, as far as a test can.
 	transferStage func(stage string) error
 	// editLedger changes how the ledger is opened, for tests in which its disk fails.

@@ -12,7 +12,7 @@ import (
 
 // A development cluster has two humans, because nobody may approve their own agent's requests.
 const (
-	devOwner    = "dev-owner"
+	devOwner    = node.DevOwner
 	devApprover = "dev-approver"
 )
 
