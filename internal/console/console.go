@@ -9,6 +9,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Prefix is the path under which the console is served.
@@ -39,6 +41,10 @@ type Config struct {
 	URL    string
 	Logger *slog.Logger
 	Dev    *Dev // nil in production
+	// Status returns the node's view of the cluster. Only the fields of report.Health are shown.
+	Status func(context.Context) (*cretov1.StatusResponse, error)
+	// DecodeBody names the fields of event bodies. Without it, they are shown in hexadecimal.
+	DecodeBody func(kind string, body []byte) (any, error)
 }
 
 // Console is the HTTP handler for Prefix.
@@ -75,6 +81,7 @@ func New(cfg Config) (*Console, error) {
 	c.public("GET /{$}", c.home)
 	c.private("GET /{$}", c.home)
 	c.signInRoutes()
+	c.reportRoutes()
 
 	return c, nil
 }

@@ -1,0 +1,204 @@
+package report
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/invoice"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// maxListCalls limits the calls that fill one page of events. Each scans a bounded range.
+const maxListCalls = 20
+
+// Events is a page of events, newest first.
+type Events struct {
+	Rows []Event
+	Next string // cursor; the page can be short or empty even if it is set
+}
+
+// Event is one entry of the tenant's log.
+type Event struct {
+	Index             uint64
+	Time              time.Time
+	Kind, Outcome     string
+	Accepted, Suspect bool
+	Agent, AgentID    string // empty for events of the ledger itself
+	Quantities        []string
+
+	// Only Reader.Event sets these.
+	Account, Delegation, TimeQuality, LeafHash, KeyID, Addenda string
+	Published                                                  bool
+	Reverses                                                   *uint64
+	Body, Result                                               string // JSON; empty if pruned or not permitted
+}
+
+// BodyDecoder converts the CBOR body of an event to a value that can be encoded as JSON.
+type BodyDecoder func(kind string, body []byte) (any, error)
+
+// Kinds returns common kinds to suggest. Any kind can be searched.
+func (*Events) Kinds() []string {
+	return []string{
+		meterkind.Usage, meterkind.Set, meterkind.Account, kind.Request, kind.Decide, kind.Vote, kind.Granted, kind.Denied,
+		kind.Claim, kind.Report, kind.Publish, registry.KindRegister, registry.KindRegisterLink,
+	}
+}
+
+// Outcomes returns the names of all outcomes.
+func (*Events) Outcomes() (list []string) {
+	for code := verify.OutcomeCode(0); !strings.HasPrefix(code.String(), "outcome-"); code++ {
+		list = append(list, code.String())
+	}
+	return list
+}
+
+// Events searches the log. The query can have kind, agent, outcome, from, to and cursor.
+func (r *Reader) Events(ctx context.Context, q url.Values) (*Events, error) {
+	page := new(Events)
+	filter, err := r.eventFilter(ctx, q)
+	if err != nil {
+		return page, err
+	}
+	req := &cretov1.ListEventsRequest{Tenant: r.tenant[:], Filter: filter, NewestFirst: true, Cursor: q.Get("cursor")}
+	for range maxListCalls {
+		req.PageSize = uint32(pageSize - len(page.Rows))
+		res, err := cretov1.NewEventServiceClient(r.conn).ListEvents(ctx, req)
+		if err != nil {
+			return page, err
+		}
+		for _, view := range res.GetEvents() {
+			e, _, err := r.eventOf(ctx, view)
+			if err != nil {
+				return nil, err
+			}
+			page.Rows = append(page.Rows, e)
+		}
+		if req.Cursor = res.GetNextCursor(); req.Cursor == "" || len(page.Rows) >= pageSize {
+			break
+		}
+	}
+	page.Next = req.Cursor
+	return page, nil
+}
+
+func (r *Reader) eventFilter(ctx context.Context, q url.Values) (*cretov1.EventFilter, error) {
+	f := &cretov1.EventFilter{Kind: strings.TrimSpace(q.Get("kind")), Outcome: q.Get("outcome")}
+	if _, ok := verify.ParseOutcomeCode(f.Outcome); f.Outcome != "" && !ok {
+		return nil, inputErrorf("The outcome %q is unknown.", f.Outcome)
+	}
+	for _, bound := range []struct {
+		name, key string
+		ns        *int64
+	}{{"start", "from", &f.FromTimeNs}, {"end", "to", &f.ToTimeNs}} {
+		t, err := parseTime(bound.name, q.Get(bound.key))
+		if err != nil {
+			return nil, err
+		}
+		if !t.IsZero() {
+			*bound.ns = t.UnixNano()
+		}
+	}
+	if f.ToTimeNs != 0 && f.ToTimeNs <= f.FromTimeNs {
+		return nil, InputError("The end must be after the start.")
+	}
+	if text := strings.TrimSpace(q.Get("agent")); text != "" {
+		id, err := r.resolve(ctx, names.Identity, text)
+		if err != nil {
+			return nil, err
+		}
+		f.Agent = id[:]
+	}
+	return f, nil
+}
+
+func (r *Reader) eventOf(ctx context.Context, view *cretov1.EventView) (Event, *verify.Leaf, error) {
+	leaf, err := verify.DecodeLeaf(view.GetLeaf())
+	if err != nil {
+		return Event{}, nil, fmt.Errorf("read event %d: %w", view.GetIndex(), err)
+	}
+	e := Event{
+		Index: leaf.Index, Time: utc(leaf.Time), Kind: leaf.Kind, Outcome: leaf.Outcome.Code.String(),
+		Accepted: leaf.Outcome.Code.Accepted(), Suspect: view.GetSuspect(), Agent: r.identityName(ctx, leaf.Agent),
+	}
+	if !leaf.Agent.IsZero() {
+		e.AgentID = leaf.Agent.String()
+	}
+	for _, q := range leaf.Quantities {
+		number, unit := strconv.FormatUint(q.N, 10), q.Meter
+		if currency, ok := money.Currency(q.Meter); ok {
+			number, unit = money.Number(q.N, currency), currency
+		}
+		e.Quantities = append(e.Quantities, invoice.Grouped(number)+" "+unit)
+	}
+	return e, leaf, nil
+}
+
+// Event reads one event.
+func (r *Reader) Event(ctx context.Context, index uint64, decode BodyDecoder) (*Event, error) {
+	res, err := cretov1.NewEventServiceClient(r.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: r.tenant[:], Index: index})
+	if err != nil {
+		return nil, err
+	}
+	view := res.GetEvent()
+	e, leaf, err := r.eventOf(ctx, view)
+	if err != nil {
+		return nil, err
+	}
+	e.Account, e.TimeQuality, e.Reverses = r.accountName(ctx, leaf.Account), leaf.Quality.Code.String(), leaf.Reverses
+	e.LeafHash, e.KeyID = hex.EncodeToString(view.GetLeafHash()), hex.EncodeToString(view.GetKeyId())
+	e.Addenda, e.Published = view.GetAddendaState(), view.GetHeight() == "published"
+	if !leaf.Link.IsZero() {
+		e.Delegation = leaf.Link.String()
+		req := &cretov1.GetChainRequest{Tenant: r.tenant[:], LinkId: leaf.Link[:]}
+		// A refused event can name a delegation that does not exist.
+		if chain, err := cretov1.NewIdentityServiceClient(r.conn).GetChain(ctx, req); err == nil {
+			e.Delegation = r.chainName(ctx, chain.GetLinks())
+		}
+	}
+	body := view.GetPayload() // the ledger's own events have no envelope
+	if signed, err := nhi.DecodeEvent(body); err == nil {
+		body = signed.Body
+	}
+	_, result, err := creto.OpenDetail(leaf.Outcome.Code, view.GetDetail())
+	if err != nil {
+		result = view.GetDetail()
+	}
+	e.Body, e.Result = indentJSON(decode, leaf.Kind, body), indentJSON(decode, "", result)
+	return &e, nil
+}
+
+// indentJSON shows CBOR as JSON, or in hexadecimal if it cannot be decoded.
+func indentJSON(decode BodyDecoder, kind string, cbor []byte) string {
+	if len(cbor) > 0 && decode != nil {
+		var text bytes.Buffer
+		encoder := json.NewEncoder(&text)
+		encoder.SetEscapeHTML(false) // the template escapes it
+		encoder.SetIndent("", "  ")
+		if value, err := decode(kind, cbor); err == nil && encoder.Encode(value) == nil {
+			return text.String()
+		}
+	}
+	return hex.EncodeToString(cbor)
+}
+
+// Proof returns the proof file of an event. It waits until a checkpoint covers the event.
+func (r *Reader) Proof(ctx context.Context, index uint64) ([]byte, error) {
+	req := &cretov1.GetProofRequest{Tenant: r.tenant[:], Index: index, Wait: true}
+	res, err := cretov1.NewLedgerServiceClient(r.conn).GetProof(ctx, req)
+	return res.GetFile(), err
+}

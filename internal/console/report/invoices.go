@@ -1,0 +1,150 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const (
+	pageSize = 50
+	// maxInvoices limits the records that are read to sort them by date.
+	maxInvoices = 20_000
+)
+
+// Invoices is a page of invoices, newest first.
+type Invoices struct {
+	Rows       []Invoice
+	Count      int
+	Prev, Next int  // page numbers; 0 if there is none
+	Truncated  bool // the tenant has more than maxInvoices
+}
+
+// States returns the states by which invoices can be filtered.
+func (*Invoices) States() []string { return []string{"issued", "paid", "disputed", "void"} }
+
+// Invoice is the ledger's record of an invoice.
+type Invoice struct {
+	Number, Customer, Period, Currency, State, Reason string
+	Total, Credited                                   Amount
+	Issued                                            time.Time
+	Index                                             uint64
+	Interim                                           bool
+	CreditNotes                                       []CreditNote
+
+	// Only Reader.Invoice sets these, and only if the document is stored.
+	Document    *invoice.Invoice
+	Lines, Sums []invoice.Row
+}
+
+// Path returns the path of the invoice's page below its tenant.
+func (i Invoice) Path() string { return "/invoices/" + url.PathEscape(i.Number) }
+
+// CreditNote reduces an invoice.
+type CreditNote struct {
+	Number, Reason string
+	Amount         Amount
+	Issued         time.Time
+}
+
+// Invoices reads a page. The query can have state and page.
+func (r *Reader) Invoices(ctx context.Context, q url.Values) (*Invoices, error) {
+	page := new(Invoices)
+	state := q.Get("state")
+	if state != "" && !slices.Contains(page.States(), state) {
+		return page, inputErrorf("The state %q is unknown.", state)
+	}
+	number, err := strconv.Atoi(cmp.Or(q.Get("page"), "1"))
+	if err != nil || number < 1 || number > maxInvoices/pageSize {
+		return page, inputErrorf("There is no page %q.", q.Get("page"))
+	}
+	var records []*cretov1.Invoice
+	req := &cretov1.ListInvoicesRequest{Tenant: r.tenant[:], PageSize: 500}
+	for more := true; more; more = page.Truncated && len(records) < maxInvoices {
+		res, err := cretov1.NewBillingServiceClient(r.conn).ListInvoices(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		records, req.Cursor = append(records, res.GetInvoices()...), res.GetNextCursor()
+		page.Truncated = req.Cursor != ""
+	}
+	records = slices.DeleteFunc(records, func(i *cretov1.Invoice) bool { return state != "" && i.GetState() != state })
+	slices.SortFunc(records, func(a, b *cretov1.Invoice) int { return cmp.Compare(b.GetIssuedIndex(), a.GetIssuedIndex()) })
+	page.Count, page.Prev = len(records), number-1
+	if len(records) > number*pageSize {
+		page.Next = number + 1
+	}
+	for _, record := range records[min(len(records), page.Prev*pageSize):min(len(records), number*pageSize)] {
+		page.Rows = append(page.Rows, r.invoiceOf(ctx, record))
+	}
+	return page, nil
+}
+
+func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice) Invoice {
+	currency := i.GetCurrency()
+	amount := func(n uint64) Amount { return exactAmount(price.Major(n, currency), currency) }
+	rfc3339 := func(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
+	out := Invoice{
+		Number: i.GetNumber(), Customer: cmp.Or(r.customerName(ctx, toID(i.GetCustomer())), "All usage"),
+		Period: invoice.Dates(rfc3339(i.GetFromNs()), rfc3339(i.GetToNs())), Currency: currency,
+		State: i.GetState(), Reason: i.GetReason(), Total: amount(i.GetTotal()), Credited: amount(i.GetCredited()),
+		Issued: utc(i.GetIssuedNs()), Index: i.GetIssuedIndex(), Interim: i.GetInterim(),
+	}
+	if i.GetRefund() {
+		out.Total = exactAmount(price.Major(i.GetTotal(), currency).Neg(), currency)
+	}
+	for _, n := range i.GetCreditNotes() {
+		out.CreditNotes = append(out.CreditNotes, CreditNote{n.GetNumber(), n.GetReason(), amount(n.GetAmount()), utc(n.GetIssuedNs())})
+	}
+	return out
+}
+
+// Invoice reads an invoice, with its document if that is stored.
+func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
+	req := &cretov1.GetInvoiceRequest{Tenant: r.tenant[:], Which: &cretov1.GetInvoiceRequest_Number{Number: number}}
+	res, err := cretov1.NewBillingServiceClient(r.conn).GetInvoice(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	out := r.invoiceOf(ctx, res.GetInvoice())
+	doc, err := r.InvoiceDocument(ctx, number)
+	if status.Code(err) == codes.NotFound {
+		return &out, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if out.Lines, err = doc.Rows(); err != nil {
+		return nil, err
+	}
+	out.Document, out.Sums = doc, []invoice.Row{{Name: "Net", Amount: invoice.Grouped(doc.Net)}}
+	for _, tax := range doc.Taxes {
+		out.Sums = append(out.Sums, invoice.Row{Name: tax.Name + " " + tax.Percent + "%", Amount: invoice.Grouped(tax.Amount)})
+	}
+	out.Sums = append(out.Sums, invoice.Row{Name: "Total", Amount: invoice.Grouped(doc.Total)})
+	return &out, nil
+}
+
+// InvoiceDocument reads the document of an issued invoice.
+func (r *Reader) InvoiceDocument(ctx context.Context, number string) (*invoice.Invoice, error) {
+	req := &cretov1.GetInvoiceDocumentRequest{Tenant: r.tenant[:], Number: number}
+	res, err := cretov1.NewInvoiceServiceClient(r.conn).GetInvoiceDocument(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if res.GetDocument() == "" {
+		return nil, status.Error(codes.NotFound, "the invoice's document was erased or never stored")
+	}
+	return invoicing.Parse([]byte(res.GetDocument()))
+}

@@ -1,0 +1,336 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Limits of a spend report.
+const (
+	maxEvents = 2_000_000 // in the range
+	maxRows   = 100       // of each table
+)
+
+// Spend is the cost of a time range under one price book, and thus in one currency.
+type Spend struct {
+	Range
+	Period, By string
+	Books      []Option // in force during the range
+	Book       string   // empty if there is none
+	Currency   string
+	Link       string // the delegation that the report is limited to
+
+	Total   Amount
+	Rounded string // as on an invoice
+	Chart   *Chart // nil if there is no cost, or if Notes says why
+
+	Models, Products, Delegations, Accounts Table
+	Reported                                []string // money that programs reported, by currency
+	Unpriced                                []string // quantities without a price, by meter
+	Notes                                   []string
+	Command                                 string // prints the same total
+}
+
+// Groupings returns the ways to divide the chart into series.
+func (*Spend) Groupings() []Option {
+	return []Option{{"model", "Model"}, {"product", "Product"}, {"agent", "Agent"}}
+}
+
+// Table is a breakdown of a total.
+type Table struct {
+	Rows    []Row
+	Omitted int // rows beyond maxRows
+}
+
+// Row is one part of a total.
+type Row struct {
+	Name, Link    string
+	Depth         int
+	Direct, Total Amount // only trees have Direct
+	Percent       string // of the report's total
+	Unpriced      bool   // Total excludes usage without a price
+}
+
+// Spend reads a report. The query has period, or from and to, and optionally by, book and link.
+// With an InputError, the result still has the selections.
+func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
+	s := &Spend{Period: q.Get("period"), By: cmp.Or(q.Get("by"), "model"), Link: q.Get("link")}
+	if q.Get("from")+q.Get("to") == "" {
+		s.Period = cmp.Or(s.Period, "30d")
+	}
+	books, now, err := r.books(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.Range, err = parseRange(s.Period, q.Get("from"), q.Get("to"), now); err != nil {
+		return s, err
+	}
+	if !slices.ContainsFunc(s.Groupings(), func(o Option) bool { return o.Value == s.By }) {
+		return s, inputErrorf("Spend cannot be grouped by %q.", s.By)
+	}
+	req := &cretov1.QueryCostRequest{
+		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{"model"},
+	}
+	if s.Link != "" {
+		var link nhi.LinkID
+		if link.UnmarshalText([]byte(s.Link)) != nil {
+			return s, inputErrorf("%q is not the ID of a delegation.", s.Link)
+		}
+		req.LinkId = link[:]
+	}
+	if s.To.After(now) {
+		req.ToTimeNs = 0
+	}
+	if err := s.chooseBook(books, q.Get("book"), now); err != nil {
+		return s, err
+	}
+	if s.Book == "" {
+		return s, r.unpricedUsage(ctx, s, req)
+	}
+	req.BookId = s.Book
+	total, err := r.cost(ctx, req)
+	if err != nil {
+		return s, err
+	}
+	if err := r.fill(ctx, s, total); err != nil {
+		return nil, err
+	}
+	if s.Total.Exact != "0" {
+		err = r.chart(ctx, s, req, total)
+	}
+	return s, err
+}
+
+// books returns the activated price books and the ledger's time.
+func (r *Reader) books(ctx context.Context) (books []*cretov1.PriceBook, now time.Time, err error) {
+	req := &cretov1.ListBooksRequest{Tenant: r.tenant[:], PageSize: 500}
+	for {
+		res, err := cretov1.NewBillingServiceClient(r.conn).ListBooks(ctx, req)
+		if err != nil {
+			return nil, now, err
+		}
+		for _, b := range res.GetBooks() {
+			if b.ActivatedIndex != nil {
+				books = append(books, b)
+			}
+		}
+		if req.Cursor = res.GetNextCursor(); req.Cursor == "" {
+			return books, utc(res.GetRead().GetTimeNs()), nil
+		}
+	}
+}
+
+// chooseBook lists the books in force and selects the wanted one, or else the first.
+func (s *Spend) chooseBook(books []*cretov1.PriceBook, want string, now time.Time) error {
+	from, to := s.From.UnixNano(), min(s.To.UnixNano(), now.UnixNano()+1)
+	for _, b := range books {
+		if b.GetEffectiveNs() < to && (b.UntilNs == nil || b.GetUntilNs() > from) {
+			s.Books = append(s.Books, Option{b.GetId(), fmt.Sprintf("%s (%s)", b.GetId(), b.GetCurrency())})
+		}
+	}
+	slices.SortFunc(s.Books, func(a, b Option) int { return cmp.Compare(a.Value, b.Value) })
+	s.Books = slices.CompactFunc(s.Books, func(a, b Option) bool { return a.Value == b.Value })
+	if want != "" && !slices.ContainsFunc(s.Books, func(o Option) bool { return o.Value == want }) {
+		return inputErrorf("The price book %q is not in force during this period.", want)
+	}
+	if len(s.Books) > 0 {
+		s.Book = cmp.Or(want, s.Books[0].Value)
+	}
+	return nil
+}
+
+const errSlow = InputError("This period takes too long to price. Choose a shorter one, or run creto usage cost.")
+
+// cost prices a range. It gives up as soon as the server reports that the range is too large.
+func (r *Reader) cost(ctx context.Context, req *cretov1.QueryCostRequest) (*cretov1.QueryCostResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := cretov1.NewCostServiceClient(r.conn).StreamCost(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for scanning := false; ; scanning = true {
+		res, err := stream.Recv()
+		if scanning && status.Code(err) == codes.DeadlineExceeded {
+			return nil, errSlow
+		}
+		if err != nil || res.GetProgress() == nil {
+			return res, err
+		}
+		if res.GetProgress().GetTotal() > maxEvents {
+			return nil, inputErrorf("This period has more than %s events. Choose a shorter one, or run creto usage cost.",
+				invoice.Grouped(strconv.Itoa(maxEvents)))
+		}
+	}
+}
+
+// unpricedUsage lists the usage of a range in which no price book is in force.
+func (r *Reader) unpricedUsage(ctx context.Context, s *Spend, cost *cretov1.QueryCostRequest) error {
+	if s.Link != "" {
+		return nil // QueryUsage would leave out the delegation's descendants
+	}
+	res, err := cretov1.NewMeterServiceClient(r.conn).QueryUsage(ctx, &cretov1.QueryUsageRequest{
+		Tenant: r.tenant[:], FromTimeNs: cost.GetFromTimeNs(), ToTimeNs: cost.GetToTimeNs(), GroupBy: []string{"meter"},
+	})
+	for _, row := range res.GetRows() {
+		s.exclude(row.GetMeter(), strconv.FormatUint(row.GetSum(), 10))
+	}
+	return err
+}
+
+// exclude records a quantity that the total does not include.
+func (s *Spend) exclude(meter, units string) {
+	currency, isMoney := money.Currency(meter)
+	switch n, err := strconv.ParseUint(units, 10, 64); {
+	case units == "0":
+	case isMoney && err == nil:
+		s.Reported = append(s.Reported, invoice.Grouped(money.Number(n, currency))+" "+currency)
+	default:
+		s.Unpriced = append(s.Unpriced, invoice.Grouped(units)+" "+meter)
+	}
+}
+
+// fill sets the totals, the tables and the notes.
+func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostResponse) error {
+	var d decimals
+	total := d.parse(res.GetAmount())
+	s.Currency, s.Rounded = res.GetCurrency(), invoice.Grouped(res.GetRounded())
+	s.Total = costAmount(total, s.Currency)
+	row := func(name, amount string) Row {
+		a := d.parse(amount)
+		return Row{Name: name, Total: costAmount(a, s.Currency), Percent: percent(a, total)}
+	}
+	for _, g := range limit(&s.Models, res.GetGroups()) {
+		model := row(modelName(g), g.GetAmount())
+		// Money that was reported directly has no model and is listed separately.
+		if model.Unpriced = g.GetUnpriced(); model.Total.Exact != "0" || model.Name != noModel {
+			s.Models.Rows = append(s.Models.Rows, model)
+		}
+	}
+	products := slices.SortedStableFunc(slices.Values(res.GetProducts()), func(a, b *cretov1.ProductCost) int {
+		return d.parse(b.GetAmount()).Cmp(d.parse(a.GetAmount()))
+	})
+	var ceilings []string
+	for _, p := range products {
+		product, priced := row(productName(p), p.GetAmount()), false
+		for _, c := range p.GetCharges() {
+			before := len(s.Unpriced)
+			if c.GetCharge() == "" {
+				s.exclude(c.GetMeter(), c.GetUnits())
+			} else if priced = true; c.GetCeiling() {
+				ceilings = append(ceilings, c.GetCharge())
+			}
+			product.Unpriced = product.Unpriced || len(s.Unpriced) > before
+		}
+		if priced || product.Unpriced {
+			s.Products.Rows = append(s.Products.Rows, product)
+		}
+	}
+	links := byCost(res.GetLinks(), &d)
+	for _, l := range limit(&s.Delegations, links) {
+		node := row(noDelegation, l.GetTotal())
+		node.Depth, node.Direct = int(l.GetDepth()), costAmount(d.parse(l.GetDirect()), s.Currency)
+		if len(l.GetLinkId()) > 0 {
+			node.Name, node.Link = r.identityName(ctx, toID(l.GetSubject())), fmt.Sprintf("%x", l.GetLinkId())
+			if node.Depth == 0 {
+				node.Name = r.identityName(ctx, toID(l.GetIssuer())) + " › " + node.Name
+			}
+		}
+		s.Delegations.Rows = append(s.Delegations.Rows, node)
+	}
+	for _, a := range limit(&s.Accounts, byCost(res.GetAccounts(), &d)) {
+		node := row(r.accountName(ctx, toID(a.GetAccount())), a.GetTotal())
+		node.Depth, node.Direct = int(a.GetDepth()), costAmount(d.parse(a.GetDirect()), s.Currency)
+		s.Accounts.Rows = append(s.Accounts.Rows, node)
+	}
+	s.addNotes(res, ceilings)
+	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s", cliTime(s.From), cliTime(s.To))
+	if len(s.Books) > 1 {
+		s.Command += " --book '" + strings.ReplaceAll(s.Book, "'", `'\''`) + "'"
+	}
+	if s.Link != "" {
+		s.Command += " --link " + s.Link
+	}
+	return d.err
+}
+
+func (s *Spend) addNotes(res *cretov1.QueryCostResponse, ceilings []string) {
+	note := func(format string, args ...any) { s.Notes = append(s.Notes, fmt.Sprintf(format, args...)) }
+	if !res.GetExact() {
+		note("The cost is incomplete: %s.", res.GetWhy())
+	}
+	if n := res.GetReversedLater(); n > 0 {
+		note("The total excludes usage that was reversed after this period (reports: %d). The period's invoice includes it, and a later invoice adjusts it.", n)
+	}
+	if len(ceilings) > 0 {
+		note("Some usage has no price of its own and is charged at a ceiling: %s.", strings.Join(ceilings, ", "))
+	}
+	if books := res.GetBooks(); len(s.Unpriced) > 0 && len(books) > 0 && books[0].GetFromTimeNs() > s.From.UnixNano() {
+		note("Usage before %s UTC has no price, because no price book was in force.", utc(books[0].GetFromTimeNs()).Format("Jan 2, 2006 15:04"))
+	}
+}
+
+const (
+	noModel      = "No model"
+	noDelegation = "No delegation"
+)
+
+func modelName(g *cretov1.GroupCost) string {
+	return cmp.Or(strings.Join(g.GetValues(), ""), noModel)
+}
+
+func productName(p *cretov1.ProductCost) string {
+	name := cmp.Or(p.GetProduct(), "metering")
+	return strings.ToUpper(name[:1]) + name[1:]
+}
+
+func cliTime(t time.Time) string { return strings.TrimSuffix(t.Format(time.RFC3339), "T00:00:00Z") }
+
+// limit returns the rows that a table has room for, and counts the rest.
+func limit[T any](t *Table, rows []T) []T {
+	t.Omitted = max(0, len(rows)-maxRows)
+	return rows[:len(rows)-t.Omitted]
+}
+
+type treeRow interface {
+	GetDepth() uint32
+	GetTotal() string
+}
+
+// byCost reorders a tree in depth-first order so that the most expensive sibling comes first.
+func byCost[T treeRow](rows []T, d *decimals) []T {
+	type subtree struct {
+		total price.Decimal
+		rows  []T
+	}
+	var siblings []subtree
+	for len(rows) > 0 {
+		end := 1
+		for end < len(rows) && rows[end].GetDepth() > rows[0].GetDepth() {
+			end++
+		}
+		siblings = append(siblings, subtree{d.parse(rows[0].GetTotal()), append([]T{rows[0]}, byCost(rows[1:end], d)...)})
+		rows = rows[end:]
+	}
+	slices.SortStableFunc(siblings, func(a, b subtree) int { return b.total.Cmp(a.total) })
+	var sorted []T
+	for _, s := range siblings {
+		sorted = append(sorted, s.rows...)
+	}
+	return sorted
+}

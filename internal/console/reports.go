@@ -1,0 +1,179 @@
+package console
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"mime"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/meter/invoice/pdf"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+)
+
+func (c *Console) reportRoutes() {
+	c.private("GET /spend", needs(roles.MeterSplit, "spend", "billing", c.spendPage))
+	c.private("GET /budgets", needs(roles.MeterRead, "budgets", "billing", c.budgetsPage))
+	c.private("GET /invoices", needs(roles.InvoiceRead, "invoices", "billing", c.invoicesPage))
+	c.private("GET /invoices/{number}", needs(roles.InvoiceRead, "invoices", "billing", c.invoicePage))
+	c.private("GET /invoices/{number}/pdf", needs(roles.InvoiceRead, "invoices", "billing", c.invoicePDF))
+	c.private("GET /events", needs(roles.EventRead, "events", "auditor", c.eventsPage))
+	c.private("GET /events/{index}", needs(roles.EventRead, "events", "auditor", c.eventPage))
+	c.private("GET /events/{index}/proof", needs(roles.LedgerProof, "proofs", "auditor", c.eventProof))
+	c.private("GET /cluster", c.clusterPage)
+}
+
+// needs explains a missing permission. The API enforces it.
+func needs(action roles.Action, what, role string, h handler) handler {
+	return func(r *request) error {
+		if !r.Can(action) {
+			return failure(http.StatusForbidden, "Your roles (%s) do not permit reading %s. A tenant admin can give you the %s role with creto role set.",
+				r.Roles, what, role)
+		}
+		return h(r)
+	}
+}
+
+// reportPage is the data of a report's template.
+type reportPage struct {
+	Report      any
+	Query       url.Values
+	Problem     string // why the filters gave no result
+	NamesHidden bool
+}
+
+// With returns the page's query string with pairs of keys and values set. An empty value removes
+// the key.
+func (p reportPage) With(pairs ...any) string {
+	q := maps.Clone(p.Query)
+	for i := 0; i+1 < len(pairs); i += 2 {
+		q.Set(fmt.Sprint(pairs[i]), fmt.Sprint(pairs[i+1]))
+	}
+	maps.DeleteFunc(q, func(key string, _ []string) bool { return q.Get(key) == "" })
+	return "?" + q.Encode()
+}
+
+// renderReport renders the result of read. A problem with the filters is shown beside them.
+func renderReport[T any](c *Console, r *request, name string, p page, read func(*report.Reader) (*T, error)) error {
+	reader := report.NewReader(c.cfg.Conn, r.Tenant)
+	result, err := read(reader)
+	data := reportPage{Report: result, Query: r.Form, NamesHidden: reader.NamesHidden}
+	if input, ok := errors.AsType[report.InputError](err); ok {
+		err = failure(http.StatusBadRequest, "%s", input)
+	}
+	if err != nil {
+		e := explain(err)
+		if result == nil || e.Status != http.StatusBadRequest {
+			return err
+		}
+		p.Status, data.Problem = e.Status, e.Message
+	}
+	p.Data = data
+	return c.render(r, name, p)
+}
+
+func (c *Console) spendPage(r *request) error {
+	return renderReport(c, r, "spend", page{Title: "Spend", Section: "spend"}, func(reader *report.Reader) (*report.Spend, error) {
+		return reader.Spend(r.Context(), r.Form)
+	})
+}
+
+func (c *Console) budgetsPage(r *request) error {
+	return renderReport(c, r, "budgets", page{Title: "Budgets", Section: "budgets"}, func(reader *report.Reader) (*report.Budgets, error) {
+		return reader.Budgets(r.Context(), r.Form)
+	})
+}
+
+func (c *Console) invoicesPage(r *request) error {
+	return renderReport(c, r, "invoices", page{Title: "Invoices", Section: "invoices"}, func(reader *report.Reader) (*report.Invoices, error) {
+		return reader.Invoices(r.Context(), r.Form)
+	})
+}
+
+func (c *Console) invoicePage(r *request) error {
+	number := r.PathValue("number")
+	return renderReport(c, r, "invoice", page{Title: number, Section: "invoices"}, func(reader *report.Reader) (*report.Invoice, error) {
+		return reader.Invoice(r.Context(), number)
+	})
+}
+
+// invoiceRenderer is shared, because it caches fonts.
+var invoiceRenderer = sync.OnceValues(func() (*pdf.Renderer, error) { return pdf.NewRenderer(pdf.Options{}) })
+
+func (c *Console) invoicePDF(r *request) error {
+	number := r.PathValue("number")
+	document, err := report.NewReader(c.cfg.Conn, r.Tenant).InvoiceDocument(r.Context(), number)
+	if err != nil {
+		return err
+	}
+	renderer, err := invoiceRenderer()
+	if err != nil {
+		return err
+	}
+	var file bytes.Buffer
+	warnings, err := renderer.Render(&file, document)
+	if err != nil {
+		return err
+	}
+	if len(warnings) > 0 { // their text can be personal data
+		c.cfg.Logger.Warn("invoice has characters that no installed font can draw", "invoice", number)
+	}
+	return download(r, number+".pdf", "application/pdf", file.Bytes())
+}
+
+func (c *Console) eventsPage(r *request) error {
+	return renderReport(c, r, "events", page{Title: "Events", Section: "events"}, func(reader *report.Reader) (*report.Events, error) {
+		return reader.Events(r.Context(), r.Form)
+	})
+}
+
+func (c *Console) eventPage(r *request) error {
+	index, err := strconv.ParseUint(r.PathValue("index"), 10, 64)
+	if err != nil {
+		return errNotFound
+	}
+	p := page{Title: fmt.Sprintf("Event %d", index), Section: "events"}
+	return renderReport(c, r, "event", p, func(reader *report.Reader) (*report.Event, error) {
+		return reader.Event(r.Context(), index, c.cfg.DecodeBody)
+	})
+}
+
+func (c *Console) eventProof(r *request) error {
+	index, err := strconv.ParseUint(r.PathValue("index"), 10, 64)
+	if err != nil {
+		return errNotFound
+	}
+	file, err := report.NewReader(c.cfg.Conn, r.Tenant).Proof(r.Context(), index)
+	if err != nil {
+		return err
+	}
+	return download(r, fmt.Sprintf("event-%d.creto-proof", index), "application/octet-stream", file)
+}
+
+func (c *Console) clusterPage(r *request) error {
+	if c.cfg.Status == nil {
+		return errNotFound
+	}
+	// The node may ask the leader, which must not get the session's token.
+	state, err := c.cfg.Status(metadata.NewOutgoingContext(r.Context(), nil))
+	if err != nil {
+		return err
+	}
+	return renderReport(c, r, "cluster", page{Title: "Cluster", Section: "cluster"}, func(reader *report.Reader) (*report.Health, error) {
+		return reader.Health(r.Context(), state)
+	})
+}
+
+func download(r *request, name, contentType string, file []byte) error {
+	r.w.Header().Set("Content-Type", contentType)
+	r.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	_, _ = r.w.Write(file) // fails only if the browser has gone
+	return nil
+}
