@@ -8,12 +8,14 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/cmd/creto/body"
 	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/console"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // DevOwner is the name of the human who owns a development cluster's new agents.
@@ -27,6 +29,10 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 		}), nil
 	}
 	cfg := console.Config{Conn: conn, Approvals: s.newApprovalService(), URL: s.consoleOrigin(), Logger: s.log}
+	cfg.DecodeBody = body.FromCBOR
+	cfg.Status = func(ctx context.Context) (*cretov1.StatusResponse, error) {
+		return (&clusterService{s: s}).Status(ctx, new(cretov1.StatusRequest))
+	}
 	if d := s.opt.dev; d != nil && s.identity.Genesis.Test && s.cfg.Console.URL == "" {
 		cfg.Dev = &console.Dev{Tenant: d.Tenant, BeforeSignIn: func(ctx context.Context, human nhi.ID, name string) error {
 			if name != DevOwner {
