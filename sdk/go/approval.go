@@ -3,6 +3,7 @@ package creto
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -24,6 +25,15 @@ type Request struct {
 	Reasoning  string             // the agent's reasons, shown to approvers as untrusted; may be empty
 	Reserve    []kind.Reservation // when claimed
 	TTL        time.Duration      // 0 = as long as the chains allow
+
+	// The remaining fields need feature level 3.
+
+	// Key is an idempotency key, such as a tool call's ID. Repeating a request with the same key and
+	// action returns the first request.
+	Key        string
+	Memory     []string // documents or memories that the agent relied on; shown as unverified
+	Checkpoint []byte   // state that the agent needs to resume; stored encrypted
+	Supersedes uint64   // the edited request whose suggested parameters this one has
 }
 
 // Opened is a request that people can decide about now.
@@ -39,13 +49,23 @@ func (a *Agent) Action(r Request) (*kind.Action, error) {
 }
 
 // RequestApproval asks for an approval. Who decides, and by when, is said by the tenant's policy. A refusal with reason
-// not_needed means that the action may be done as it is.
+// not_needed means that the action may be done as it is. With a Key, such an action is not refused; Opened.Request is 0 instead.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
 	act, err := a.Action(r)
 	if err != nil {
 		return nil, fmt.Errorf("ask for approval: %w", err)
 	}
-	body := kind.RequestBody{Action: *act, Rendered: act.Digest(), Reserve: r.Reserve, TTL: int64(r.TTL)}
+	body := kind.RequestBody{Action: *act, Rendered: act.Digest(), Reserve: r.Reserve, TTL: int64(r.TTL), Supersedes: r.Supersedes}
+	if r.Key != "" {
+		body.Key = sha256.Sum256([]byte(r.Key))
+	}
+	if len(r.Memory) > 0 {
+		memory, _ := json.Marshal(r.Memory) // strings always encode
+		opts = append(opts, withReasoning(string(memory), &body.Memory))
+	}
+	if len(r.Checkpoint) > 0 {
+		opts = append(opts, withReasoning(string(r.Checkpoint), &body.Checkpoint))
+	}
 	if r.Reasoning != "" {
 		opts = append(opts, withReasoning(r.Reasoning, &body.Reasoning))
 	}
@@ -58,6 +78,9 @@ func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOpt
 		return nil, err
 	}
 	if err := refused(kind.Request, out[0]); err != nil {
+		if why, ok := ApprovalRefusal(err); ok && why.Reason == kind.ReasonDuplicate {
+			return a.reopen(ctx, why.Index, act, out[0])
+		}
 		return nil, err
 	}
 	o, err := kind.DecodeOpened(out[0].Detail)
@@ -65,6 +88,27 @@ func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOpt
 		return nil, fmt.Errorf("read answer: %w", err)
 	}
 	return &Opened{Opened: o, Action: act, Result: out[0]}, nil
+}
+
+// reopen describes the existing request that a repeated one refers to. result is that of the repetition.
+func (a *Agent) reopen(ctx context.Context, request uint64, act *kind.Action, result *Result) (*Opened, error) {
+	p, err := a.GetApproval(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	o := &kind.Opened{Request: request, ShortCode: p.GetShortCode(), Deadline: p.GetDeadlineNs(), End: p.GetNotAfterNs()}
+	copy(o.RequestDigest[:], p.GetRequestDigest())
+	return &Opened{Opened: o, Action: act, Result: result}, nil
+}
+
+// DescribeApproval returns a request with its outcome, suggested parameters, comments and checkpoint.
+// The server returns the checkpoint only if the client's token or certificate is the agent's.
+func (a *Agent) DescribeApproval(ctx context.Context, request uint64) (*Approval, error) {
+	r, err := DescribeApproval(ctx, a.c.Client, a.c.Tenant, request)
+	if err != nil {
+		return nil, err
+	}
+	return approvalOf(r.GetDetail()), nil
 }
 
 // withReasoning adds text as an addendum and tells its digest, which the body names.

@@ -18,7 +18,7 @@ import (
 )
 
 // DescribeApproval returns a request with its names, texts and comments. If the server is too old
-// to provide those, only the detail's Approval is set.
+// to provide those, only the detail's Approval and Outcome are set.
 func DescribeApproval(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64) (*cretov1.DescribeApprovalResponse, error) {
 	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
 	if code := status.Code(err); code != codes.Unimplemented && code != codes.PermissionDenied {
@@ -28,7 +28,8 @@ func DescribeApproval(ctx context.Context, conn grpc.ClientConnInterface, tenant
 	if err != nil {
 		return nil, err
 	}
-	return &cretov1.DescribeApprovalResponse{Detail: &cretov1.ApprovalDetail{Approval: old.GetApproval()}, Read: old.GetRead()}, nil
+	detail := &cretov1.ApprovalDetail{Approval: old.GetApproval(), Outcome: old.GetApproval().GetState()}
+	return &cretov1.DescribeApprovalResponse{Detail: detail, Read: old.GetRead()}, nil
 }
 
 // checkRevision computes the revision from the agent's comments in q.Detail, so that a vote covers

@@ -1,0 +1,258 @@
+package creto
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// ErrNoAgentToken reports that a client's token is missing or is not an agent's API token.
+var ErrNoAgentToken = errors.New("approvals require an agent's API token; `creto agent env NAME --api` prints it")
+
+// Approvals requests and uses approvals with an agent's API token. It is safe for concurrent use.
+type Approvals struct {
+	client *Client
+	rpc    cretov1.ApprovalServiceClient
+	tenant nhi.ID
+}
+
+// Approvals returns the approvals API for the client's token. It requires feature level 3.
+func (c *Client) Approvals() (*Approvals, error) {
+	tenant, _, ok := registry.ParseToken(c.token)
+	if !ok {
+		return nil, ErrNoAgentToken
+	}
+	return &Approvals{client: c, rpc: cretov1.NewApprovalServiceClient(c), tenant: tenant}, nil
+}
+
+// Tenant returns the token's tenant.
+func (a *Approvals) Tenant() nhi.ID { return a.tenant }
+
+// ApprovalOutcome is where an approval request stands.
+type ApprovalOutcome string
+
+// The outcomes. Only ApprovalAllowed, and ApprovalApproved after a claim, let an action run.
+const (
+	ApprovalAllowed   ApprovalOutcome = "allowed" // policy needs no approval, so there is no request
+	ApprovalPending   ApprovalOutcome = "pending"
+	ApprovalApproved  ApprovalOutcome = "approved"
+	ApprovalDenied    ApprovalOutcome = "denied"
+	ApprovalEdited    ApprovalOutcome = "edited"    // see Approval.Suggested
+	ApprovalResponded ApprovalOutcome = "responded" // see Approval.Response
+	ApprovalExpired   ApprovalOutcome = "expired"
+	ApprovalCancelled ApprovalOutcome = "cancelled"
+	ApprovalWithdrawn ApprovalOutcome = "withdrawn"
+	ApprovalLapsed    ApprovalOutcome = "lapsed" // approved, but not claimed in time
+	ApprovalClaimed   ApprovalOutcome = "claimed"
+	ApprovalExecuted  ApprovalOutcome = "executed"
+	ApprovalFailed    ApprovalOutcome = "failed"
+	ApprovalUnknown   ApprovalOutcome = "unknown" // claimed, but never reported
+)
+
+// Approval is an approval request as its agent sees it.
+type Approval struct {
+	ID         uint64 // 0 with ApprovalAllowed
+	Outcome    ApprovalOutcome
+	Suggested  json.RawMessage         // the parameters that an approver suggested
+	Response   string                  // the approver's reason, feedback or answer
+	Checkpoint []byte                  // Request.Checkpoint
+	Detail     *cretov1.ApprovalDetail // nil with ApprovalAllowed
+}
+
+func approvalOf(d *cretov1.ApprovalDetail) *Approval {
+	p := &Approval{
+		ID: d.GetApproval().GetRequestId(), Outcome: ApprovalOutcome(d.GetOutcome()), Response: d.GetResponse(),
+		Checkpoint: d.GetCheckpoint(), Detail: d,
+	}
+	if s := d.GetSuggestedParameters(); s != "" {
+		p.Suggested = json.RawMessage(s)
+	}
+	return p
+}
+
+// ApprovalReason returns why the ledger refused a call of Approvals, or "" for any other error.
+// Besides the kind.Reason constants, it can be "denied", "quota_exhausted" or "needs_approval".
+func ApprovalReason(err error) kind.Reason {
+	if Unavailable(err) {
+		return ""
+	}
+	for _, d := range status.Convert(err).Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok {
+			return kind.Reason(info.GetReason())
+		}
+	}
+	return ""
+}
+
+func (r *Request) action() (*cretov1.ApprovalAction, error) {
+	action := &cretov1.ApprovalAction{Operation: r.Operation, Resource: r.Resource, Run: r.Run, Parameters: "{}"}
+	if r.Parameters == nil {
+		return action, nil
+	}
+	parameters, err := kind.Parameters(r.Parameters)
+	action.Parameters = string(parameters)
+	return action, err
+}
+
+// Request evaluates policy for an action and opens a request if people must approve it. With the
+// same Key and action it returns the existing request, which is how a restarted agent resumes.
+func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
+	action, err := r.action()
+	if err != nil {
+		return nil, fmt.Errorf("request approval: %w", err)
+	}
+	if r.TTL != 0 && (r.TTL < kind.MinTTL || r.TTL > kind.MaxTTL) {
+		return nil, fmt.Errorf("request approval: TTL %s is outside %s to %s", r.TTL, kind.MinTTL, kind.MaxTTL)
+	}
+	req := &cretov1.RequestApprovalRequest{
+		Tenant: a.tenant[:], Action: action, IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
+		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
+	}
+	for _, q := range r.Reserve {
+		if !q.Account.IsZero() {
+			return nil, errors.New("request approval: a token can reserve only on its own account")
+		}
+		req.Reserve = append(req.Reserve, &cretov1.ApprovalReservation{Meter: q.Meter, Amount: strconv.FormatUint(q.Amount, 10)})
+	}
+	resp, err := a.rpc.RequestApproval(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.GetAllowed() {
+		return &Approval{Outcome: ApprovalAllowed, Checkpoint: r.Checkpoint}, nil
+	}
+	return approvalOf(resp.GetDetail()), nil
+}
+
+// Get returns a request.
+func (a *Approvals) Get(ctx context.Context, request uint64) (*Approval, error) {
+	resp, err := a.rpc.DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: a.tenant[:], RequestId: request})
+	if err != nil {
+		return nil, err
+	}
+	return approvalOf(resp.GetDetail()), nil
+}
+
+// AnswerFunc answers the questions that approvers have asked since the agent's last comment. An
+// empty answer sends nothing. After an answer, earlier approvals must be given again.
+type AnswerFunc func(ctx context.Context, question string) (string, error)
+
+// Await waits until a request is no longer pending, or ctx ends. It retries through outages.
+// answer may be nil.
+func (a *Approvals) Await(ctx context.Context, request uint64, answer AnswerFunc) (*Approval, error) {
+	req := &cretov1.DescribeApprovalRequest{
+		Tenant: a.tenant[:], RequestId: request, KnownComments: math.MaxUint32, // the first call returns at once
+		WaitMs: uint32(min(a.client.timeout/2, 30*time.Second).Milliseconds()),
+	}
+	for {
+		resp, err := a.describe(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		p, comments := approvalOf(resp.GetDetail()), resp.GetDetail().GetComments()
+		if p.Outcome != ApprovalPending {
+			return p, nil
+		}
+		if n := uint32(len(comments)); n != req.GetKnownComments() && answer != nil {
+			if err := a.reply(ctx, request, comments, answer); err != nil {
+				return nil, err
+			}
+		}
+		req.KnownComments = uint32(len(comments))
+	}
+}
+
+func (a *Approvals) describe(ctx context.Context, req *cretov1.DescribeApprovalRequest) (resp *cretov1.DescribeApprovalResponse, err error) {
+	err = untilAvailable(ctx, func() (err error) {
+		resp, err = a.rpc.DescribeApproval(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
+// untilAvailable repeats an idempotent call for as long as no node can serve it.
+func untilAvailable(ctx context.Context, call func() error) error {
+	for {
+		err := call()
+		if err == nil || ctx.Err() == nil && !Unavailable(err) {
+			return err
+		}
+		if err := wait(ctx, backoff(DefaultAttempts)); err != nil {
+			return err
+		}
+	}
+}
+
+// reply answers the approvers' comments at the end of a thread.
+func (a *Approvals) reply(ctx context.Context, request uint64, comments []*cretov1.ApprovalComment, answer AnswerFunc) error {
+	var questions []string
+	for _, c := range comments {
+		if questions = append(questions, c.GetText()); c.GetFromAgent() {
+			questions = nil
+		}
+	}
+	if len(questions) == 0 {
+		return nil
+	}
+	text, err := answer(ctx, strings.Join(questions, "\n\n"))
+	if err != nil || text == "" {
+		return err
+	}
+	key := rand.Text()
+	err = untilAvailable(ctx, func() error { return a.comment(ctx, request, text, key) })
+	switch ApprovalReason(err) {
+	case kind.ReasonOver, kind.ReasonAlreadyClaimed, kind.ReasonTooMany: // the request can be decided without the answer
+		return nil
+	}
+	return err
+}
+
+// Comment adds an answer or a question to a pending request. Earlier approvals must then be given again.
+func (a *Approvals) Comment(ctx context.Context, request uint64, text string) error {
+	return a.comment(ctx, request, text, rand.Text())
+}
+
+func (a *Approvals) comment(ctx context.Context, request uint64, text, key string) error {
+	_, err := a.rpc.CommentOnApproval(ctx, &cretov1.CommentOnApprovalRequest{Tenant: a.tenant[:], RequestId: request, Text: text, IdempotencyKey: key})
+	return err
+}
+
+// Cancel ends a request that is not claimed.
+func (a *Approvals) Cancel(ctx context.Context, request uint64) error {
+	_, err := a.rpc.CancelApproval(ctx, &cretov1.CancelApprovalRequest{Tenant: a.tenant[:], RequestId: request})
+	return err
+}
+
+// Ask asks people a question and waits for the answer. It requests the operation "ask" on a
+// resource, which a soft policy must route to a chain. key is as in Request. If nobody answers, the
+// error is a *NotApprovedError.
+func (a *Approvals) Ask(ctx context.Context, resource, question, key string) (string, error) {
+	p, err := a.Request(ctx, Request{Operation: "ask", Resource: resource, Parameters: map[string]string{"question": question}, Key: key})
+	if err == nil && p.Outcome == ApprovalPending {
+		p, err = a.Await(ctx, p.ID, nil)
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case p.Outcome == ApprovalAllowed:
+		return "", errors.New(`no soft policy routes the operation "ask" to a chain, so nobody was asked`)
+	case p.Outcome != ApprovalResponded:
+		return "", &NotApprovedError{p}
+	}
+	return p.Response, nil
+}
