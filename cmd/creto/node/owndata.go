@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -97,7 +98,9 @@ func mayReadPayloads(ctx context.Context) bool {
 // mayReadPayload is mayReadPayloads for one event. A caller may be able to read every leaf through
 // one role, such as approver, and its own payloads through the agent role.
 func mayReadPayload(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant, e *ledger.StoredEvent) (bool, error) {
-	if mayReadPayloads(ctx) {
+	// An approver verifies the signed request before voting. GetApproval shows the same action.
+	request := e.Leaf.Kind == oversightkind.Request && e.Leaf.Outcome.Code.Accepted()
+	if mayReadPayloads(ctx) || request && allows(ctx, roles.ApprovalRead) {
 		return true, nil
 	}
 	if !allows(ctx, roles.OwnData) {
