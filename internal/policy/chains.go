@@ -4,8 +4,12 @@ package policy
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
@@ -109,6 +113,19 @@ func ChainOf(p *cretov1.Chain) Chain {
 		})
 	}
 	return c
+}
+
+// FormatChains returns chains from the API as a chain file.
+func FormatChains(chains []*cretov1.Chain) (string, error) {
+	file := make([]Chain, len(chains))
+	for i, c := range chains {
+		file[i] = ChainOf(c)
+	}
+	var b strings.Builder
+	e := yaml.NewEncoder(&b)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(file), e.Close())
+	return b.String(), err
 }
 
 func idTexts(ids [][]byte) []string {

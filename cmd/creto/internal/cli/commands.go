@@ -40,7 +40,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		billing.NewPriceCmd(env), billing.NewInvoiceCmd(env), billing.NewWalletCmd(env),
 		billing.NewContractCmd(env), billing.NewStripeCmd(env))
 	add("Approvals and sandboxes",
-		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env),
+		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), approval.NewKillSwitchCmd(env),
 		approver.NewApproverCmd(env),
 		sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))

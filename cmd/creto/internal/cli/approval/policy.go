@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/policy"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -116,7 +117,7 @@ type policyView struct {
 	Index  cmdenv.Count     `json:"published_index"`
 	Hard   string           `json:"hard"`
 	Soft   string           `json:"soft"`
-	Chains []oversightChain `json:"chains"`
+	Chains []oversightChain `json:"chains" table:"-"`
 	Read   *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 
@@ -227,7 +228,14 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				for _, p := range r.GetChains() {
 					v.Chains = append(v.Chains, chainView(policy.ChainOf(p)))
 				}
-				return env.PrintObject(v)
+				if err := env.PrintObject(v); err != nil || len(v.Chains) == 0 || env.Settings.Quiet || env.Settings.Output != "table" {
+					return err
+				}
+				text, err := policy.FormatChains(r.GetChains())
+				if err == nil {
+					_, err = fmt.Fprintf(env.Stdout(), "chains\n%s", env.Label(names.Identity, text))
+				}
+				return err
 			})
 		},
 	}

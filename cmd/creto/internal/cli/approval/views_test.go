@@ -9,7 +9,12 @@ import (
 func TestJSONFields(t *testing.T) {
 	clitest.CheckJSONFields(t,
 		approvalView{},
+		ballotView{},
 		chainStep{},
+		commentView{},
+		killSwitchView{},
+		ruleView{},
+		standingView{},
 		oversightChain{},
 		policyPublished{},
 		policyView{},

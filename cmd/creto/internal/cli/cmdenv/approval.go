@@ -58,6 +58,20 @@ func StateError(p *cretov1.Approval) error {
 	return nil
 }
 
+// TokenRefusal gives an error of the token-based approvals API the exit code that the same refusal of
+// a signed event has.
+func TokenRefusal(err error) error {
+	switch creto.ApprovalReason(err) {
+	case kind.ReasonOver, kind.ReasonAlreadyClaimed:
+		return &Failure{Code: exitApproval, Err: err}
+	case "quota_exhausted":
+		return &Failure{Code: ExitQuota, Err: err}
+	case "denied", "needs_approval", kind.ReasonScope, kind.ReasonStopped, kind.ReasonNotApproved, kind.ReasonOnHold, kind.ReasonNotExecutor, kind.ReasonNoApprovers:
+		return &Failure{Code: ExitRefused, Err: err} // without the hint about missing credentials
+	}
+	return err
+}
+
 type claimedView struct {
 	Request  Count   `json:"request_id"`
 	Token    string  `json:"fencing_token"`

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -33,13 +34,9 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	if s.CA == "" {
 		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
-	token := s.token
-	if s.tokenFile != "" && (token == "" || s.From["token_file"] == "--token-file") {
-		b, err := textfile.Read(s.tokenFile, 4096)
-		if err != nil {
-			return nil, LocalError(fmt.Errorf("read token: %w", err))
-		}
-		token = strings.TrimSpace(string(b))
+	token, err := s.readToken()
+	if err != nil {
+		return nil, err
 	}
 	c, err := creto.Dial(ctx, creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Token: token, Attempts: attempts})
 	if errors.Is(err, creto.ErrTokenText) {
@@ -50,6 +47,24 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	}
 	env.connected.Store(true)
 	return c, nil
+}
+
+func (s *Settings) readToken() (string, error) {
+	if s.tokenFile == "" || s.token != "" && s.From["token_file"] != "--token-file" {
+		return s.token, nil
+	}
+	b, err := textfile.Read(s.tokenFile, 4096)
+	if err != nil {
+		return "", LocalError(fmt.Errorf("read token: %w", err))
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// HasAgentToken reports whether the connection's token can act for an agent. An unreadable token
+// file counts as one, so that connecting reports the problem.
+func (env *Env) HasAgentToken() bool {
+	token, err := env.Settings.readToken()
+	return err != nil || strings.HasPrefix(token, registry.TokenPrefix)
 }
 
 // Call runs fn with a connection, within --timeout.

@@ -1,0 +1,89 @@
+package approval
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type killSwitchView struct {
+	Agent  string         `json:"agent" table:"identity"` // "all" for the whole tenant
+	SetBy  string         `json:"set_by" table:"identity"`
+	Time   cmdenv.Instant `json:"time"`
+	Index  cmdenv.Count   `json:"index"`
+	Reason string         `json:"reason"`
+}
+
+func (v killSwitchView) QuietID() string { return v.Agent }
+
+func getControls(ctx context.Context, cl *creto.Client, tenant []byte) (*cretov1.GetControlsResponse, error) {
+	r, err := cretov1.NewApprovalServiceClient(cl).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: tenant})
+	if status.Code(err) == codes.Unimplemented {
+		return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the server is too old for this command"), Hints: []string{"upgrade the cluster"}}
+	}
+	return r, err
+}
+
+// NewKillSwitchCmd returns the "creto kill-switch" command group.
+func NewKillSwitchCmd(env *cmdenv.Env) *cobra.Command {
+	list := &cobra.Command{
+		Use: "list", Short: "List the kill switches that are set", Example: "  creto kill-switch list", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				r, err := getControls(ctx, cl, tenant)
+				if err != nil {
+					return err
+				}
+				return cmdenv.PrintList(env, cmdenv.Map(r.GetKillSwitches(), func(k *cretov1.KillSwitch) killSwitchView {
+					return killSwitchView{cmp.Or(k.GetAgent(), "all"), k.GetSetBy(), cmdenv.InstantNs(k.GetTimeNs()), cmdenv.Count(k.GetIndex()), k.GetReason()}
+				}))
+			})
+		},
+	}
+	return cmdenv.Group("kill-switch", "Stop an agent or all agents",
+		`A kill switch refuses new approval requests, claims, reservations, model calls and sandboxes of an
+agent and its sub-agents, or of every agent in the tenant. It does not interrupt running work, and
+usage is still recorded.
+
+The tenant's authority signs, unless you pass --as. Any approver can stop an agent and clear their
+own switch. Everything else requires the tenant-admin or security role.`,
+		newSwitchCmd(env, "set", "Set a kill switch"), newSwitchCmd(env, "clear", "Clear a kill switch"), list)
+}
+
+func newSwitchCmd(env *cmdenv.Env, verb, short string) *cobra.Command {
+	var all bool
+	var reason string
+	c := &cobra.Command{
+		Use: verb + " [AGENT]", Short: short, Args: cmdenv.OptionalArg,
+		Example: "  creto kill-switch " + verb + " bot --reason 'incident 4711'\n  creto kill-switch " + verb + " --all",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if all == (len(args) == 1) {
+				return cmdenv.UsageError(errors.New("name one agent, or pass --all for the whole tenant"))
+			}
+			var agent nhi.ID
+			if !all {
+				if agent, err = env.ResolveIdentity(c.Context(), args[0]); err != nil {
+					return err
+				}
+				if agent.IsZero() {
+					return cmdenv.UsageError(errors.New("the zero ID is not an agent"))
+				}
+			}
+			return asPerson(c.Context(), env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				return printResult(env)(w.SetKillSwitch(ctx, agent, verb == "set", reason))
+			})
+		},
+	}
+	c.Flags().BoolVar(&all, "all", false, "the switch of the whole tenant")
+	c.Flags().StringVar(&reason, "reason", "", "reason; stored outside the log so that it can be erased")
+	return c
+}

@@ -1,0 +1,148 @@
+package approval
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type standingView struct {
+	ID        cmdenv.Count   `json:"grant_id"`
+	Approver  string         `json:"approver" table:"identity"`
+	Agent     string         `json:"agent" table:"identity"`
+	Operation string         `json:"operation"`
+	Resource  string         `json:"resource"`
+	Equal     conditions     `json:"equal,omitempty"`
+	AtMost    conditions     `json:"at_most,omitempty"`
+	Uses      uint32         `json:"uses"`
+	Used      uint32         `json:"used"`
+	EndsAt    cmdenv.Instant `json:"ends_at"`
+}
+
+func (v standingView) QuietID() string { return v.ID.String() }
+
+// conditions is a JSON object that tables show as text.
+type conditions string
+
+func (c conditions) MarshalJSON() ([]byte, error) { return []byte(c), nil }
+
+func newStandingCmd(env *cmdenv.Env) *cobra.Command {
+	return cmdenv.Group("standing", "Approve matching requests in advance",
+		`A standing grant is one person's approval of future requests that match a pattern. It fills only
+that person's seat, and only in chains whose max_standing is at least its duration.`,
+		newStandingCreateCmd(env), newStandingListCmd(env), newStandingRevokeCmd(env))
+}
+
+func newStandingCreateCmd(env *cmdenv.Env) *cobra.Command {
+	var equal, atMost string
+	var duration time.Duration
+	body := new(kind.StandingBody)
+	c := &cobra.Command{
+		Use: "create AGENT OPERATION RESOURCE", Short: "Create a standing grant",
+		Long: `Create a standing grant, signed with your own key (--as). RESOURCE is exact, or a prefix followed
+by *. Parameters that --equal and --at-most do not name can have any value.`,
+		Example: `  creto approval standing create bot pay 'invoice:*' --at-most '{"amount":80000}' --uses 10 --for 1h --as ada`,
+		Args:    cmdenv.ExactArgs("AGENT", "OPERATION", "RESOURCE"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			body.Operation, body.Resource, body.Duration = args[1], args[2], int64(duration)
+			if body.Equal, err = canonicalParams(env, equal); err != nil {
+				return fmt.Errorf("--equal: %w", err)
+			}
+			if body.AtMost, err = canonicalParams(env, atMost); err != nil {
+				return fmt.Errorf("--at-most: %w", err)
+			}
+			if body.Agent, err = env.ResolveIdentity(c.Context(), args[0]); err != nil {
+				return err
+			}
+			if !strings.HasSuffix(body.Resource, "*") {
+				if body.Resource, err = env.ResolveResource(c.Context(), body.Resource); err != nil {
+					return err
+				}
+			}
+			raw, err := kind.EncodeBody(body)
+			if err != nil {
+				return cmdenv.UsageError(err)
+			}
+			return asPerson(c.Context(), env, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				r, err := w.Do(ctx, kind.Standing, raw)
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(standingView{
+					ID: cmdenv.Count(r.Index), Approver: w.ID().String(), Agent: body.Agent.String(), Operation: body.Operation, Resource: body.Resource,
+					Equal: conditions(body.Equal), AtMost: conditions(body.AtMost), Uses: body.Uses, EndsAt: cmdenv.Instant(r.Time.Add(duration)),
+				})
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&equal, "equal", "", "JSON object of parameters that must have these values")
+	f.StringVar(&atMost, "at-most", "", "JSON object of integer parameters that must be from 0 to these values")
+	f.Uint32Var(&body.Uses, "uses", 1, "number of requests to approve")
+	f.DurationVar(&duration, "for", time.Hour, "lifetime of the grant")
+	return c
+}
+
+// canonicalParams returns the canonical form of a JSON object, or nil for an empty text.
+func canonicalParams(env *cmdenv.Env, text string) ([]byte, error) {
+	if text == "" {
+		return nil, nil
+	}
+	params, err := jsonParams(env, text)
+	if err != nil {
+		return nil, err
+	}
+	return kind.Parameters(params)
+}
+
+func newStandingListCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List usable standing grants", Example: "  creto approval standing list", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				r, err := getControls(ctx, cl, tenant)
+				if err != nil {
+					return err
+				}
+				return cmdenv.PrintList(env, cmdenv.Map(r.GetStandingGrants(), func(g *cretov1.StandingGrant) standingView {
+					return standingView{
+						ID: cmdenv.Count(g.GetId()), Approver: g.GetApprover(), Agent: g.GetAgent(), Operation: g.GetOperation(), Resource: g.GetResource(),
+						Equal: conditions(g.GetEqual()), AtMost: conditions(g.GetAtMost()), Uses: g.GetUses(), Used: g.GetUsed(),
+						EndsAt: cmdenv.InstantNs(g.GetEndsAtNs()),
+					}
+				}))
+			})
+		},
+	}
+}
+
+func newStandingRevokeCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "revoke GRANT", Short: "Revoke a standing grant",
+		Long: `Revoke a standing grant, as its author (--as) or as the tenant's authority. Its approvals of
+unclaimed requests no longer count.`,
+		Example: "  creto approval standing revoke 131 --as ada",
+		Args:    cmdenv.ExactArgs("GRANT"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseIndex("grant", args[0])
+			if err != nil {
+				return err
+			}
+			raw, err := kind.EncodeBody(&kind.RevokeStandingBody{Grant: id})
+			if err != nil {
+				return cmdenv.UsageError(err)
+			}
+			return asPerson(c.Context(), env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				return printResult(env)(w.Do(ctx, kind.RevokeStanding, raw))
+			})
+		},
+	}
+}

@@ -1,0 +1,247 @@
+package approval
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/names"
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+type voteView struct {
+	Approver string         `json:"approver"`
+	Decision string         `json:"decision"`
+	Index    cmdenv.Count   `json:"index"`
+	Time     cmdenv.Instant `json:"time"`
+	Counted  bool           `json:"counted"`
+
+	Assurance string `json:"assurance,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+	Standing  bool   `json:"standing,omitempty"`
+}
+
+type approvalView struct {
+	Request       cmdenv.Count            `json:"request_id"`
+	State         string                  `json:"state"`
+	ShortCode     string                  `json:"short_code"`
+	Operation     string                  `json:"operation"`
+	Resource      string                  `json:"resource"`
+	Parameters    json.RawMessage         `json:"parameters" table:"-"`
+	Reasons       string                  `json:"agent_reasons,omitempty" table:"-"` // as the agent wrote them; nobody checked them
+	ReasonsState  string                  `json:"agent_reasons_state,omitempty" table:"-"`
+	Agent         string                  `json:"agent" table:"identity"`
+	Link          string                  `json:"link_id,omitempty" table:"-"`
+	Account       string                  `json:"account,omitempty" table:"-"`
+	Chains        []string                `json:"chains"`
+	Policies      []string                `json:"policies" table:"-"`
+	Eligible      []string                `json:"eligible" table:"-"`
+	ApproveNeeded uint32                  `json:"approve_needed" table:"-"`
+	DenyNeeded    uint32                  `json:"deny_needed" table:"-"`
+	Reserve       map[string]cmdenv.Count `json:"reserve,omitempty" table:"-"`
+	Votes         []voteView              `json:"votes" table:"-"`
+	Created       cmdenv.Instant          `json:"created" table:"-"`
+	Deadline      cmdenv.Instant          `json:"deadline"`
+	NotAfter      cmdenv.Instant          `json:"not_after,omitzero" table:"-"`
+	StartBy       cmdenv.Instant          `json:"start_by,omitzero" table:"-"`
+	FencingToken  string                  `json:"fencing_token,omitempty" table:"-"`
+	ActionDigest  string                  `json:"action_digest" table:"-"`
+	RequestDigest string                  `json:"request_digest" table:"-"`
+	Read          *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
+
+	detailView
+
+	SignedBy string   `json:"-" table:"-"` // set once the signature is verified
+	Reserves []string `json:"-" table:"-"` // each reservation, with the account that pays
+	Raise    string   `json:"-" table:"-"` // a budget raise, in money
+}
+
+func (v approvalView) QuietID() string { return v.Request.String() }
+
+func approvalOf(p *cretov1.Approval) approvalView {
+	v := approvalView{
+		Request: cmdenv.Count(p.GetRequestId()), State: p.GetState(), ShortCode: p.GetShortCode(), Operation: p.GetOperation(), Resource: p.GetResource(),
+		Agent: cmdenv.IDOf(p.GetAgent()), Link: cmdenv.HashOf(p.GetLinkId()), Account: cmdenv.IDOf(p.GetAccount()), Chains: p.GetChains(), Policies: p.GetPolicies(),
+		Eligible: cmdenv.Map(p.GetEligible(), cmdenv.IDOf), ApproveNeeded: p.GetApproveNeeded(), DenyNeeded: p.GetDenyNeeded(), Created: cmdenv.InstantNs(p.GetCreatedNs()),
+		Deadline: cmdenv.InstantNs(p.GetDeadlineNs()), NotAfter: cmdenv.InstantNs(p.GetNotAfterNs()), StartBy: cmdenv.InstantNs(p.GetStartByNs()),
+		FencingToken: cmdenv.HashOf(p.GetFencingToken()), ActionDigest: cmdenv.HexOf(p.GetActionDigest()), RequestDigest: cmdenv.HexOf(p.GetRequestDigest()),
+		Votes: []voteView{},
+	}
+	if json.Valid(p.GetParameters()) {
+		v.Parameters = p.GetParameters()
+	} else {
+		v.Parameters = json.RawMessage("null")
+	}
+	for _, q := range p.GetReserve() {
+		if v.Reserve == nil {
+			v.Reserve = make(map[string]cmdenv.Count)
+		}
+		v.Reserve[q.GetMeter()] += cmdenv.Count(q.GetN())
+		line := fmt.Sprintf("%d %s", q.GetN(), q.GetMeter())
+		if at := cmdenv.IDOf(q.GetAccount()); at != v.Account {
+			line += " of account " + at
+		}
+		v.Reserves = append(v.Reserves, line)
+	}
+	for _, w := range p.GetVotes() {
+		v.Votes = append(v.Votes, voteView{
+			Approver: cmdenv.IDOf(w.GetApprover()), Decision: w.GetDecision(), Index: cmdenv.Count(w.GetIndex()), Time: cmdenv.InstantNs(w.GetTimeNs()),
+			Counted: w.GetCounted(),
+		})
+	}
+	return v
+}
+
+// budgetRaise describes a request to raise a budget, whose parameters are in billionths. It returns
+// "" for any other request.
+func budgetRaise(env *cmdenv.Env, v approvalView) string {
+	params, err := kind.ParseParameters(v.Parameters)
+	if err != nil || v.Operation != meter.Raise {
+		return ""
+	}
+	p, err := meter.ParseRaiseParams(params)
+	if err != nil || env.Currency(p.Meter) == "" {
+		return ""
+	}
+	return fmt.Sprintf("+%s/%s for %s", env.Quantity(p.Meter, p.By), p.Period, p.For)
+}
+
+// labeler replaces the IDs in a text with names, as Env.Label does.
+type labeler func(names.Kind, string) string
+
+// withName returns an ID followed by its quoted name. The ID always comes first: a vote signs the
+// ID, while the name is unsigned text from the server.
+func (label labeler) withName(k names.Kind, id string) string {
+	if _, err := nhi.ParseID(id); err != nil {
+		return id
+	}
+	if name := label(k, id); name != id {
+		return fmt.Sprintf("%s (%q)", id, name)
+	}
+	return id
+}
+
+func approvalText(v approvalView, label labeler) string {
+	label = label.with(v.Names)
+	var b strings.Builder
+	line := func(name, format string, args ...any) {
+		if s := fmt.Sprintf(format, args...); s != "" {
+			fmt.Fprintf(&b, "%-14s %s\n", name, s)
+		}
+	}
+	// block prints text that somebody else wrote below a heading line.
+	block := func(name, heading, text string) {
+		line(name, "%s", heading)
+		if text != "" {
+			for _, s := range quoted(text) {
+				line("", "%s", s)
+			}
+		}
+	}
+	person := func(id string) string { return label.withName(names.Identity, id) }
+	line("request", "%d  %s", v.Request, v.ShortCode)
+	line("state", "%s", v.State)
+	if v.Outcome != v.State {
+		line("outcome", "%s", v.Outcome)
+	}
+	if v.Stopped {
+		line("kill switch", "set; the request cannot be claimed")
+	}
+	line("operation", "%s", v.Operation)
+	if id, ok := strings.CutPrefix(v.Resource, "account:"); ok {
+		line("resource", "account:%s", label.withName(names.Account, id))
+	} else {
+		line("resource", "%s", v.Resource)
+	}
+	line("parameters", "%s", v.Parameters)
+	line("suggested", "%s", v.Suggested)
+	if v.Supersedes != 0 {
+		line("supersedes", "request %d", v.Supersedes)
+	}
+	line("run", "%s", v.Run)
+	line("budget raise", "%s", v.Raise)
+	line("agent", "%s", person(v.Agent))
+	line("signed by", "%s", v.SignedBy)
+	if len(v.Delegation) > 1 {
+		line("acts for", "%s", strings.Join(cmdenv.Map(v.Delegation[:len(v.Delegation)-1], person), " > "))
+	}
+	line("delegation", "%s", v.Link)
+	line("account", "%s", label.withName(names.Account, v.Account))
+	for _, r := range v.Reserves {
+		line("reserves", "%s", r)
+	}
+	if v.Reasons != "" {
+		block("reason", "(unverified, written by the agent)", v.Reasons)
+	} else if v.ReasonsState != "" {
+		line("reason", "(%s)", v.ReasonsState)
+	}
+	if len(v.Memory) > 0 {
+		block("memory", "(unverified, written by the agent)", strings.Join(v.Memory, "\n"))
+	}
+	line("policies", "%s", strings.Join(v.Policies, ", "))
+	for _, r := range v.Rules {
+		block("rule", r.ID, r.Text)
+	}
+	line("chains", "%s", strings.Join(v.Chains, ", "))
+	if v.State == kind.StatePending.String() {
+		line("needs", "%d to approve, %d to deny, of %d eligible", v.ApproveNeeded, v.DenyNeeded, len(v.Eligible))
+	}
+	for _, e := range v.Eligible {
+		line("approver", "%s", person(e))
+	}
+	for _, w := range v.Votes {
+		block("vote", fmt.Sprintf("%s %s at index %d, %s%s", person(w.Approver), w.Decision, w.Index, w.Time, w.notes()), w.Reason)
+	}
+	for _, c := range v.Comments {
+		heading := fmt.Sprintf("%s, %s", person(c.Author), c.Time)
+		if c.FromAgent {
+			heading += " (unverified, written by the agent)"
+		}
+		line("comment", "%s", heading)
+		for s := range strings.SplitSeq(c.Text, "\n") { // in full, because a vote covers it
+			line("", "| %s", s)
+		}
+	}
+	if r := v.Review; r != nil {
+		block("review", fmt.Sprintf("%s, %s", person(r.Author), r.Time), r.Text)
+	}
+	if v.ReviewDue {
+		line("review", "due; see creto approval review")
+	}
+	line("created", "%s", v.Created)
+	if s := v.Deadline.String(); s != "" {
+		line("deadline", "%s  (the request expires if undecided)", s)
+	}
+	line("claim before", "%s", v.NotAfter)
+	line("start by", "%s", v.StartBy)
+	line("console", "%s", v.ConsoleURL)
+	line("action digest", "%s", v.ActionDigest)
+	return b.String()
+}
+
+// with returns a labeler that prefers the given names of identities.
+func (label labeler) with(known map[string]string) labeler {
+	return func(k names.Kind, id string) string {
+		if name := known[id]; name != "" && k == names.Identity {
+			return name
+		}
+		return label(k, id)
+	}
+}
+
+func (w voteView) notes() (s string) {
+	if w.Assurance != "" {
+		s += ", assurance " + w.Assurance
+	}
+	if w.Standing {
+		s += ", by a standing grant"
+	}
+	if !w.Counted {
+		s += " (not counted)"
+	}
+	return s
+}
