@@ -81,6 +81,8 @@ func New(cfg Config) (*Console, error) {
 	c.public("GET /{$}", c.home)
 	c.private("GET /{$}", c.home)
 	c.signInRoutes()
+	c.approvalRoutes()
+	c.controlRoutes()
 	c.reportRoutes()
 
 	return c, nil

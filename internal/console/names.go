@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"maps"
+	"net/http"
 	"sync"
 	"time"
 
@@ -80,4 +81,41 @@ func (c *Console) loadNames(r *request, kind names.Kind) (*names.Directory, erro
 		return nil
 	})
 	return names.NewDirectory(kind, r.Tenant, entries), err
+}
+
+// resolveIdentity returns the ID of an identity's name or ID. It never returns the zero ID.
+func (c *Console) resolveIdentity(r *request, name string) (nhi.ID, error) {
+	d, err := c.directory(r, names.Identity)
+	if err != nil {
+		return nhi.ID{}, err
+	}
+	// A write must not act on a name that has since moved to another identity.
+	if _, err := nhi.ParseID(name); err != nil && (r.Method == http.MethodPost || len(d.Matches(name)) == 0) {
+		if fresh, err := c.loadNames(r, names.Identity); err == nil {
+			d = fresh
+		}
+	}
+	id, err := d.Resolve(name)
+	if _, ambiguous := errors.AsType[*names.AmbiguousError](err); ambiguous {
+		return id, failure(http.StatusBadRequest, "Several identities are named %q. Enter the agent's ID.", name)
+	}
+	if err != nil || id.IsZero() {
+		return id, failure(http.StatusBadRequest, "No agent is named %q. Check the name, or enter the agent's ID.", name)
+	}
+	return id, nil
+}
+
+// agentSuggestions returns names for an agent field to suggest.
+func (c *Console) agentSuggestions(r *request) (labels []string, err error) {
+	const limit = 200
+	d, err := c.directory(r, names.Identity)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range d.Entries() {
+		if e.Type == registry.Agent.String() && !e.Revoked() && len(labels) < limit {
+			labels = append(labels, d.Label(e.ID))
+		}
+	}
+	return labels, nil
 }

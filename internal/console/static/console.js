@@ -79,13 +79,13 @@ async function sign(url, fields) {
   fields.set("passkey", JSON.stringify({ state: prompt.state, assertion }));
 }
 
-/** Shows an error at the end of a form. @param {HTMLElement} form @param {string} message */
+/** Shows an error in a form. @param {HTMLElement} form @param {string} message */
 export function showError(form, message) {
   const notice = document.createElement("p");
   notice.className = "notice danger form-error";
   notice.role = "alert";
   notice.textContent = message;
-  form.append(notice);
+  (form.querySelector("[data-errors]") ?? form).append(notice);
 }
 
 // A form with data-submit is posted in the background, so an error keeps what was typed. With
@@ -106,6 +106,7 @@ document.addEventListener("submit", async (event) => {
     if (result) {
       result.innerHTML = await response.text();
       result.focus();
+      form.ariaBusy = null;
       form.reset();
     }
   } catch (error) {
@@ -124,12 +125,14 @@ document.addEventListener("change", (event) => {
 const lastResponses = new Map();
 
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (document.hidden && "live" in event.detail.elt.dataset) event.preventDefault();
+  const paused = document.hidden || document.querySelector('form[aria-busy="true"]');
+  if (paused && "live" in event.detail.elt.dataset) event.preventDefault();
 });
 
 document.addEventListener("htmx:beforeSwap", ({ detail }) => {
   if (!("live" in detail.target.dataset) || !detail.shouldSwap) return;
-  detail.shouldSwap = lastResponses.get(detail.target.id) !== detail.serverResponse;
+  const changed = lastResponses.get(detail.target.id) !== detail.serverResponse;
+  detail.shouldSwap = changed || detail.target.querySelector(".outdated") !== null;
   lastResponses.set(detail.target.id, detail.serverResponse);
 });
 

@@ -1,0 +1,161 @@
+package console
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// approvalPage is one request, read from one snapshot.
+type approvalPage struct {
+	*oversight.Approval
+	Detail *cretov1.ApprovalDetail
+
+	Status                 statusBadge
+	Question               bool
+	Parameters, Suggestion []parameter
+	Editable               string
+	Ballot                 string
+	Options                options
+	Progress               []chainProgress
+	Timeline               []timelineEntry
+	Spending               *spending
+	Evidence               bool // the person can download it
+
+	PollURL string
+	Revised bool // the agent commented after the page was loaded
+}
+
+// Name returns the name of an identity that the request mentions, or its ID.
+func (p *approvalPage) Name(id string) string { return cmp.Or(p.Detail.GetNames()[id], id) }
+
+// AgentName returns the requester's name.
+func (p *approvalPage) AgentName() string { return p.Name(p.Agent.String()) }
+
+// Pending reports whether the request is waiting for votes.
+func (p *approvalPage) Pending() bool { return p.State == kind.StatePending }
+
+func (c *Console) showApproval(r *request) error {
+	id, err := r.pathID()
+	if err != nil {
+		return err
+	}
+	p := &approvalPage{}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
+		if p.Detail, err = state.Detail(id, r.Human); err != nil {
+			return err
+		}
+		p.Approval, _ = oversight.GetApproval(state.View, id)
+		p.Options, p.Timeline = optionsOf(state.View, p.Approval, r.session), timelineOf(state, p)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
+	p.Parameters, p.Editable = parametersOf(p.Action.Parameters), editableJSON(p.Action.Parameters)
+	if len(p.Suggested) > 0 {
+		p.Suggestion = parametersOf(p.Suggested)
+	}
+	for i := range p.Chains {
+		p.Progress = append(p.Progress, p.progressOf(&p.Chains[i]))
+	}
+	if reload := p.setPollURL(r); reload {
+		return r.redirect(RequestPath(r.Tenant, id))
+	}
+	if !r.scripted() {
+		p.Spending = c.spendingOf(r, p.Approval)
+	}
+	return c.render(r, "approval", page{Title: fmt.Sprintf("%s #%d", p.Action.Operation, id), Section: "approvals", Data: p})
+}
+
+// setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:
+// a new revision shows a notice, so that nobody signs it unread, and other forms need a reload.
+func (p *approvalPage) setPollURL(r *request) (reload bool) {
+	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy))
+	shown := url.Values{"ballot": {p.Ballot}, "forms": {fmt.Sprintf("%.8x", forms)}}
+	if r.scripted() && r.Form.Has("forms") {
+		p.Revised = p.Pending() && r.Form.Get("ballot") != p.Ballot
+		reload = !p.Revised && r.Form.Get("forms") != shown.Get("forms")
+		shown = r.Form
+	}
+	p.PollURL = RequestPath(r.Tenant, p.ID) + "?" + shown.Encode()
+	return reload
+}
+
+// chainProgress is where one chain stands.
+type chainProgress struct {
+	*oversight.ChainStatus
+	Number, Required uint32
+	People           []askedPerson
+	Due              int64  // when the current step ends
+	Escalation       string // whom the next step asks; "" if the request expires instead
+}
+
+type askedPerson struct {
+	Name, Why string
+	Status    statusBadge
+}
+
+var voteBadges = map[kind.Choice]statusBadge{
+	kind.Approve: {"Approved", "success"}, kind.Deny: {"Denied", "danger"}, kind.Abstain: {"Abstained", ""},
+	kind.Edit: {"Suggested a change", "info"}, kind.Respond: {"Responded", "info"}, kind.BreakGlass: {"Break-glass", "danger"},
+}
+
+func (p *approvalPage) progressOf(c *oversight.ChainStatus) chainProgress {
+	progress := chainProgress{ChainStatus: c, Number: uint32(c.Step) + 1, Required: c.Steps[c.Step].Approve, Due: min(c.Deadline, p.NotAfter)}
+	for _, id := range c.Asked(c.Step) {
+		progress.People = append(progress.People, askedPerson{p.Name(id.String()), p.basisOf(c.Name, id), p.seatOf(id)})
+	}
+	slices.SortFunc(progress.People, func(a, b askedPerson) int { return cmp.Compare(a.Name, b.Name) })
+	if next, ok := c.Feasible(c.Step + 1); ok && c.Deadline < p.NotAfter {
+		var asked []string
+		for _, id := range c.Asked(next) {
+			asked = append(asked, p.Name(id.String()))
+		}
+		slices.Sort(asked)
+		progress.Escalation = plural(c.Steps[next].Approve, "approval") + " from " + strings.Join(asked, ", ")
+	}
+	return progress
+}
+
+func (p *approvalPage) seatOf(human nhi.ID) statusBadge {
+	if kind.HasID(p.Eligible, human) {
+		return statusBadge{"Waiting", ""}
+	}
+	for _, v := range p.Votes {
+		switch {
+		case v.Human != human:
+		case v.Withdrawn != 0:
+			return statusBadge{"Withdrew", ""}
+		case v.Counted || v.Choice == kind.Abstain || v.Choice == kind.BreakGlass:
+			return voteBadges[v.Choice]
+		default:
+			return statusBadge{"Not counted", ""}
+		}
+	}
+	return statusBadge{"No vote", ""}
+}
+
+// basisOf explains why a chain asks a human.
+func (p *approvalPage) basisOf(chain string, human nhi.ID) string {
+	for _, b := range p.Detail.GetBases() {
+		switch {
+		case b.GetChain() != chain || b.GetApprover() != human.String():
+		case b.GetSubstituteFor() != "":
+			return "Substitute for " + p.Name(b.GetSubstituteFor())
+		default:
+			return "Member of " + b.GetGroup()
+		}
+	}
+	return "Named in the chain"
+}

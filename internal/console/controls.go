@@ -1,0 +1,151 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// maxReviews is the most due reviews that the page lists.
+const maxReviews = 50
+
+func (c *Console) controlRoutes() {
+	c.private("GET /controls", c.showControls)
+	c.private("POST /controls/kill-switch", c.setKillSwitch)
+	c.private("POST /controls/grants", c.createStandingGrant)
+	c.private("POST /controls/grants/{id}/revoke", c.revokeStandingGrant)
+}
+
+type controlsPage struct {
+	*cretov1.GetControlsResponse
+	Approvals bool // the person can read standing grants and reviews
+	Approver  bool
+	Agents    []string
+	Reviews   []dueReview
+}
+
+type dueReview struct {
+	*oversight.Approval
+	AgentName, Breaker string
+}
+
+// Name returns the name of an identity that the page mentions, or its ID.
+func (p *controlsPage) Name(id string) string { return cmp.Or(p.GetNames()[id], id) }
+
+func (c *Console) showControls(r *request) (err error) {
+	p := &controlsPage{Approvals: r.Can(roles.ApprovalRead), Approver: r.Roles.Has(roles.Approver)}
+	// The security role cannot read approvals, but it manages kill switches.
+	if !p.Approvals && !r.IsAdmin() {
+		return errForbidden
+	}
+	if p.GetControlsResponse, err = c.cfg.Approvals.GetControls(r.Context(), &cretov1.GetControlsRequest{Tenant: r.Tenant[:]}); err != nil {
+		return err
+	}
+	if p.Agents, err = c.agentSuggestions(r); err != nil {
+		return err
+	}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		for _, id := range p.ReviewsDue[:min(len(p.ReviewsDue), maxReviews)] {
+			if a, ok := oversight.GetApproval(state.View, id); ok {
+				review := dueReview{Approval: a, AgentName: identityName(state, a.Agent)}
+				if !a.BreakGlass.IsZero() {
+					review.Breaker = identityName(state, a.BreakGlass)
+				}
+				p.Reviews = append(p.Reviews, review)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return c.render(r, "controls", page{Title: "Controls", Section: "controls", Data: p})
+}
+
+// formAgent resolves the form field "agent".
+func (c *Console) formAgent(r *request) (nhi.ID, error) {
+	name := strings.TrimSpace(r.PostForm.Get("agent"))
+	if name == "" {
+		return nhi.ID{}, failure(http.StatusBadRequest, "Enter an agent's name or ID.")
+	}
+	return c.resolveIdentity(r, name)
+}
+
+// setKillSwitch sets or clears a switch. Only the field "all" selects the whole tenant.
+func (c *Console) setKillSwitch(r *request) error {
+	addenda, reason, err := r.textAddendum()
+	if err != nil {
+		return err
+	}
+	body := &kind.StopBody{Resume: r.PostForm.Has("clear"), Reason: reason}
+	if !r.PostForm.Has("all") {
+		if body.Agent, err = c.formAgent(r); err != nil {
+			return err
+		}
+	}
+	if _, err := c.commit(r, body, addenda...); err != nil {
+		return err
+	}
+	if body.Resume {
+		return c.done(r, r.Path("/controls"), "The kill switch was cleared.")
+	}
+	return r.redirect(r.Path("/controls")) // the banner confirms it
+}
+
+func (c *Console) createStandingGrant(r *request) error {
+	field := func(name string) string { return strings.TrimSpace(r.PostForm.Get(name)) }
+	agent, err := c.formAgent(r)
+	if err != nil {
+		return err
+	}
+	uses, err := strconv.ParseUint(field("uses"), 10, 32)
+	if err != nil {
+		return failure(http.StatusBadRequest, "Uses must be a whole number from 1 to %d.", kind.MaxStandingUses)
+	}
+	duration, err := time.ParseDuration(field("duration"))
+	if err != nil {
+		return failure(http.StatusBadRequest, "The duration %q is not like 30m or 8h.", field("duration"))
+	}
+	body := &kind.StandingBody{Agent: agent, Operation: field("operation"), Resource: field("resource"), Uses: uint32(uses), Duration: int64(duration)}
+	if body.Equal, err = grantConditions("Required values", field("equal")); err != nil {
+		return err
+	}
+	if body.AtMost, err = grantConditions("Upper limits", field("at_most")); err != nil {
+		return err
+	}
+	if _, err := c.commit(r, body); err != nil {
+		return err
+	}
+	return c.done(r, r.Path("/controls"), "The standing grant was created.")
+}
+
+func grantConditions(label, text string) ([]byte, error) {
+	if text == "" {
+		return nil, nil
+	}
+	object, err := kind.CanonicalParameters([]byte(text))
+	if err != nil {
+		return nil, failure(http.StatusBadRequest, "%s: %v.", label, err)
+	}
+	return object, nil
+}
+
+func (c *Console) revokeStandingGrant(r *request) error {
+	id, err := r.pathID()
+	if err != nil {
+		return err
+	}
+	if _, err := c.commit(r, &kind.RevokeStandingBody{Grant: id}); err != nil {
+		return err
+	}
+	return c.done(r, r.Path("/controls"), "The standing grant was revoked.")
+}

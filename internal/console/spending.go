@@ -1,0 +1,101 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// spending is what a request reserves, and the limits that apply to its agent now.
+type spending struct {
+	Cost    []string
+	Limits  []remainingLimit
+	Unknown string // why the limits are not shown
+}
+
+type remainingLimit struct {
+	Owner, Period, Remaining, Limit string
+	Used, Total                     uint64
+	Exceeded                        bool // the request reserves more than remains
+}
+
+// spendingOf never fails, because a request can be decided without its budget.
+func (c *Console) spendingOf(r *request, a *oversight.Approval) *spending {
+	s := new(spending)
+	accounts := []nhi.ID{a.Account}
+	for _, reservation := range a.Reserve {
+		s.Cost = append(s.Cost, formatQuantity(reservation.Amount, reservation.Meter))
+		if account := cmp.Or(reservation.Account, a.Account); !slices.Contains(accounts, account) {
+			accounts = append(accounts, account)
+		}
+	}
+	if !r.Can(roles.MeterRead) {
+		s.Unknown = "Your roles do not allow reading budgets."
+		return s
+	}
+	for _, account := range accounts {
+		if err := c.addLimits(r, s, a, account); err != nil {
+			s.Limits, s.Unknown = nil, "The remaining budget could not be read. Reload to try again."
+			break
+		}
+	}
+	return s
+}
+
+// addLimits adds the budgets above an account, and the quotas on the meters that the request reserves.
+func (c *Console) addLimits(r *request, s *spending, a *oversight.Approval, account nhi.ID) error {
+	directory, err := c.directory(r, names.Account)
+	if err != nil {
+		return err
+	}
+	reserved := func(meter string) (sum uint64) {
+		for _, one := range a.Reserve {
+			if one.Meter == meter && cmp.Or(one.Account, a.Account) == account {
+				sum += one.Amount
+			}
+		}
+		return sum
+	}
+	add := func(owner nhi.ID, meter, period string, remaining, limit uint64) {
+		label := "Delegation"
+		if !owner.IsZero() {
+			label = directory.Label(owner)
+		}
+		s.Limits = append(s.Limits, remainingLimit{
+			Owner: label, Period: period, Remaining: formatQuantity(remaining, meter), Limit: formatQuantity(limit, meter),
+			Used: limit - min(remaining, limit), Total: max(limit, 1), Exceeded: a.State == kind.StatePending && reserved(meter) > remaining,
+		})
+	}
+	target := cmp.Or(account, r.Tenant)
+	var link []byte
+	if !a.Link.IsZero() {
+		link = a.Link[:]
+	}
+	quotas, err := cretov1.NewMeterServiceClient(c.cfg.Conn).GetQuota(r.Context(),
+		&cretov1.GetQuotaRequest{Tenant: r.Tenant[:], Account: target[:], LinkId: link})
+	for _, q := range quotas.GetCounters() {
+		if _, isMoney := money.Currency(q.GetMeter()); isMoney || reserved(q.GetMeter()) > 0 {
+			var owner nhi.ID
+			if len(q.GetLinkId()) == 0 {
+				copy(owner[:], q.GetAccount())
+			}
+			add(owner, q.GetMeter(), q.GetPeriod(), q.GetRemaining(), q.GetLimit())
+		}
+	}
+	return err
+}
+
+func formatQuantity(n uint64, meter string) string {
+	if currency, ok := money.Currency(meter); ok {
+		return money.Format(n, currency)
+	}
+	return strconv.FormatUint(n, 10) + " " + meter
+}

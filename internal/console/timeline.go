@@ -1,0 +1,80 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// timelineEntry is one thing that happened to a request.
+type timelineEntry struct {
+	Time       int64
+	Who, What  string
+	Class      string // of the marker
+	Notes      []string
+	Text       string
+	Unverified bool // the agent wrote Text
+}
+
+var (
+	voteVerbs = map[kind.Choice]string{
+		kind.Approve: "approved", kind.Deny: "denied", kind.Abstain: "abstained",
+		kind.Edit: "suggested a change", kind.Respond: "responded", kind.BreakGlass: "approved by break-glass",
+	}
+	assuranceLabels = map[kind.Assurance]string{
+		kind.AssuranceKey: "Own key", kind.AssurancePasskey: "Passkey", kind.AssuranceSession: "Console session",
+		kind.AssuranceSlack: "Slack", kind.AssuranceEmail: "E-mail code", kind.AssuranceWebhook: "Webhook",
+	}
+	// stateEvents describe the states that no vote or claim explains.
+	stateEvents = map[kind.State]string{
+		kind.StateExpired:   "The request expired without a decision",
+		kind.StateCancelled: "The request was cancelled",
+		kind.StateLapsed:    "The approval lapsed without being used",
+		kind.StateExecuted:  "The agent reported that the action ran",
+		kind.StateFailed:    "The agent reported that the action failed",
+		kind.StateUnknown:   "The agent did not report an outcome in time",
+	}
+)
+
+// timelineOf returns a request's history, oldest first.
+func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
+	entries := []timelineEntry{{Time: p.Created, Who: p.AgentName(), What: "requested approval"}}
+	addEvent := func(index uint64, who, what string) {
+		if index == 0 {
+			return
+		}
+		if leaf, ok := state.Leaf(index); ok {
+			entries = append(entries, timelineEntry{Time: leaf.Time, Who: who, What: what})
+		}
+	}
+	for i, v := range p.Votes {
+		e := timelineEntry{
+			Time: max(v.Time, p.Created), Who: p.Name(v.Human.String()), What: voteVerbs[v.Choice], Class: voteBadges[v.Choice].Class,
+			Notes: []string{assuranceLabels[v.Assurance]}, Text: p.Detail.GetVotes()[i].GetReason(),
+		}
+		if v.Standing {
+			e.Notes = append(e.Notes, "Standing grant")
+		}
+		if !v.Counted && v.Choice != kind.Abstain && v.Choice != kind.BreakGlass {
+			e.Notes, e.Class = append(e.Notes, "Not counted"), ""
+		}
+		entries = append(entries, e)
+		addEvent(v.Withdrawn, e.Who, "withdrew their approval")
+	}
+	for _, c := range p.Detail.GetComments() {
+		entries = append(entries, timelineEntry{
+			Time: c.GetTimeNs(), Who: p.Name(c.GetAuthor()), What: "commented", Text: cmp.Or(c.GetText(), "(erased)"), Unverified: c.GetFromAgent(),
+		})
+	}
+	addEvent(p.Claim, p.AgentName(), "claimed the approval")
+	if what, ok := stateEvents[p.State]; ok {
+		entries = append(entries, timelineEntry{Time: p.Since, What: what, Class: badgeOf(p.Approval).Class})
+	}
+	if review := p.Detail.GetReview(); review != nil {
+		entries = append(entries, timelineEntry{Time: review.GetTimeNs(), Who: p.Name(review.GetAuthor()), What: "reviewed", Text: review.GetText()})
+	}
+	slices.SortStableFunc(entries, func(a, b timelineEntry) int { return cmp.Compare(a.Time, b.Time) })
+	return entries
+}
