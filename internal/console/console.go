@@ -10,6 +10,7 @@ package console
 
 import (
 	"context"
+	"crypto/cipher"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -41,6 +42,10 @@ type Config struct {
 	URL    string
 	Logger *slog.Logger
 	Dev    *Dev // nil in production
+
+	// Secret protects sign-ins in progress. It has at least 32 bytes and is the same on every node.
+	Secret    []byte
+	Providers map[nhi.ID]*Provider // by tenant
 	// Status returns the node's view of the cluster. Only the fields of report.Health are shown.
 	Status func(context.Context) (*cretov1.StatusResponse, error)
 	// DecodeBody names the fields of event bodies. Without it, they are shown in hexadecimal.
@@ -56,6 +61,8 @@ type Console struct {
 	roles  *roles.Engine
 	assets *assets
 	names  nameCache
+
+	ceremonies cipher.AEAD
 }
 
 // New returns the console.
@@ -73,6 +80,9 @@ func New(cfg Config) (*Console, error) {
 	if c.roles, err = roles.New(); err != nil {
 		return nil, err
 	}
+	if c.ceremonies, err = newCeremonyCipher(cfg.Secret); err != nil {
+		return nil, err
+	}
 	if c.assets, err = loadAssets(); err != nil {
 		return nil, err
 	}
@@ -83,6 +93,7 @@ func New(cfg Config) (*Console, error) {
 	c.signInRoutes()
 	c.approvalRoutes()
 	c.controlRoutes()
+	c.accountRoutes()
 	c.reportRoutes()
 
 	return c, nil

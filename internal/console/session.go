@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -74,7 +73,7 @@ func (c *Console) authenticate(r *request) error {
 		}
 		s.Human, s.Name, s.Roles = who.ID, identityName(state, who.ID), ledger.RolesOf(state.View, who)
 		for _, p := range approver.Get(state.View, who.ID).Passkeys {
-			if u, err := url.Parse(p.Credential.Origin); err == nil && u.Hostname() == c.origin.Hostname() {
+			if c.usable(p.Credential.Origin) {
 				s.passkeys = append(s.passkeys, p.Credential.ID)
 			}
 		}

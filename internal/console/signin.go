@@ -1,14 +1,21 @@
 package console
 
 import (
+	"cmp"
 	"errors"
+	"net/http"
 	"net/url"
 	"path"
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -20,6 +27,14 @@ const (
 func (c *Console) signInRoutes() {
 	c.public("GET /signin", c.signInPage)
 	c.public("POST /signin/dev", c.signInDev)
+	c.public("POST /signin/passkey/options", c.beginPasskeySignIn)
+	c.public("POST /signin/passkey", c.finishPasskeySignIn)
+	c.public("GET /oidc/{tenant}/signin", c.beginOIDC)
+	c.public("GET /oidc/{tenant}/callback", c.finishOIDC)
+	c.public("GET /invitation", c.invitationPage)
+	c.public("POST /invitation/open", c.openInvitation)
+	c.public("POST /invitation/options", c.beginInvitationPasskey)
+	c.public("POST /invitation", c.acceptInvitation)
 	c.public("POST /signout", c.signOut)
 }
 
@@ -36,10 +51,22 @@ func safeNext(next string) string {
 type signInView struct {
 	Next      string
 	DevHumans []devHuman
+	SSOTenant string // the tenant whose provider to offer, or ""
+	AskTenant bool
+	Tenant    string // as the person typed it
 }
 
 func (c *Console) signInPage(r *request) (err error) {
-	view := signInView{Next: safeNext(r.URL.Query().Get("next"))}
+	view := signInView{Next: safeNext(r.URL.Query().Get("next")), Tenant: strings.TrimSpace(r.URL.Query().Get("tenant"))}
+	// The page lists no tenants. It takes one from the requested page, or asks unless only one has a provider.
+	linked, _, _ := strings.Cut(strings.TrimPrefix(view.Next, Prefix+"t/"), "/")
+	named := cmp.Or(view.Tenant, linked)
+	for tenant := range c.cfg.Providers {
+		if tenant.String() == named || named == "" && len(c.cfg.Providers) == 1 {
+			view.SSOTenant = tenant.String()
+		}
+	}
+	view.AskTenant = len(c.cfg.Providers) > 1 && linked == ""
 	if c.cfg.Dev != nil {
 		if hostOf(r.Request) != c.origin.Hostname() { // passkeys do not work on 127.0.0.1
 			return r.redirect(c.origin.String() + r.URL.RequestURI())
@@ -49,6 +76,27 @@ func (c *Console) signInPage(r *request) (err error) {
 		}
 	}
 	return c.render(r, "signin", page{Title: "Sign in", Data: view})
+}
+
+// readAnonymously reads a tenant that an unauthenticated request names. If the tenant does not
+// exist it returns refusal, so that the answer does not reveal which tenants do.
+func (c *Console) readAnonymously(r *request, tenant nhi.ID, refusal error, fn func(*approvalapi.State) error) error {
+	err := c.cfg.Approvals.Current(r.Context(), tenant, fn)
+	if status.Code(err) == codes.NotFound {
+		return refusal
+	}
+	return err
+}
+
+// checkSignIn refuses what the ledger would refuse, so that a failed sign-in writes nothing.
+func checkSignIn(s *approvalapi.State, human nhi.ID, challenge nhi.Digest) error {
+	if !approver.Active(s.View, human) {
+		return failure(http.StatusForbidden, "Your access is suspended or revoked. Contact a tenant admin.")
+	}
+	if _, used := s.Get(approver.TableSession, challenge[:]); used {
+		return errCeremony
+	}
+	return nil
 }
 
 // startSession records a sign-in that the caller has authenticated, and opens next.

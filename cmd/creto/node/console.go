@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/body"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/console"
 	"github.com/creto-systems/creto/ledger"
@@ -33,6 +34,8 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 	cfg.Status = func(ctx context.Context) (*cretov1.StatusResponse, error) {
 		return (&clusterService{s: s}).Status(ctx, new(cretov1.StatusRequest))
 	}
+	// Every voter has the log key. The console derives its own key from it.
+	cfg.Secret, cfg.Providers = s.identity.Keys.Log.Seed(), s.oidcProviders()
 	if d := s.opt.dev; d != nil && s.identity.Genesis.Test && s.cfg.Console.URL == "" {
 		cfg.Dev = &console.Dev{Tenant: d.Tenant, BeforeSignIn: func(ctx context.Context, human nhi.ID, name string) error {
 			if name != DevOwner {
@@ -42,6 +45,24 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 		}}
 	}
 	return console.New(cfg)
+}
+
+func (s *Server) oidcProviders() map[nhi.ID]*console.Provider {
+	providers := make(map[nhi.ID]*console.Provider)
+	for _, c := range s.cfg.Console.OIDC {
+		p := &console.Provider{Issuer: c.Issuer, ClientID: c.ClientID, GroupsClaim: c.GroupsClaim, Scopes: c.Scopes}
+		if c.ClientSecretFile != "" {
+			p.ClientSecret = func() (string, error) {
+				words, err := datadir.ReadWords(s.cfg.Path(c.ClientSecretFile))
+				if err != nil {
+					return "", err
+				}
+				return words[0], nil
+			}
+		}
+		providers[c.Tenant] = p
+	}
+	return providers
 }
 
 // grantTenantAdmin adds the role that opens every page of the console. It runs at sign-in, so a

@@ -304,8 +304,8 @@ type ConsoleConfig struct {
 	// a host name and HTTPS, except for `http://localhost`. Passkeys are bound to it. Without it,
 	// nobody can sign in, except on a test ledger with `plain_api`.
 	URL string `yaml:"url,omitempty"`
-	// OpenID Connect providers, at most one per tenant. Register `URL/console/oidc/callback` as the
-	// redirect URI. In a tenant without one, people sign in with passkeys.
+	// OpenID Connect providers, at most one per tenant. The redirect URI is
+	// `URL/console/oidc/TENANT/callback`. In a tenant without one, people sign in with passkeys.
 	OIDC []OIDCConfig `yaml:"oidc,omitempty"`
 }
 

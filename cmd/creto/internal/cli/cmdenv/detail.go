@@ -124,7 +124,7 @@ func describeDetail(r *creto.RefusedError) []string {
 		if text := describeRetention(d); text != nil {
 			return text
 		}
-	case strings.HasPrefix(r.Kind, "approval."), strings.HasPrefix(r.Kind, "policy."), strings.HasPrefix(r.Kind, "oversight."):
+	case strings.HasPrefix(r.Kind, "approval."), strings.HasPrefix(r.Kind, "approver."), strings.HasPrefix(r.Kind, "policy."), strings.HasPrefix(r.Kind, "oversight."):
 		if o, err := oversight.DecodeRefusal(d); err == nil {
 			return describeOversight(o)
 		}
