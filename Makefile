@@ -23,6 +23,9 @@ lane = $(GO) run ./test/gate -run '$(value RUN)' $1 $(DIRS)
 	test test-unit test-integration test-volume test-e2e test-system test-long readme \
 	sim fuzz soak drills clients bench python-env
 
+# Collecting less garbage makes the compiler and the linters about a tenth faster.
+build wasm vet staticcheck generate-check: export GOGC := 400
+
 # Building
 
 build: ## build bin/creto, static and reproducible (default)
@@ -141,7 +144,7 @@ $(PY_SDK): sdk/python/requirements-dev.txt
 test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
 test-system clients: export CRETO_PYTHON_CLIENTS = $(CURDIR)/bin/clients/python
-test-system: export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
+test-system test-long: export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
 test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) $(LITELLM) $(PY_CLIENTS) ## tests that need root or system packages
 	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
 	@$(call lane,system)
@@ -165,7 +168,7 @@ test-system: $(MODEL_NPM) $(MODEL_PYTHON) llama
 
 # Long runs, for an idle machine. They gate nothing.
 
-test-long: build ## latency bounds, mutation tests and a large state transfer
+test-long: build $(LITELLM) ## latency bounds, mutation tests and a large state transfer
 	@$(call lane,long)
 
 sim: ## run the simulator and print its statistics

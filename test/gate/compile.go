@@ -55,6 +55,7 @@ func (r *runner) compile(dir string, targets []target) (map[target]string, error
 func (r *runner) goCommand(dir string, args ...string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, r.log, r.log
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0")
+	// Collecting less garbage makes the compiler and linker about a tenth faster.
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOGC=400")
 	return cmd
 }
