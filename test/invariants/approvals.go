@@ -3,6 +3,7 @@ package invariants
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -19,6 +20,12 @@ type approvals struct {
 	requests map[uint64]*approval
 	links    map[nhi.LinkID]*registry.Link
 	types    map[nhi.ID]registry.Type
+	standing map[uint64]standingGrant
+}
+
+type standingGrant struct {
+	human nhi.ID
+	terms *kind.StandingBody
 }
 
 type approval struct {
@@ -29,6 +36,7 @@ type approval struct {
 	members map[nhi.ID]bool   // of the requester's chain
 	votes   map[uint64]bool   // leaves of accepted approving votes
 	voters  map[nhi.ID]uint64 // leaf of the one vote of each
+	asked   kind.Action
 	grant   *kind.Grant
 	granted uint64
 	ended   string // kind of the leaf that ended it
@@ -38,7 +46,7 @@ type approval struct {
 func newApprovals(t ledger.Tenant, id nhi.Digest) *approvals {
 	return &approvals{
 		ledger: id, tenant: t.ID, requests: make(map[uint64]*approval),
-		links: make(map[nhi.LinkID]*registry.Link), types: make(map[nhi.ID]registry.Type),
+		links: make(map[nhi.LinkID]*registry.Link), types: make(map[nhi.ID]registry.Type), standing: make(map[uint64]standingGrant),
 	}
 }
 
@@ -75,7 +83,7 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 			return err
 		}
 		r := &approval{
-			agent: l.Agent, key: e.Signature.Key, link: l.Link, action: b.Action.Digest(), votes: make(map[uint64]bool),
+			agent: l.Agent, key: executorKey(e), link: l.Link, asked: b.Action, action: b.Action.Digest(), votes: make(map[uint64]bool),
 			members: map[nhi.ID]bool{l.Agent: true}, voters: make(map[nhi.ID]uint64),
 		}
 		for id := l.Link; id != (nhi.LinkID{}); {
@@ -88,7 +96,13 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 		}
 		a.requests[l.Index] = r
 	case kind.Vote:
-		return a.vote(l, body)
+		b, err := kind.DecodeVoteBody(body)
+		if err != nil {
+			return err
+		}
+		return a.vote(l, l.Agent, b.Choice, kind.Ballot{Request: b.Request, ActionDigest: b.ActionDigest})
+	case kind.Decide, kind.Comment, kind.Standing:
+		return a.act(e, body)
 	case kind.Granted:
 		return a.grant(l, body)
 	case kind.Denied, kind.Expired, kind.Lapsed, kind.Unknown:
@@ -109,14 +123,7 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 		if err != nil {
 			return err
 		}
-		r := a.requests[b.Request]
-		if r == nil {
-			return fmt.Errorf("request %d is not there", b.Request)
-		}
-		delete(r.votes, r.voters[l.Agent])
-		if r.grant != nil {
-			r.ended = l.Kind
-		}
+		return a.vote(l, l.Agent, kind.Retract, kind.Ballot{Request: b.Request})
 	case kind.Cancel:
 		b, err := kind.DecodeRefBody(body)
 		if err != nil {
@@ -126,31 +133,76 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 			r.ended = l.Kind
 		}
 	case kind.Claim:
-		return a.claim(l, e.Signature.Key, body)
+		return a.claim(l, executorKey(e), body)
 	}
 	return nil
 }
 
-func (a *approvals) vote(l *verify.Leaf, body []byte) error {
-	b, err := kind.DecodeVoteBody(body)
+// executorKey is zero for a token, because any node can sign for it.
+func executorKey(e *ledger.StoredEvent) nhi.KeyID {
+	if e.Leaf.Assurance == verify.AssuranceGateway {
+		return nhi.KeyID{}
+	}
+	return e.Signature.Key
+}
+
+// act handles the events that a node can sign for a person.
+func (a *approvals) act(e *ledger.StoredEvent, raw []byte) error {
+	body, err := kind.DecodeBody(e.Leaf.Kind, raw)
 	if err != nil {
 		return err
 	}
+	who := e.Leaf.Agent
+	if by := body.(kind.Act).Actor(); by.Assurance != 0 {
+		who = by.Human
+	}
+	switch b := body.(type) {
+	case *kind.StandingBody:
+		a.standing[e.Leaf.Index] = standingGrant{who, b}
+	case *kind.CommentBody:
+		if r := a.requests[b.Request]; r != nil && r.agent == who { // approvals must be given again
+			maps.DeleteFunc(r.voters, func(_ nhi.ID, vote uint64) bool { return r.votes[vote] })
+			clear(r.votes)
+		}
+	case *kind.DecideBody:
+		decided, err := kind.DecodeDecided(e.Detail)
+		if err != nil {
+			return err
+		}
+		for i, result := range decided.Results {
+			if result.Refused != "" {
+				continue
+			}
+			if err := a.vote(e.Leaf, who, b.Choice, b.Ballots[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *approvals) vote(l *verify.Leaf, voter nhi.ID, choice kind.Choice, b kind.Ballot) error {
 	r := a.requests[b.Request]
 	switch {
 	case r == nil:
 		return fmt.Errorf("request %d is not there", b.Request)
-	case a.types[l.Agent] != registry.Human:
-		return fmt.Errorf("voter %s is no human", l.Agent)
-	case r.members[l.Agent]:
-		return fmt.Errorf("%s stands in the requester's own chain", l.Agent)
+	case choice == kind.Retract:
+		delete(r.votes, r.voters[voter])
+		if r.grant != nil {
+			r.ended = l.Kind
+		}
+		return nil
+	case a.types[voter] != registry.Human:
+		return fmt.Errorf("voter %s is no human", voter)
+	case r.members[voter]:
+		return fmt.Errorf("%s stands in the requester's own chain", voter)
 	case b.ActionDigest != r.action:
 		return errors.New("vote is about another action")
-	case r.voters[l.Agent] != 0:
-		return fmt.Errorf("%s voted before", l.Agent)
+	case r.voters[voter] != 0 && choice != kind.BreakGlass:
+		return fmt.Errorf("%s voted before", voter)
 	}
-	r.voters[l.Agent] = l.Index
-	if b.Choice == kind.Approve {
+	r.voters[voter] = l.Index
+	if choice == kind.Approve || choice == kind.BreakGlass {
 		r.votes[l.Index] = true
 	}
 	return nil
@@ -175,7 +227,8 @@ func (a *approvals) grant(l *verify.Leaf, body []byte) error {
 		return fmt.Errorf("grant of %d uses on %d votes", g.Uses, len(g.Votes))
 	}
 	for _, v := range g.Votes {
-		if !r.votes[v] {
+		standing, ok := a.standing[v]
+		if !r.votes[v] && (!ok || r.members[standing.human] || !standing.terms.Matches(&r.asked)) {
 			return fmt.Errorf("leaf %d is no approving vote", v)
 		}
 	}
