@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -51,7 +52,9 @@ type Verified struct {
 	Fingerprint string  `json:"trust_fingerprint"` // of the trust file, to be compared over another channel
 	Caution     string  `json:"caution,omitempty"` // with OwnKeys
 	*verify.Report
-	Call *modelcall.Summary `json:"call,omitempty"`
+	Call     *modelcall.Summary `json:"call,omitempty"`
+	Approval *approval.Summary  `json:"approval,omitempty"`
+	Event    *approval.Event    `json:"approval_event,omitempty"`
 }
 
 // NewReport starts a report. The caution is shown with results that rely on a bundled trust file.
@@ -66,7 +69,13 @@ func NewReport(program string, t *Trust, caution string, o verify.Options) *Repo
 
 // Add records the result for one file. The report fails if any of its files does.
 func (r *Report) Add(file string, res Result) {
-	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call}
+	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Event: res.Event}
+	for _, earlier := range r.Files {
+		if v.Event != nil && earlier.Event != nil {
+			v.Event.Complete(earlier.Event)
+			earlier.Event.Complete(v.Event)
+		}
+	}
 	if v.Verdict == OwnKeys {
 		v.Caution = r.Caution
 	}

@@ -40,6 +40,12 @@ func (v Verified) Text() string {
 		if v.Call != nil {
 			section("call:", v.Call.Lines())
 		}
+		if v.Approval != nil {
+			section("approval:", v.Approval.Lines())
+		}
+		if v.Event != nil {
+			section("approval:", v.Event.Lines())
+		}
 		section("proved:", r.Statement)
 		if p := r.Period; p != nil {
 			section("totals:", periodLines(p))

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -40,6 +41,8 @@ type Options struct {
 type Result struct {
 	Report   *verify.Report
 	Call     *modelcall.Summary // set for the valid evidence of a model call
+	Approval *approval.Summary  // set for the valid evidence of an approval
+	Event    *approval.Event    // set for the valid proof of a request, vote, claim or report
 	Bytes    int64              // number of bytes read
 	SHA256   string             // empty unless the whole input was read
 	Document Document           // what the input appears to be, if it is not a proof
@@ -84,17 +87,27 @@ func VerifyStream(ctx context.Context, r io.Reader, t *verify.Trust, o Options) 
 
 // verifyPass reads the input once. Cost proofs keep their state between passes in cost.
 func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o Options, cost *invoice.Proof) (Result, error) {
-	o.Content = func(e *nhi.Event, key *nhi.PublicKey) (string, error) { return checkStatement(ctx, e, key) }
+	var event *nhi.Event
+	o.Content = func(e *nhi.Event, key *nhi.PublicKey) (string, error) {
+		event = e
+		return checkStatement(ctx, e, key)
+	}
 	in := &input{ctx: ctx, r: r, hash: sha256.New(), progress: o.Progress, size: size}
 	b := bufio.NewReaderSize(in, 1<<16)
 	first, _ := b.Peek(identifySize) // the verifier reports short or unreadable input
 	document := identify(first)
 	check := verify.VerifyAny
 	var call *modelcall.Summary
+	var summary *approval.Summary
 	switch {
 	case bytes.HasPrefix(first, []byte(modelcall.Magic)), o.Bodies != modelcall.Bodies{}:
 		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
 			report, call, err = modelcall.Verify(r, t, options, o.Bodies)
+			return report, err
+		}
+	case bytes.HasPrefix(first, []byte(approval.Magic)):
+		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
+			report, summary, err = approval.Verify(r, t, options)
 			return report, err
 		}
 	case bytes.HasPrefix(first, []byte(backup.Magic)):
@@ -112,7 +125,10 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	if ctx.Err() != nil { // an interrupted read says nothing about the file
 		return Result{}, ctx.Err()
 	}
-	res := Result{Report: report, Call: call, Bytes: in.read, SHA256: in.sum()}
+	res := Result{Report: report, Call: call, Approval: summary, Bytes: in.read, SHA256: in.sum()}
+	if report.OK && report.Kind == verify.KindEvent && event != nil {
+		res.Event = approval.Describe(event, report.Subject)
+	}
 	if report.Kind == verify.KindUnknown {
 		res.Document = document
 	}

@@ -136,7 +136,7 @@ func TestStoppedCluster(t *testing.T) {
 		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot",
 		"budget set bot 5USD/day", "budget get", "budget remove bot", "budget raise bot +1USD --for 1h --reason x", "budget request bot +1USD --for 1h --reason x",
 		"account create", "account list", "approval approve 1 --yes", "approval await 1", "approval cancel 1", "approval claim 1", "approval deny 1 --yes",
-		"approval list", "approval report 1 --token " + link[:32], "approval request pay x", "approval show 1", "cluster add " + id + " 127.0.0.1:1", "cluster promote " + id,
+		"approval evidence 1", "approval list", "approval report 1 --token " + link[:32], "approval request pay x", "approval show 1", "cluster add " + id + " 127.0.0.1:1", "cluster promote " + id,
 		"cluster remove " + id, "cluster backup --out state-backup", "cluster drain", "cluster finalize", "cluster status", "cluster token", "cluster transfer", "cluster untaint 1", "delegation create --to " + id + " --scope usage:*",
 		"delegation revoke " + link, "erase leaf 1", "erase status", "erase status 1", "erase subject " + id, "erase tenant " + id + " --yes",
 		"kek rotate " + link[:16], "kek status", "retention hold --reason x", "retention release " + id, "retention set usage=400", "retention show",

@@ -31,7 +31,8 @@ REQUEST is a request's number (120) or short code (k7f2-4xqp).`,
 		in("pending", newApprovalVoteCmd(env, "approve", kind.Approve)), in("pending", newApprovalVoteCmd(env, "deny", kind.Deny)),
 		in("pending", newEditCmd(env)), in("pending", newRespondCmd(env)), in("pending", newCommentCmd(env)),
 		in("pending", newBreakGlassCmd(env)), in("", newReviewCmd(env)), newStandingCmd(env),
-		in("approved", newApprovalClaimCmd(env)), in("claimed", newApprovalReportCmd(env)), in("pending", newApprovalCancelCmd(env)))
+		in("approved", newApprovalClaimCmd(env)), in("claimed", newApprovalReportCmd(env)), in("pending", newApprovalCancelCmd(env)),
+		in("", newApprovalEvidenceCmd(env)))
 }
 
 func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {

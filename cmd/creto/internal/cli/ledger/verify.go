@@ -51,8 +51,12 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 		Use:   "verify FILE…",
 		Short: "Verify proofs offline against a trust file",
 		Long: `Verify event proofs, receipts, checkpoints, tlog-proofs, consistency proofs, completeness files,
-cost proofs, the evidence of model calls, fork evidence, audit statements and backups. The file type
-is detected automatically, and no network is used. For invoices, use creto invoice verify.
+cost proofs, the evidence of model calls and approvals, fork evidence, audit statements and backups.
+The file type is detected automatically, and no network is used. For invoices, use creto invoice verify.
+
+For an approval (creto approval evidence), the command verifies passkeys, recomputes the quorum and
+shows who decided what. The plain proof of a vote or claim cites its action by digest; pass the
+request's proof too to see the action.
 
 For a model call (creto inference proof), the command recomputes the cost from the price book in the
 file. With --salt, it also checks the exact bytes of the call's --request and --response bodies.

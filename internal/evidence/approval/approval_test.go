@@ -1,0 +1,76 @@
+package approval
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"testing"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+func TestHasQuorum(t *testing.T) {
+	needs := func(n uint32, humans ...byte) *chain {
+		step := kind.Step{Approve: n}
+		for _, h := range humans {
+			step.Eligible = append(step.Eligible, nhi.ID{h})
+		}
+		return &chain{Chain: kind.Chain{Steps: []kind.Step{step}}, deadline: 10}
+	}
+	by := func(human byte, time int64) *vote {
+		return &vote{Vote: Vote{Counted: true}, human: nhi.ID{human}, time: time}
+	}
+	for _, c := range []struct {
+		name   string
+		chains []*chain
+		votes  []*vote
+		want   bool
+	}{
+		{"two of two", []*chain{needs(2, 1, 2)}, []*vote{by(1, 0), by(2, 9)}, true},
+		{"one of two", []*chain{needs(2, 1, 2)}, []*vote{by(1, 0)}, false},
+		{"at the deadline", []*chain{needs(1, 1)}, []*vote{by(1, 10)}, false},
+		{"not asked", []*chain{needs(1, 1)}, []*vote{by(2, 0)}, false},
+		{"one human in two chains", []*chain{needs(1, 1, 2), needs(1, 1)}, []*vote{by(1, 0)}, false},
+		{"a seat must be reassigned", []*chain{needs(1, 1, 2), needs(1, 1)}, []*vote{by(1, 0), by(2, 0)}, true},
+	} {
+		if got := hasQuorum(c.chains, c.votes); got != c.want {
+			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
+		}
+	}
+}
+
+// FuzzVerify adds the checksum, so that inputs reach the decoder.
+func FuzzVerify(f *testing.F) {
+	leaf, err := (&verify.Leaf{V: verify.LeafVersion, Index: 7, Kind: kind.Granted, Payload: nhi.PayloadDigest([]byte{0xa0})}).AppendTo(nil)
+	if err != nil {
+		f.Fatal(err)
+	}
+	proof, err := (&verify.EventProof{Index: 7, Leaf: leaf}).Encode()
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, e := range []Evidence{{}, {
+		Request: 7, Chains: []Chain{{Name: "finance", Steps: [][]nhi.ID{{{1}}, {}}}}, Policies: []string{"large"},
+		Entries: []Entry{{Proof: proof, Body: []byte{0xa0}, Addenda: []nhi.Addendum{{Data: []byte("why")}}}},
+	}} {
+		file, err := e.Encode()
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(file[len(Magic) : len(file)-sha256.Size])
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		file := append([]byte(Magic), body...)
+		sum := sha256.Sum256(file)
+		file = append(file, sum[:]...)
+		if e, err := Decode(file); err == nil {
+			if again, err := e.Encode(); err != nil || !bytes.Equal(again, file) {
+				t.Errorf("got %x, %v after decoding and encoding %x", again, err, file)
+			}
+		}
+		if report, _, err := Verify(bytes.NewReader(file), new(verify.Trust), verify.Options{}); err == nil || report.OK {
+			t.Error("a file verified without any trusted key")
+		}
+	})
+}

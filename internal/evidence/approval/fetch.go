@@ -1,0 +1,260 @@
+package approval
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// FetchOptions configure Fetch.
+type FetchOptions struct {
+	Witnessed bool // use checkpoints that the witnesses have cosigned
+}
+
+// Fetch returns the evidence file of a request as it is now. The caller needs the role auditor,
+// reader, developer or tenant-admin. Fetch does not verify the evidence.
+func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64, o FetchOptions) ([]byte, error) {
+	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
+	if err != nil {
+		return nil, err
+	}
+	f := &fetcher{conn: conn, tenant: tenant, options: o, records: map[uint64]*record{}, registered: map[nhi.ID]bool{}}
+	if err := f.addRequest(ctx, r.GetDetail()); err != nil {
+		return nil, err
+	}
+	a := r.GetDetail().GetApproval()
+	e := &Evidence{Request: request, Policies: a.GetPolicies()}
+	for _, status := range a.GetChainStatus() {
+		chain := Chain{Name: status.GetChain().GetName()}
+		for _, step := range status.GetChain().GetSteps() {
+			eligible := make([]nhi.ID, len(step.GetEligible()))
+			for i, id := range step.GetEligible() {
+				copy(eligible[i][:], id)
+			}
+			chain.Steps = append(chain.Steps, eligible)
+		}
+		e.Chains = append(e.Chains, chain)
+	}
+	for _, index := range slices.Sorted(maps.Keys(f.records)) {
+		e.Entries = append(e.Entries, f.records[index].Entry)
+	}
+	return e.Encode()
+}
+
+type fetcher struct {
+	conn       grpc.ClientConnInterface
+	tenant     nhi.ID
+	options    FetchOptions
+	records    map[uint64]*record
+	registered map[nhi.ID]bool
+}
+
+// addRequest adds all leaves about a request.
+func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) error {
+	id := d.GetApproval().GetRequestId()
+	indexes := []uint64{id, d.GetPolicyIndex(), d.GetClaimIndex(), d.GetReportIndex(), d.GetReview().GetIndex()}
+	for _, vote := range d.GetVotes() {
+		indexes = append(indexes, vote.GetPasskeyIndex(), vote.GetIndex(), vote.GetWithdrawnIndex())
+		for _, b := range d.GetBases() {
+			if b.GetApprover() == vote.GetApprover() {
+				indexes = append(indexes, b.GetGroupIndex(), b.GetAwayIndex())
+			}
+		}
+	}
+	for _, c := range d.GetComments() {
+		indexes = append(indexes, c.GetIndex())
+	}
+	for _, index := range indexes {
+		if index == 0 {
+			continue
+		}
+		if err := f.add(ctx, index); err != nil {
+			return err
+		}
+	}
+	if d.GetPolicyIndex() == 0 { // the request opened below feature level 3
+		if err := f.search(ctx, &cretov1.EventFilter{Kind: kind.Publish, ToIndex: id}, func(any) bool { return true }); err != nil {
+			return err
+		}
+	}
+	return f.addOutcome(ctx, d)
+}
+
+// addOutcome adds the leaves whose indexes the request does not store.
+func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) error {
+	a := d.GetApproval()
+	find := func(kindName string, match func(body any) bool) error {
+		filter := &cretov1.EventFilter{Kind: kindName, FromIndex: a.GetRequestId() + 1}
+		if kindName != kind.Cancel { // which others can sign
+			filter.Agent = a.GetAgent()
+		}
+		return f.search(ctx, filter, func(body any) bool { return isAbout(body, a.GetRequestId()) && match(body) })
+	}
+	var kinds []string
+	if d.GetNotBeforeNs() != 0 {
+		kinds = append(kinds, kind.Granted)
+	}
+	state, _ := kind.ParseState(a.GetState())
+	if name, ok := endings[state]; ok {
+		kinds = append(kinds, name)
+	}
+	for _, name := range kinds {
+		if err := find(name, func(any) bool { return true }); err != nil {
+			return err
+		}
+	}
+	for _, status := range a.GetChainStatus() {
+		asked, begun := map[string]bool{}, false
+		for i, step := range status.GetChain().GetSteps() {
+			for _, id := range step.GetEligible() {
+				asked[string(id)] = true
+			}
+			if i > int(status.GetStep()) || len(asked) < int(step.GetApprove()) {
+				continue
+			}
+			if !begun { // the first feasible step needs no escalation
+				begun = true
+				continue
+			}
+			err := find(kind.Escalated, func(body any) bool {
+				b, ok := body.(*kind.Resolution)
+				return ok && b.Chain == status.GetChain().GetName() && b.Step == uint64(i+1)
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// endings are the kinds of the leaves that bring a request into a state.
+var endings = map[kind.State]string{
+	kind.StateDenied: kind.Denied, kind.StateExpired: kind.Expired, kind.StateLapsed: kind.Lapsed,
+	kind.StateUnknown: kind.Unknown, kind.StateCancelled: kind.Cancel,
+}
+
+// search adds the first accepted leaf whose body matches, or the last one if the filter has an end.
+func (f *fetcher) search(ctx context.Context, filter *cretov1.EventFilter, match func(body any) bool) error {
+	req := &cretov1.ListEventsRequest{Tenant: f.tenant[:], Filter: filter, WithPayload: true, NewestFirst: filter.GetToIndex() != 0, PageSize: 100}
+	for {
+		page, err := cretov1.NewEventServiceClient(f.conn).ListEvents(ctx, req)
+		if err != nil {
+			return err
+		}
+		for _, v := range page.GetEvents() {
+			leaf, err := verify.DecodeLeaf(v.GetLeaf())
+			if err != nil {
+				return err
+			}
+			raw := v.GetPayload()
+			if event, err := nhi.DecodeEvent(raw); err == nil {
+				raw = event.Body
+			}
+			if body, err := decodeBody(leaf.Kind, raw); err == nil && leaf.Outcome.Code.Accepted() && match(body) {
+				return f.add(ctx, leaf.Index)
+			}
+		}
+		if req.Cursor = page.GetNextCursor(); req.Cursor == "" {
+			return fmt.Errorf("the evidence needs a leaf of kind %s that the log no longer has", filter.GetKind())
+		}
+	}
+}
+
+// add adds a leaf and the leaves that its verification needs.
+func (f *fetcher) add(ctx context.Context, index uint64) error {
+	if f.records[index] != nil {
+		return nil
+	}
+	if len(f.records) == maxEntries {
+		return errTooLarge
+	}
+	proof, err := cretov1.NewLedgerServiceClient(f.conn).GetProof(ctx,
+		&cretov1.GetProofRequest{Tenant: f.tenant[:], Index: index, Wait: true, Witnessed: f.options.Witnessed})
+	if err != nil {
+		return err
+	}
+	resp, err := cretov1.NewEventServiceClient(f.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: f.tenant[:], Index: index, WithAddenda: true})
+	if err != nil {
+		return err
+	}
+	view := resp.GetEvent()
+	entry := Entry{Proof: proof.GetFile(), Detail: view.GetDetail()}
+	if len(view.GetSignature()) == 0 {
+		entry.Body = view.GetPayload()
+	}
+	r, err := decodeRecord(entry)
+	if err != nil {
+		return err
+	}
+	f.records[index] = r
+	if err := f.addTexts(ctx, r, view); err != nil {
+		return err
+	}
+	for _, id := range r.identities() {
+		if err := f.addRegistration(ctx, id); err != nil {
+			return err
+		}
+	}
+	return f.addEnrollment(ctx, r)
+}
+
+// addTexts adds a leaf's texts or name to its entry, or adds the leaf that erased them.
+func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventView) error {
+	named := r.Kind == registry.KindRegister
+	for _, a := range view.GetAddenda() {
+		addendum := nhi.Addendum{Data: a.GetData()}
+		copy(addendum.Salt[:], a.GetSalt())
+		if r.discloses(addendum) && (!named || len(r.Entry.Addenda) == 0) {
+			r.Entry.Addenda = append(r.Entry.Addenda, addendum)
+		}
+	}
+	var erasure uint64
+	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0) {
+		return f.add(ctx, erasure)
+	}
+	return nil
+}
+
+func (f *fetcher) addRegistration(ctx context.Context, id nhi.ID) error {
+	if f.registered[id] {
+		return nil
+	}
+	f.registered[id] = true
+	r, err := cretov1.NewIdentityServiceClient(f.conn).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: f.tenant[:], Id: id[:]})
+	if err != nil {
+		return err
+	}
+	return f.add(ctx, r.GetIdentity().GetRegisteredIndex())
+}
+
+// addEnrollment adds what authorized an enrollment, or the enrollment of another event's passkey.
+func (f *fetcher) addEnrollment(ctx context.Context, r *record) error {
+	if r.Kind == kind.Enroll {
+		enrolled, err := unmarshal[approver.Enrolled](r.Detail)
+		if err != nil || *enrolled == (approver.Enrolled{}) {
+			return err
+		}
+		return f.add(ctx, max(enrolled.Invitation, enrolled.Passkey))
+	}
+	act := r.passkeyAct()
+	if act == nil {
+		return nil
+	}
+	for _, have := range f.records {
+		if have.Index < r.Index && enrolls(have.body, act.Actor()) {
+			return nil
+		}
+	}
+	return f.search(ctx, &cretov1.EventFilter{Kind: kind.Enroll, ToIndex: r.Index}, func(body any) bool { return enrolls(body, act.Actor()) })
+}

@@ -1,0 +1,234 @@
+package approval
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// record is a decoded Entry. Fetch and Verify share its methods, so they agree on what belongs in
+// a file.
+type record struct {
+	Entry
+	*verify.Leaf
+	proof *verify.EventProof
+	body  any
+	chain []nhi.ID // the delegation chain from its root to the leaf's agent
+
+	used bool // by a step of Verify
+}
+
+// decodeRecord checks an entry's body and detail against the leaf. It does not verify the proof.
+func decodeRecord(e Entry) (r *record, err error) {
+	r = &record{Entry: e}
+	if r.proof, err = verify.DecodeEventProof(e.Proof); err != nil {
+		return nil, err
+	}
+	if r.Leaf, err = verify.DecodeLeaf(r.proof.Leaf); err != nil {
+		return nil, err
+	}
+	var detail nhi.Digest
+	if len(e.Detail) > 0 {
+		detail = ledger.DetailDigest(e.Detail)
+	}
+	body, system := e.Body, r.Assurance == verify.AssuranceSystem
+	switch {
+	case !r.Outcome.Code.Accepted():
+		return nil, fmt.Errorf("%s was refused (%s)", r, r.Outcome.Code)
+	case detail != r.Outcome.Detail:
+		return nil, fmt.Errorf("the result of %s does not match its digest", r)
+	case system && nhi.PayloadDigest(body) != r.Payload, !system && body != nil:
+		return nil, fmt.Errorf("the body of %s does not match its digest", r)
+	case !system && (r.proof.Payload == nil || r.proof.Evidence == nil):
+		return nil, fmt.Errorf("the proof of %s lacks the event or its signature", r)
+	case !system:
+		event, err := nhi.DecodeEvent(r.proof.Payload)
+		if err != nil {
+			return nil, err
+		}
+		body = event.Body
+	}
+	if r.body, err = decodeBody(r.Kind, body); err != nil {
+		return nil, fmt.Errorf("%s: %w", r, err)
+	}
+	r.chain = []nhi.ID{r.Agent}
+	for _, raw := range r.proof.Links {
+		link, err := registry.DecodeLink(raw)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", r, err)
+		}
+		r.chain = slices.Insert(r.chain, 0, link.Issuer)
+	}
+	return r, nil
+}
+
+func unmarshal[T any](raw []byte) (*T, error) {
+	v := new(T)
+	return v, canon.Unmarshal(raw, v)
+}
+
+func decodeBody(kindName string, raw []byte) (any, error) {
+	switch kindName {
+	case kind.Publish:
+		return kind.DecodePublishBody(raw)
+	case kind.Request:
+		return kind.DecodeRequestBody(raw)
+	case kind.Vote:
+		b, err := kind.DecodeVoteBody(raw)
+		if err != nil {
+			return nil, err
+		}
+		ballot := kind.Ballot{Request: b.Request, ActionDigest: b.ActionDigest, RequestDigest: b.RequestDigest}
+		return &kind.DecideBody{Ballots: []kind.Ballot{ballot}, Choice: b.Choice, Reason: b.Reason}, nil
+	case kind.Withdraw:
+		b, err := kind.DecodeRefBody(raw)
+		if err != nil {
+			return nil, err
+		}
+		return &kind.DecideBody{Ballots: []kind.Ballot{{Request: b.Request}}, Choice: kind.Retract}, nil
+	case kind.Cancel:
+		return kind.DecodeRefBody(raw)
+	case kind.Claim:
+		return kind.DecodeClaimBody(raw)
+	case kind.Report:
+		return kind.DecodeReportBody(raw)
+	case kind.Granted:
+		return kind.DecodeGrant(raw)
+	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown:
+		return kind.DecodeResolution(raw)
+	case registry.KindRegister:
+		return unmarshal[registry.RegisterBody](raw)
+	case registry.KindErase:
+		return unmarshal[registry.EraseBody](raw)
+	case ledger.KindEraseSubject:
+		return unmarshal[ledger.EraseSubjectBody](raw)
+	case ledger.KindEraseTenant:
+		return unmarshal[ledger.EraseTenantBody](raw)
+	}
+	return kind.DecodeBody(kindName, raw)
+}
+
+func (r *record) String() string { return fmt.Sprintf("leaf %d (%s)", r.Index, r.Kind) }
+
+// isAbout reports whether a decoded body names a request.
+func isAbout(body any, request uint64) bool {
+	switch b := body.(type) {
+	case *kind.DecideBody:
+		return ballotIndex(b, request) >= 0
+	case *kind.CommentBody:
+		return b.Request == request
+	case *kind.ReviewBody:
+		return b.Request == request
+	case *kind.RefBody:
+		return b.Request == request
+	case *kind.ClaimBody:
+		return b.Request == request
+	case *kind.ReportBody:
+		return b.Request == request
+	case *kind.Grant:
+		return b.Request == request
+	case *kind.Resolution:
+		return b.Request == request
+	}
+	return false
+}
+
+func ballotIndex(b *kind.DecideBody, request uint64) int {
+	return slices.IndexFunc(b.Ballots, func(b kind.Ballot) bool { return b.Request == request })
+}
+
+// actorOf returns who is behind an accepted event. The assurance is 0 for a token or a delegate.
+func actorOf(body any, agent nhi.ID, ownKey bool) (nhi.ID, kind.Assurance) {
+	if act, ok := body.(kind.Act); ok && act.Actor().Assurance != 0 {
+		return act.Actor().Human, act.Actor().Assurance
+	}
+	if ownKey {
+		return agent, kind.AssuranceKey
+	}
+	return agent, 0
+}
+
+func (r *record) actor() (nhi.ID, kind.Assurance) {
+	return actorOf(r.body, r.Agent, r.Assurance == verify.AssuranceSelf && r.Link.IsZero())
+}
+
+// passkeyAct returns the event's body if it has a passkey assertion, or else nil.
+func (r *record) passkeyAct() kind.Act {
+	if act, ok := r.body.(kind.Act); ok && act.Actor().Assurance == kind.AssurancePasskey {
+		return act
+	}
+	return nil
+}
+
+// enrolls reports whether a decoded body enrolls the passkey that an actor used.
+func enrolls(body any, by *kind.Actor) bool {
+	b, ok := body.(*kind.EnrollBody)
+	return ok && b.Human == by.Human && bytes.Equal(b.Passkey.ID, by.Assertion.CredentialID)
+}
+
+// identities returns those whose registrations must accompany the leaf.
+func (r *record) identities() []nhi.ID {
+	actor, _ := r.actor()
+	switch b := r.body.(type) {
+	case *kind.RequestBody:
+		return r.chain
+	case *kind.AwayBody:
+		return []nhi.ID{actor, b.Human}
+	case *kind.PublishBody, *kind.DecideBody, *kind.StandingBody, *kind.CommentBody, *kind.ReviewBody, *kind.RefBody:
+		return []nhi.ID{actor}
+	}
+	return nil
+}
+
+// texts returns the digests of the addenda that must accompany the leaf. They never include a
+// checkpoint or contact details.
+func (r *record) texts() (digests []nhi.Digest) {
+	switch b := r.body.(type) {
+	case *kind.RequestBody:
+		digests = []nhi.Digest{b.Reasoning, b.Memory}
+	case *kind.DecideBody:
+		digests = []nhi.Digest{b.Reason}
+	case *kind.CommentBody:
+		digests = []nhi.Digest{b.Text}
+	case *kind.ReviewBody:
+		digests = []nhi.Digest{b.Note}
+	}
+	return slices.DeleteFunc(digests, func(d nhi.Digest) bool { return d == nhi.Digest{} })
+}
+
+// discloses reports whether an addendum belongs in the leaf's entry.
+func (r *record) discloses(a nhi.Addendum) bool {
+	digest := nhi.AddendumDigest(a)
+	if r.Kind == registry.KindRegister {
+		return nameIn(a) != "" && slices.Contains(r.Leaf.Addenda, digest)
+	}
+	return slices.Contains(r.texts(), digest)
+}
+
+// nameIn returns the name in a registration's addendum, or "" if it has any other personal data.
+func nameIn(a nhi.Addendum) string {
+	var fields map[string]string
+	if json.Unmarshal(a.Data, &fields) != nil || len(fields) != 1 {
+		return ""
+	}
+	return fields["name"]
+}
+
+// erases reports whether the leaf orders the erasure of another leaf's addenda.
+func (r *record) erases(other *record) bool {
+	switch b := r.body.(type) {
+	case *registry.EraseBody:
+		return b.Index == other.Index
+	case *ledger.EraseSubjectBody:
+		return r.Index > other.Index && (b.Subject == other.chain[0] || bytes.Contains(other.proof.Payload, b.Subject[:]))
+	}
+	return r.Kind == ledger.KindEraseTenant
+}

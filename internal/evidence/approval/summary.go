@@ -1,0 +1,192 @@
+package approval
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Summary is what valid evidence says. Its JSON form is stable. Times are RFC 3339, and indexes
+// are positions in the tenant's log.
+type Summary struct {
+	Request   uint64 `json:"request_id,string"`
+	ShortCode string `json:"short_code"`
+	Requested string `json:"requested"`
+	Ends      string `json:"ends"`
+	// Outcome is the last state in the file, or edited or responded for a denial of that kind.
+	Outcome    string `json:"outcome"`
+	Decided    string `json:"decided,omitempty"` // when it was approved, denied or expired
+	BreakGlass bool   `json:"break_glass,omitempty"`
+
+	Action     Action     `json:"action"`
+	Rendered   string     `json:"rendered_digest,omitempty"` // if the agent named a rendering of the action
+	Reserves   []string   `json:"reserves,omitempty"`
+	Supersedes uint64     `json:"supersedes,string,omitempty"`
+	Delegation []Identity `json:"delegation"`           // from the root to the agent
+	WithToken  bool       `json:"with_token,omitempty"` // a node signed the request for the agent
+	Reason     *Text      `json:"unverified_reason,omitempty"`
+	Memory     *Text      `json:"unverified_memory,omitempty"`
+
+	Policy    Policy     `json:"policy"`
+	Chains    []Quorum   `json:"chains"`
+	Comments  []Comment  `json:"comments,omitempty"`
+	Votes     []Vote     `json:"votes,omitempty"`
+	Cancelled *Act       `json:"cancelled,omitempty"`
+	Claim     *Execution `json:"claim,omitempty"`
+	Report    *Execution `json:"report,omitempty"`
+	Review    *Comment   `json:"review,omitempty"`
+}
+
+// Action is what the agent asked to do.
+type Action struct {
+	Operation  string          `json:"operation"`
+	Resource   string          `json:"resource"`
+	Parameters json.RawMessage `json:"parameters"`
+	Run        string          `json:"run,omitempty"`
+	Digest     string          `json:"digest"`
+}
+
+// Identity is a registered identity.
+type Identity struct {
+	ID        string `json:"id"`
+	Type      string `json:"type"`
+	Name      string `json:"name,omitempty"`
+	NameState string `json:"name_state,omitempty"` // erased or withheld
+}
+
+// Text is a reason, comment or note.
+type Text struct {
+	Text   string `json:"text"`
+	Erased bool   `json:"erased,omitempty"`
+}
+
+// Act says who is behind an event, and how they were authenticated.
+type Act struct {
+	Index     uint64   `json:"index,string"`
+	Time      string   `json:"time"`
+	By        Identity `json:"by"`
+	Assurance string   `json:"assurance"` // a kind.Assurance, or token
+	Passkey   *Passkey `json:"passkey,omitempty"`
+}
+
+// Passkey is an enrollment. On a test ledger it may have neither an invitation nor an earlier passkey.
+type Passkey struct {
+	Enrollment uint64 `json:"enrollment,string"`
+	Enrolled   string `json:"enrolled"`
+	Origin     string `json:"origin"`
+	Invitation uint64 `json:"invitation,string,omitempty"`
+	AddedWith  uint64 `json:"added_with,string,omitempty"` // the enrollment of an earlier passkey
+}
+
+// Policy is the publication under which the request opened.
+type Policy struct {
+	Act
+	Digest string `json:"digest"`
+	Rules  []Rule `json:"rules"` // that required the approval
+}
+
+// Rule is a soft policy, or without text the requirement of a delegation.
+type Rule struct {
+	ID   string `json:"id"`
+	Text string `json:"text,omitempty"`
+}
+
+// Quorum is the last step of a chain that began.
+type Quorum struct {
+	Chain        string `json:"chain"`
+	Step         int    `json:"step"` // from 1
+	Asked        int    `json:"asked"`
+	Approve      uint32 `json:"approve"`
+	Deny         uint32 `json:"deny"`
+	MinAssurance string `json:"min_assurance"`
+}
+
+// Comment is a comment or a review.
+type Comment struct {
+	Act
+	Text
+	FromAgent bool `json:"from_agent,omitempty"`
+}
+
+// Vote is a decision or a standing grant.
+type Vote struct {
+	Act
+	Decision   string          `json:"decision"`
+	Counted    bool            `json:"counted"`
+	NotCounted string          `json:"not_counted,omitempty"` // why
+	Reason     *Text           `json:"reason,omitempty"`
+	Suggested  json.RawMessage `json:"suggested_parameters,omitempty"`
+	Answers    int             `json:"agent_comments"`     // the vote cites the agent's first Answers comments
+	Requests   int             `json:"requests,omitempty"` // decided under the same signature
+	Standing   *Standing       `json:"standing,omitempty"`
+	Eligible   []Basis         `json:"eligible"`
+	Withdrawn  *Act            `json:"withdrawn,omitempty"`
+}
+
+// Standing is the pattern of a standing grant.
+type Standing struct {
+	Operation string          `json:"operation"`
+	Resource  string          `json:"resource"`
+	Equal     json.RawMessage `json:"equal,omitempty"`
+	AtMost    json.RawMessage `json:"at_most,omitempty"`
+	Uses      uint32          `json:"uses"`
+	Ends      string          `json:"ends"`
+}
+
+// Basis is one reason for which a chain asked a voter. Without a group, the chain names the voter
+// or the absent person.
+type Basis struct {
+	Chain         string    `json:"chain"`
+	Step          int       `json:"step,omitempty"` // from 1; 0 with BreakGlass
+	BreakGlass    bool      `json:"break_glass,omitempty"`
+	Group         string    `json:"group,omitempty"`
+	GroupIndex    uint64    `json:"group_index,string,omitempty"`
+	FromClaims    bool      `json:"from_claims,omitempty"`
+	SubstituteFor *Identity `json:"substitute_for,omitempty"`
+	Absence       *Act      `json:"absence,omitempty"`
+}
+
+// Execution is a claim or a report.
+type Execution struct {
+	Index  uint64 `json:"index,string"`
+	Time   string `json:"time"`
+	Result string `json:"result,omitempty"` // of a report: executed or failed
+}
+
+func actionOf(a *kind.Action) Action {
+	return Action{Operation: a.Operation, Resource: a.Resource, Parameters: a.Parameters, Run: a.Run, Digest: fmt.Sprintf("%x", a.Digest())}
+}
+
+func standingOf(b *kind.StandingBody, granted int64) *Standing {
+	return &Standing{Operation: b.Operation, Resource: b.Resource, Equal: b.Equal, AtMost: b.AtMost, Uses: b.Uses, Ends: formatTime(granted + b.Duration)}
+}
+
+const assuranceToken = "token"
+
+// assuranceName names the assurance of actorOf. An agent that signs under a delegation uses its key.
+func assuranceName(a kind.Assurance, withToken bool) string {
+	switch {
+	case withToken:
+		return assuranceToken
+	case a == 0:
+		return kind.AssuranceKey.String()
+	}
+	return a.String()
+}
+
+func reservationText(r kind.Reservation) string {
+	text := fmt.Sprintf("%d %s", r.Amount, r.Meter)
+	if currency, ok := meterkind.MoneyCurrency(r.Meter); ok {
+		text = money.Format(r.Amount, currency)
+	}
+	if !r.Account.IsZero() {
+		text += " of account " + r.Account.String()
+	}
+	return text
+}
+
+func formatTime(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }

@@ -1,0 +1,234 @@
+package approval
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// lines builds aligned lines of text. Anything that a user wrote is quoted or is canonical JSON, so
+// it cannot pass for another line.
+type lines []string
+
+func (l *lines) add(label, format string, args ...any) {
+	*l = append(*l, fmt.Sprintf("%-11s ", label)+fmt.Sprintf(format, args...))
+}
+
+func (l *lines) addAction(a *Action) {
+	l.add("action", "%s on %s", a.Operation, a.Resource)
+	l.add("parameters", "%s", a.Parameters)
+	if a.Run != "" {
+		l.add("run", "%s", a.Run)
+	}
+}
+
+// Lines returns the summary as aligned lines of text.
+func (s *Summary) Lines() []string {
+	var l lines
+	l.add("request", "%d (%s), opened at %s", s.Request, s.ShortCode, s.Requested)
+	l.add("outcome", "%s", s.outcomeText())
+	l.addAction(&s.Action)
+	if s.Rendered != "" {
+		l.add("rendering", "the agent named a rendering with digest %s, which is not in the file", s.Rendered)
+	}
+	for _, r := range s.Reserves {
+		l.add("reserves", "%s", r)
+	}
+	if s.Supersedes != 0 {
+		l.add("follows", "request %d, with the parameters suggested there", s.Supersedes)
+	}
+	for i, who := range s.Delegation {
+		if i == 0 {
+			l.add("requester", "%s", who)
+		} else {
+			l.add("", "> %s", who)
+		}
+	}
+	if s.WithToken {
+		l.add("", "with a token; only a node vouches")
+	}
+	if s.Reason != nil {
+		l.add("reason", "(unverified) %s", s.Reason)
+	}
+	if s.Memory != nil {
+		l.add("references", "(unverified) %s", s.Memory)
+	}
+	l.add("policy", "published by %s", s.Policy.describe())
+	for _, rule := range s.Policy.Rules {
+		l.add("rule", "%q", rule.ID)
+		for line := range strings.Lines(rule.Text) {
+			l.add("", "  %s", strings.TrimRight(line, "\n"))
+		}
+	}
+	for _, q := range s.Chains {
+		l.add("chain", "%s, step %d: %d of %d must approve, %d can deny; minimum assurance %s", q.Chain, q.Step, q.Approve, q.Asked, q.Deny, q.MinAssurance)
+	}
+	for _, c := range s.Comments {
+		l.add("comment", "%s", c.describe())
+		if c.FromAgent {
+			l.add("", "(unverified) %s", &c.Text)
+		} else {
+			l.add("", "%s", &c.Text)
+		}
+	}
+	for i := range s.Votes {
+		l.addVote(&s.Votes[i])
+	}
+	if s.Cancelled != nil {
+		l.add("cancelled", "by %s", s.Cancelled.describe())
+	}
+	l.addExecution(s)
+	return l
+}
+
+func (s *Summary) outcomeText() string {
+	decision := "approved"
+	switch s.Outcome {
+	case "edited", "responded":
+		decision = "denied"
+	case kind.StateDenied.String(), kind.StateExpired.String():
+		decision = s.Outcome
+	}
+	text := decision
+	if s.BreakGlass {
+		text += " by break-glass"
+	}
+	switch text += " at " + s.Decided; {
+	case s.Outcome == kind.StatePending.String():
+		return "pending in this file; the request ends at " + s.Ends
+	case s.Decided == "":
+		return s.Outcome
+	case s.Outcome == decision:
+		return text
+	}
+	return s.Outcome + "; " + text
+}
+
+func (l *lines) addVote(v *Vote) {
+	detail := func(label, format string, args ...any) { l.add("  "+label, format, args...) }
+	l.add("vote", "%s by %s", v.Decision, v.By)
+	detail("time", "%s, leaf %d", v.Time, v.Index)
+	detail("assurance", "%s", assuranceText(v.Assurance))
+	if p := v.Passkey; p != nil {
+		how := "without an invitation, on a test ledger"
+		if p.Invitation != 0 {
+			how = fmt.Sprintf("with the invitation in leaf %d", p.Invitation)
+		} else if p.AddedWith != 0 {
+			how = fmt.Sprintf("with the passkey of leaf %d", p.AddedWith)
+		}
+		detail("passkey", "for %s, enrolled in leaf %d %s", p.Origin, p.Enrollment, how)
+	}
+	for _, b := range v.Eligible {
+		detail("eligible", "%s", b)
+	}
+	detail("", "not in the requester's delegation chain")
+	switch g := v.Standing; {
+	case g != nil:
+		detail("saw", "a pattern, not this request: a standing grant for %s", g)
+	case v.Answers > 0:
+		detail("saw", "the request above, with the agent's comments up to number %d", v.Answers)
+	default:
+		detail("saw", "the request above, before any comment by the agent")
+	}
+	if v.Requests > 1 {
+		detail("bulk", "one of %d requests under one signature", v.Requests)
+	}
+	if v.Reason != nil {
+		detail("reason", "%s", v.Reason)
+	}
+	if v.Suggested != nil {
+		detail("suggested", "%s", v.Suggested)
+	}
+	if !v.Counted {
+		detail("counted", "no: %s", v.NotCounted)
+	}
+	if v.Withdrawn != nil {
+		detail("withdrawn", "by %s", v.Withdrawn.describe())
+	}
+}
+
+func (l *lines) addExecution(s *Summary) {
+	unknown := s.Outcome == kind.StateUnknown.String()
+	if s.Claim == nil {
+		l.add("execution", "no claim in this file")
+	} else {
+		l.add("execution", "claimed at %s, leaf %d", s.Claim.Time, s.Claim.Index)
+	}
+	switch {
+	case s.Report != nil:
+		l.add("", "the agent reported %q at %s, leaf %d", s.Report.Result, s.Report.Time, s.Report.Index)
+	case s.Outcome == kind.StateExecuted.String():
+		l.add("", "the ledger performed the action with the claim")
+	case s.Claim != nil && !unknown:
+		l.add("", "no report in this file")
+	}
+	if unknown {
+		l.add("", "no report arrived in time, so the result is unknown")
+	}
+	if s.Review != nil {
+		l.add("review", "%s", s.Review.describe())
+		l.add("", "%s", &s.Review.Text)
+	} else if s.BreakGlass || unknown {
+		l.add("review", "none in this file")
+	}
+}
+
+func assuranceText(name string) string {
+	switch name {
+	case kind.AssuranceKey.String():
+		return "own key"
+	case kind.AssurancePasskey.String():
+		return "passkey, verified"
+	}
+	return name + "; only a node vouches"
+}
+
+func (a *Act) describe() string {
+	return fmt.Sprintf("%s at %s, leaf %d (%s)", a.By, a.Time, a.Index, assuranceText(a.Assurance))
+}
+
+func (i Identity) String() string {
+	switch {
+	case i.Name != "":
+		return fmt.Sprintf("%q (%s %s)", i.Name, i.Type, i.ID)
+	case i.NameState != "":
+		return fmt.Sprintf("%s %s (name %s)", i.Type, i.ID, i.NameState)
+	}
+	return i.Type + " " + i.ID
+}
+
+func (t *Text) String() string {
+	if t.Erased {
+		return "erased"
+	}
+	return strconv.Quote(t.Text)
+}
+
+func (g *Standing) String() string {
+	text := g.Operation + " on " + g.Resource
+	if g.Equal != nil {
+		text += ", equal to " + string(g.Equal)
+	}
+	if g.AtMost != nil {
+		text += ", at most " + string(g.AtMost)
+	}
+	return fmt.Sprintf("%s, up to %d uses until %s", text, g.Uses, g.Ends)
+}
+
+func (b Basis) String() string {
+	why := "named by the policy"
+	switch {
+	case b.BreakGlass:
+		return "chain " + b.Chain + ": named for break-glass"
+	case b.FromClaims:
+		why = fmt.Sprintf("in group %q by the claims of the sign-in in leaf %d; only a node vouches", b.Group, b.GroupIndex)
+	case b.Group != "":
+		why = fmt.Sprintf("in group %q by leaf %d", b.Group, b.GroupIndex)
+	}
+	if b.SubstituteFor != nil {
+		why = fmt.Sprintf("substitute (leaf %d, %s) for %s, who is %s", b.Absence.Index, assuranceText(b.Absence.Assurance), b.SubstituteFor, why)
+	}
+	return fmt.Sprintf("chain %s, step %d: %s", b.Chain, b.Step, why)
+}

@@ -1,0 +1,299 @@
+package approval
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Kind is the kind of file in the report of Verify.
+const Kind verify.FileKind = "approval"
+
+// The steps of Verify that follow verify.StepFile.
+const (
+	StepProofs      = "proofs"
+	StepIdentities  = "identities"
+	StepTexts       = "texts"
+	StepRequest     = "request"
+	StepPasskeys    = "passkeys"
+	StepVotes       = "votes"
+	StepEligibility = "eligibility"
+	StepQuorum      = "quorum"
+	StepOutcome     = "outcome"
+	StepContent     = "content"
+)
+
+// Verify verifies an evidence file offline. The report is never nil. The error is a
+// *verify.Failure, and the summary is then nil.
+func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Summary, error) {
+	v := &verifier{input: r, trust: t, options: o, report: &verify.Report{
+		Kind: Kind, AsOf: "unknown", Steps: []verify.Step{}, Statement: []string{}, NotProved: []string{}, Keys: []verify.KeyUse{},
+	}}
+	for _, step := range []struct {
+		name  string
+		check func() (passed string, err error)
+	}{
+		{verify.StepFile, v.readFile}, {StepProofs, v.checkProofs}, {StepTexts, v.checkTexts}, {StepIdentities, v.checkIdentities},
+		{StepRequest, v.checkRequest}, {StepPasskeys, v.checkPasskeys}, {StepVotes, v.checkVotes}, {StepEligibility, v.checkEligibility},
+		{StepQuorum, v.checkQuorum}, {StepOutcome, v.checkOutcome}, {StepContent, v.checkContent},
+	} {
+		passed, err := step.check()
+		if err != nil {
+			f := failureOf(step.name, err)
+			v.report.Steps, v.report.Failure = append(v.report.Steps, verify.Step{Name: f.Step, Detail: f.Detail}), f
+			return v.report, nil, f
+		}
+		v.report.Steps = append(v.report.Steps, verify.Step{Name: step.name, OK: true, Detail: passed})
+	}
+	v.conclude()
+	return v.report, &v.summary, nil
+}
+
+// failureOf keeps the class and exit code of an event proof's failure.
+func failureOf(step string, err error) *verify.Failure {
+	f := &verify.Failure{Class: verify.ClassTampering, ExitCode: verify.ExitMalformed, Detail: err.Error(), Err: err}
+	f.Advice = "keep the file, download the evidence again, and tell the operator if that fails too"
+	if inner, ok := errors.AsType[*verify.Failure](err); ok {
+		f = inner
+	} else if errors.Is(err, errChecksum) {
+		f.Class, f.Advice = verify.ClassDamaged, "download it again with `creto approval evidence`"
+	} else if step == verify.StepFile {
+		f.Class, f.Advice = verify.ClassMalformed, "pass a complete file from `creto approval evidence`; a newer format needs a newer verifier"
+	}
+	f.Step = step
+	return f
+}
+
+// verifier holds what the steps have established so far.
+type verifier struct {
+	input   io.Reader
+	trust   *verify.Trust
+	options verify.Options
+	report  *verify.Report
+	summary Summary
+
+	file       *Evidence
+	records    []*record // ascending by index
+	identities map[nhi.ID]*identity
+	request    *record
+	action     *kind.Action
+	digest     nhi.Digest // of the request's statement
+	chains     []*chain
+	passkeys   map[uint64]*Passkey // by the index of the event that it signed
+	votes      []*vote
+	grant      *record // nil unless the request was approved
+}
+
+// chain is a chain of the request.
+type chain struct {
+	kind.Chain             // with the humans who could vote
+	published  *kind.Chain // as the policy defines it
+	step       int         // the last one that began, from 0
+	deadline   int64       // of that step
+}
+
+// leaf returns the leaf with an index and kind, or nil.
+func (v *verifier) leaf(index uint64, kindName string) *record {
+	for _, r := range v.records {
+		if r.Index == index && r.Kind == kindName {
+			return r
+		}
+	}
+	return nil
+}
+
+// take returns the leaves of some kinds that name the request, and marks them as used.
+func (v *verifier) take(kinds ...string) (found []*record) {
+	for _, r := range v.records {
+		if slices.Contains(kinds, r.Kind) && isAbout(r.body, v.file.Request) {
+			r.used, found = true, append(found, r)
+		}
+	}
+	return found
+}
+
+// takeOne is take for a kind that a request has at most once.
+func (v *verifier) takeOne(kindName string) *record {
+	if found := v.take(kindName); len(found) > 0 {
+		return found[0]
+	}
+	return nil
+}
+
+func (v *verifier) readFile() (string, error) {
+	raw, err := io.ReadAll(io.LimitReader(v.input, maxFile+1))
+	if err == nil {
+		v.file, err = Decode(raw)
+	}
+	return fmt.Sprintf("the evidence of an approval, %d bytes; the checksum matches", len(raw)), err
+}
+
+func (v *verifier) checkProofs() (string, error) {
+	for i, entry := range v.file.Entries {
+		r, err := decodeRecord(entry)
+		if err != nil {
+			return "", err
+		}
+		if i > 0 && r.Index <= v.records[i-1].Index {
+			return "", fmt.Errorf("%s is repeated or out of order", r)
+		}
+		v.records = append(v.records, r)
+	}
+	tenant := v.options.Expect.Tenant
+	for i, r := range v.records {
+		o := verify.Options{Now: v.options.Now}
+		if r.Index == v.file.Request {
+			o.Expect = v.options.Expect
+		}
+		if i == len(v.records)-1 {
+			o.MaxAge = v.options.MaxAge // the age of the file is that of its last proof
+		}
+		o.Expect.Tenant, tenant = tenant, &r.proof.Tenant
+		report, err := verify.VerifyEventProof(r.Proof, v.trust, o)
+		if err != nil {
+			report.Failure.Detail = fmt.Sprintf("%s: %s: %s", r, report.Failure.Step, report.Failure.Detail)
+			return "", report.Failure
+		}
+		if r.Index == v.file.Request {
+			v.report.Subject = report.Subject
+		}
+		v.addKeys(r, report.Keys)
+		v.report.AsOf, v.report.Epoch, v.report.Test = report.AsOf, report.Epoch, v.report.Test || report.Test
+	}
+	return fmt.Sprintf("%d leaves: signatures, inclusion and checkpoints are valid", len(v.records)), nil
+}
+
+// addKeys lists each key once. An event proof calls a node's key an agent's.
+func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
+	_, assurance := r.actor()
+	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == kind.Session || assurance != 0 && assurance != kind.AssuranceKey
+	for _, k := range keys {
+		if k.Time = ""; k.Role == "agent" && byNode {
+			k.Role, k.Name = "node", ""
+		}
+		if !slices.ContainsFunc(v.report.Keys, func(have verify.KeyUse) bool { return have.ID == k.ID }) {
+			v.report.Keys = append(v.report.Keys, k)
+		}
+	}
+}
+
+// checkRequest recomputes the digest that votes cite. It covers the action, the policy and whom
+// each chain asks.
+func (v *verifier) checkRequest() (string, error) {
+	r := v.leaf(v.file.Request, kind.Request)
+	if r == nil {
+		return "", fmt.Errorf("the file lacks request %d", v.file.Request)
+	}
+	if !r.Link.IsZero() && len(r.proof.Links) == 0 {
+		return "", errors.New("the request's proof lacks the delegation chain")
+	}
+	i := slices.IndexFunc(v.records, func(p *record) bool { return p.Kind == kind.Publish && p.Index < r.Index })
+	if i < 0 {
+		return "", errors.New("the file lacks the policy")
+	}
+	publish := v.records[i]
+	body, policy := r.body.(*kind.RequestBody), publish.body.(*kind.PublishBody)
+	opened, err := kind.DecodeOpened(r.Detail)
+	if err != nil {
+		return "", err
+	}
+	statement := kind.RequestStatement{
+		V: 1, Ledger: r.proof.LedgerID, Tenant: r.proof.Tenant, Request: r.Index, Payload: r.Payload, Action: body.Action.Digest(), Rendered: body.Rendered,
+		Policy: authz.Bundle{Hard: []byte(policy.Hard), Soft: []byte(policy.Soft), Chains: policy.Chains}.Digest(),
+		End:    opened.End, Policies: v.file.Policies, Created: r.Time,
+	}
+	published, err := kind.DecodeChains(policy.Chains)
+	if err != nil {
+		return "", err
+	}
+	for _, c := range v.file.Chains {
+		i := slices.IndexFunc(published, func(p kind.Chain) bool { return p.Name == c.Name && len(p.Steps) == len(c.Steps) })
+		if i < 0 {
+			return "", fmt.Errorf("the policy has no chain %q with %d steps", c.Name, len(c.Steps))
+		}
+		frozen := c.freeze(&published[i])
+		statement.Chains, v.chains = append(statement.Chains, frozen), append(v.chains, &chain{Chain: frozen, published: &published[i]})
+	}
+	if v.digest = statement.Digest(); v.digest != opened.RequestDigest {
+		return "", errors.New("the policy, rules or approvers do not match the digest that the ledger recorded for the request")
+	}
+	v.request, v.action, r.used, publish.used = r, &body.Action, true, true
+	v.summarizeRequest(body, publish, &statement)
+	return fmt.Sprintf("the action, the policy and the approvers match the digest of request %d", r.Index), nil
+}
+
+func (v *verifier) summarizeRequest(body *kind.RequestBody, publish *record, statement *kind.RequestStatement) {
+	r, s := v.request, &v.summary
+	s.Request, s.ShortCode, s.Requested, s.Ends = r.Index, kind.ShortCode(v.digest), formatTime(r.Time), formatTime(statement.End)
+	s.Action, s.Supersedes, s.WithToken = actionOf(v.action), body.Supersedes, r.Assurance == verify.AssuranceGateway
+	s.Reason, s.Memory = v.text(r, body.Reasoning), v.text(r, body.Memory)
+	if body.Rendered != statement.Action {
+		s.Rendered = fmt.Sprintf("%x", body.Rendered)
+	}
+	for _, id := range r.chain {
+		s.Delegation = append(s.Delegation, v.identities[id].Identity)
+	}
+	for _, reservation := range body.Reserve {
+		s.Reserves = append(s.Reserves, reservationText(reservation))
+	}
+	s.Policy = Policy{Act: v.act(publish), Digest: fmt.Sprintf("%x", statement.Policy)}
+	texts := authz.PolicyTexts([]byte(publish.body.(*kind.PublishBody).Soft))
+	for _, id := range v.file.Policies {
+		s.Policy.Rules = append(s.Policy.Rules, Rule{ID: id, Text: texts[id]})
+	}
+}
+
+// checkContent refuses leaves that no step needed, so that nothing unchecked travels in a valid file.
+func (v *verifier) checkContent() (string, error) {
+	for _, r := range v.records {
+		if !r.used {
+			return "", fmt.Errorf("%s is not part of request %d", r, v.file.Request)
+		}
+	}
+	return "every leaf belongs to this request", nil
+}
+
+// conclude states what the evidence does and does not prove.
+func (v *verifier) conclude() {
+	r, s := v.report, &v.summary
+	r.OK = true
+	proves := func(text string) { r.Statement = append(r.Statement, text) }
+	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
+	proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this action, policy and list of approvers, or is a standing grant that matches", r.Subject.Tenant))
+	proves("the signers of the checkpoints vouch for the times, that this policy was in force, and that keys, passkeys and group memberships were not revoked when they were used")
+	if s.WithToken {
+		doesNotProve("that the agent itself signed: it presented a token, and only the node that signed for it vouches for that")
+	}
+	vouched := map[string]bool{}
+	for _, record := range v.records {
+		if _, assurance := record.actor(); assurance != 0 && assurance < kind.AssurancePasskey && record.Kind != kind.Enroll {
+			vouched["who acted with the assurance "+assurance.String()+": only the node that signed the event vouches for the person"] = true
+		}
+		if record.Kind == kind.Session {
+			vouched["group memberships from an identity provider's claims: only the node that recorded the sign-in vouches for them"] = true
+		}
+		if record.Kind == kind.Enroll {
+			vouched["who holds a passkey, or what the browser displayed: a node recorded the enrollment and served the page"] = true
+		}
+	}
+	r.NotProved = append(r.NotProved, slices.Sorted(maps.Keys(vouched))...)
+	if s.Reason != nil || s.Memory != nil {
+		doesNotProve("that the agent's reason and references are true")
+	}
+	if s.Report != nil {
+		doesNotProve("what the action did: the result is the agent's own report")
+	} else if s.Claim == nil {
+		doesNotProve("that the action did not run: a file without a claim does not prove that none happened later")
+	}
+	doesNotProve("that no other vote, comment, withdrawal or report exists, or anything after " + r.AsOf + " (use a completeness file)")
+	if r.Test {
+		doesNotProve("real time: this is a test ledger whose clock can be moved")
+	}
+}
