@@ -19,8 +19,12 @@ const relayTimeout = 20 * time.Second
 
 // newApprovalService wires ApprovalService to the node.
 func (s *Server) newApprovalService() *approvalapi.Service {
+	return approvalapi.New(s.approvalConfig())
+}
+
+func (s *Server) approvalConfig() approvalapi.Config {
 	g := &gatewayService{s: s}
-	return approvalapi.New(approvalapi.Config{
+	return approvalapi.Config{
 		Reads: snapshots{s}, OpenAddendum: s.openAddendum, Token: g.token, SubmitAsNode: s.submitAsNode, RequestURL: s.requestURL,
 		ConsoleURL: s.ConsoleURL(),
 		Caller: func(ctx context.Context, tenant nhi.ID) nhi.ID {
@@ -34,7 +38,7 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 				key: e.Key, kind: e.Kind, account: token.Account, body: e.Body, intent: e.Intent, addenda: e.Addenda,
 			})
 		},
-	})
+	}
 }
 
 func (s *Server) openAddendum(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {

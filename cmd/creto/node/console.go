@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -29,7 +30,9 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 			http.Error(w, "The console is not configured. Set console.url in node.yaml and restart the node.", http.StatusNotFound)
 		}), nil
 	}
-	cfg := console.Config{Conn: conn, Approvals: s.newApprovalService(), URL: s.consoleOrigin(), Logger: s.log}
+	approvals := s.approvalConfig()
+	approvals.Reads = statusReads{snapshots{s}}
+	cfg := console.Config{Conn: conn, Approvals: approvalapi.New(approvals), URL: s.consoleOrigin(), Logger: s.log}
 	cfg.DecodeBody = body.FromCBOR
 	cfg.Status = func(ctx context.Context) (*cretov1.StatusResponse, error) {
 		return (&clusterService{s: s}).Status(ctx, new(cretov1.StatusRequest))
@@ -45,6 +48,19 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 		}}
 	}
 	return console.New(cfg)
+}
+
+// statusReads reports a missing tenant or an outage as a gRPC status, for callers that are not
+// behind an RPC. It returns the errors of fn unchanged.
+type statusReads struct{ snapshots }
+
+func (r statusReads) Snapshot(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(*ledger.Snapshot, ledger.Tenant, *cretov1.ReadInfo) error) error {
+	var fnErr error
+	err := r.snapshots.Snapshot(ctx, tenant, c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
+		fnErr = fn(snap, t, info)
+		return nil
+	})
+	return cmp.Or(toStatus(ctx, r.s.log, "console", err), fnErr)
 }
 
 func (s *Server) oidcProviders() map[nhi.ID]*console.Provider {
