@@ -141,6 +141,22 @@ $(PY_SDK): sdk/python/requirements-dev.txt
 		$(PIP) download --no-deps --only-binary :all: --dest $(@D)/wheels -r $< && \
 		$(PIP) --python $(@D)/bin/python install --no-index --no-deps $(@D)/wheels/*.whl && touch $@
 
+# The agent frameworks that the SDK has adapters for. pip would take minutes to install them.
+UV            := bin/clients/uv/.ready
+PY_FRAMEWORKS := bin/clients/frameworks/.ready bin/clients/crewai/.ready
+
+python-frameworks: $(PY_FRAMEWORKS) ## install the agent frameworks that the Python adapters are tested on
+test-system: $(PY_FRAMEWORKS)
+
+$(UV): test/python/testdata/uv.txt
+	@rm -rf $(@D)
+	-$(PIP) install --no-deps --no-compile --only-binary :all: --target $(@D) -r $< && touch $@
+
+$(PY_FRAMEWORKS): bin/clients/%/.ready: test/python/testdata/%.txt | $(UV)
+	@rm -rf $(@D)
+	-python3 -m venv --without-pip $(@D) && \
+		bin/clients/uv/bin/uv pip install --quiet --no-deps --no-build --python $(@D) -r $< && touch $@
+
 test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
 test-system clients: export CRETO_PYTHON_CLIENTS = $(CURDIR)/bin/clients/python

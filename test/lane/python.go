@@ -13,12 +13,24 @@ var packageDir, _ = os.Getwd()
 // sdk/python, or calls [Missing].
 func Python(t testing.TB) string {
 	t.Helper()
+	return venvPython(t, "sdk", "python-env")
+}
+
+// FrameworkPython returns the interpreter of the environment "frameworks" (LangGraph, OpenAI Agents
+// and Agent Framework) or "crewai", or calls [Missing]. Put sdk/python on its PYTHONPATH.
+func FrameworkPython(t testing.TB, name string) string {
+	t.Helper()
+	return venvPython(t, name, "python-frameworks")
+}
+
+func venvPython(t testing.TB, name, target string) string {
+	t.Helper()
 	for dir := packageDir; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		env := filepath.Join(dir, "bin", "clients", "sdk")
+		env := filepath.Join(dir, "bin", "clients", name)
 		if _, err := os.Stat(filepath.Join(env, ".ready")); err == nil {
 			return filepath.Join(env, "bin", "python")
 		}
 	}
-	Missing(t, "the Python SDK's dependencies are not installed; run make python-env")
+	Missing(t, "the Python environment bin/clients/%s is not installed; run make %s", name, target)
 	return ""
 }

@@ -4,11 +4,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/lane"
 )
+
+// needsFramework matches the files that are type-checked with the adapters' tests.
+var needsFramework = regexp.MustCompile(`^(examples/|creto/(agent_framework|crewai|langgraph|openai_agents)\.py)`)
 
 // TestLint runs ruff on the files that ruff.toml selects, and mypy on the SDK's source among them.
 func TestLint(t *testing.T) {
@@ -20,7 +24,7 @@ func TestLint(t *testing.T) {
 	mypy := []string{"-m", "mypy", "--cache-dir", filepath.Join(filepath.Dir(python), "..", "mypy-cache")}
 	for line := range strings.Lines(run(t, root, python, "-m", "ruff", "check", "--show-files")) {
 		file, inSDK := strings.CutPrefix(strings.TrimSpace(line), sdk+"/")
-		if inSDK && strings.HasSuffix(file, ".py") && !strings.HasPrefix(file, "tests/") {
+		if inSDK && strings.HasSuffix(file, ".py") && !strings.HasPrefix(file, "tests/") && !needsFramework.MatchString(file) {
 			mypy = append(mypy, file)
 		}
 	}
