@@ -177,11 +177,14 @@ class Operations:
             error.kind, error.hint = "denied", 'pass agent, as in Client(agent="bot")'
             raise error
 
-    def quotas(self, meter: str | None = None) -> Steps[list[Quota]]:
-        """Return every quota that limits the client's account and delegation."""
+    def _find_account(self) -> Steps[None]:
         if not self._account:
             own = yield from self._nodes.call("GET", f"{self._tenant}/budgets")
             self._link, self._account = own["link_id"], own["account"]
+
+    def quotas(self, meter: str | None = None) -> Steps[list[Quota]]:
+        """Return every quota that limits the client's account and delegation."""
+        yield from self._find_account()
         params = {"meter": _meter_filter(meter), "link_id_text": self._link}
         path = f"{self._tenant}/accounts/{self._account}/quotas"
         answer = yield from self._nodes.call("GET", path, params=params)

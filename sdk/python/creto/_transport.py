@@ -1,7 +1,7 @@
 """Requests with retries and failover, written once for blocking and asynchronous clients.
 
-An operation is a generator. It yields a request to send or a number of seconds to sleep, and
-receives the response. `run` and `run_async` do the I/O.
+An operation is a generator. It yields a request to send, a number of seconds to sleep or an async
+function to call, and receives the response. `run` and `run_async` do the I/O.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import json
 import random
 import ssl
 import time
-from collections.abc import Generator
+from collections.abc import Awaitable, Callable, Generator
 from typing import Any, TypeVar
 
 import anyio
@@ -22,7 +22,7 @@ from .errors import ConfigurationError, CretoError, UnavailableError
 
 T = TypeVar("T")
 Reply = httpx.Response | httpx.RequestError | None
-Steps = Generator[httpx.Request | float, Reply, T]
+Steps = Generator[httpx.Request | float | Callable[[], Awaitable[None]], Reply, T]
 
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
@@ -47,6 +47,8 @@ def run(http: httpx.Client, steps: Steps[T]) -> T:
                 reply = http.send(step)
             except httpx.RequestError as error:
                 reply = error
+        elif callable(step):
+            raise ConfigurationError("an async callback requires AsyncClient or an async function")
         else:
             time.sleep(step)
 
@@ -64,6 +66,8 @@ async def run_async(http: httpx.AsyncClient, steps: Steps[T]) -> T:
                 reply = await http.send(step)
             except httpx.RequestError as error:
                 reply = error
+        elif callable(step):
+            await step()
         else:
             await anyio.sleep(step)
 
@@ -76,19 +80,28 @@ class Nodes:
         self._current = 0
 
     def call(
-        self, method: str, path: str, *, params: JSON | None = None, body: JSON | None = None
+        self,
+        method: str,
+        path: str,
+        *,
+        params: JSON | None = None,
+        body: JSON | None = None,
+        wait: float = 0,
     ) -> Steps[JSON]:
-        """Send the same bytes until a node answers or the timeout ends. Writes are idempotent."""
+        """Send the same bytes until a node answers or the timeout ends. Writes are idempotent.
+
+        `wait` is how long the node may hold a long poll. It extends both timeouts.
+        """
         config = self._config
         headers = {"Authorization": f"Bearer {config.token}", "Content-Type": "application/json"}
         content = None if body is None else json.dumps(body).encode()
-        deadline = time.monotonic() + config.timeout
+        deadline = time.monotonic() + config.timeout + wait
         node, attempts, backoff = self._current, 0, _FIRST_BACKOFF
         failures: dict[str, str] = {}
         untrusted: set[str] = set()
         while (left := deadline - time.monotonic()) > 0:
             url = config.urls[node]
-            timeout = httpx.Timeout(min(config.attempt_timeout, left))
+            timeout = httpx.Timeout(min(config.attempt_timeout + wait, left))
             reply = yield httpx.Request(
                 method,
                 url + path,

@@ -1,4 +1,4 @@
-"""The blocking and asynchronous clients. Both run the operations in _operations."""
+"""The blocking and asynchronous clients. Both run the operations in _operations and _approvals."""
 
 from __future__ import annotations
 
@@ -8,10 +8,13 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import httpx
 
+from ._approvals import Approvals
 from ._config import StrPath, load
+from ._execution import Execution
 from ._hold import Amount, Hold
 from ._operations import Operations
 from ._transport import Steps, http_options, run, run_async
+from .claim import AsyncClaim, Claim
 from .reservation import AsyncReservation, Reservation
 
 P = ParamSpec("P")
@@ -19,7 +22,7 @@ T = TypeVar("T")
 
 
 def _blocking(
-    operation: Callable[Concatenate[Operations, P], Steps[T]],
+    operation: Callable[Concatenate[Approvals, P], Steps[T]],
 ) -> Callable[Concatenate[Client, P], T]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(self._http, operation(self._operations, *args, **kwargs))
@@ -28,7 +31,7 @@ def _blocking(
 
 
 def _blocking_reserve(
-    operation: Callable[Concatenate[Operations, P], Steps[Hold[Amount]]],
+    operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[Client, P], Reservation[Amount]]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Reservation[Amount]:
         steps = operation(self._operations, *args, **kwargs)
@@ -37,8 +40,17 @@ def _blocking_reserve(
     return functools.wraps(operation)(method)
 
 
+def _blocking_claim(
+    operation: Callable[Concatenate[Approvals, P], Steps[Execution]],
+) -> Callable[Concatenate[Client, P], Claim]:
+    def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Claim:
+        return Claim(self._http, run(self._http, operation(self._operations, *args, **kwargs)))
+
+    return functools.wraps(operation)(method)
+
+
 def _awaitable(
-    operation: Callable[Concatenate[Operations, P], Steps[T]],
+    operation: Callable[Concatenate[Approvals, P], Steps[T]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await run_async(self._http, operation(self._operations, *args, **kwargs))
@@ -47,13 +59,23 @@ def _awaitable(
 
 
 def _awaitable_reserve(
-    operation: Callable[Concatenate[Operations, P], Steps[Hold[Amount]]],
+    operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncReservation[Amount]]]:
     async def method(
         self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs
     ) -> AsyncReservation[Amount]:
         steps = operation(self._operations, *args, **kwargs)
         return AsyncReservation(self._http, await run_async(self._http, steps))
+
+    return functools.wraps(operation)(method)
+
+
+def _awaitable_claim(
+    operation: Callable[Concatenate[Approvals, P], Steps[Execution]],
+) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncClaim]]:
+    async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> AsyncClaim:
+        steps = operation(self._operations, *args, **kwargs)
+        return AsyncClaim(self._http, await run_async(self._http, steps))
 
     return functools.wraps(operation)(method)
 
@@ -90,7 +112,7 @@ class _Base:
         self._config = load(
             urls, token, agent, sign, tenant, account, ca_file, key_dir, timeout, attempt_timeout
         )
-        self._operations = Operations(self._config)
+        self._operations = Approvals(self._config)
         self._open()
 
     def _open(self) -> None:
@@ -111,6 +133,13 @@ class Client(_Base):
     budgets = _blocking(Operations.budgets)
     usage = _blocking(Operations.usage)
     cost = _blocking(Operations.cost)
+    request_approval = _blocking(Approvals.request_approval)
+    get_approval = _blocking(Approvals.get_approval)
+    await_approval = _blocking(Approvals.await_approval)
+    cancel_approval = _blocking(Approvals.cancel_approval)
+    comment_on_approval = _blocking(Approvals.comment_on_approval)
+    ask_human = _blocking(Approvals.ask_human)
+    claim_approval = _blocking_claim(Approvals.claim_approval)
 
     def _open(self) -> None:
         self._http = httpx.Client(**http_options(self._config))
@@ -137,6 +166,13 @@ class AsyncClient(_Base):
     budgets = _awaitable(Operations.budgets)
     usage = _awaitable(Operations.usage)
     cost = _awaitable(Operations.cost)
+    request_approval = _awaitable(Approvals.request_approval)
+    get_approval = _awaitable(Approvals.get_approval)
+    await_approval = _awaitable(Approvals.await_approval)
+    cancel_approval = _awaitable(Approvals.cancel_approval)
+    comment_on_approval = _awaitable(Approvals.comment_on_approval)
+    ask_human = _awaitable(Approvals.ask_human)
+    claim_approval = _awaitable_claim(Approvals.claim_approval)
 
     def _open(self) -> None:
         self._http = httpx.AsyncClient(**http_options(self._config))

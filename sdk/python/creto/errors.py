@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime
 from decimal import Decimal
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
+
+if TYPE_CHECKING:
+    from .approval import Approval
 
 
 class CretoError(Exception):
@@ -81,3 +84,38 @@ class BudgetExceededError(LimitExceededError):
     limit: Decimal
     remaining: Decimal
     requested: Decimal
+
+
+class ApprovalError(CretoError):
+    """An approval request does not let the action run. This call did not run it."""
+
+    approval: Approval
+    """The request, as last read."""
+
+
+class ApprovalDeniedError(ApprovalError):
+    """An approver denied the request or withdrew an approval. See `approval.response`."""
+
+
+class ApprovalEditedError(ApprovalError):
+    """An approver suggested other parameters, which were not used."""
+
+
+class ApprovalExpiredError(ApprovalError):
+    """Nobody decided in time, or the approval was not used in time."""
+
+
+class ApprovalCancelledError(ApprovalError):
+    """The request was cancelled."""
+
+
+class ApprovalPendingError(ApprovalError):
+    """The request is not decided yet."""
+
+
+class AlreadyClaimedError(ApprovalError):
+    """An earlier execution used the approval. `approval.outcome` says how it ended."""
+
+
+class ActionMismatchError(ApprovalError):
+    """The parameters differ from the approved ones."""

@@ -1,0 +1,406 @@
+"""The approval operations of both clients, without I/O."""
+
+from __future__ import annotations
+
+import base64
+import inspect
+import json
+import logging
+import math
+import time
+import uuid
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from decimal import Decimal
+from typing import Any
+
+from . import _checkpoint, _parameters, errors
+from . import _values as values
+from ._execution import Execution, approval_error, refusal
+from ._hold import Hold
+from ._operations import Operations, _idempotent
+from ._responses import JSON
+from ._transport import Steps
+from ._values import Money
+from ._writer import Grant, Unit
+from .approval import Approval, Comment
+
+_log = logging.getLogger("creto")
+
+OnQuestion = Callable[[Comment, Approval], str | Awaitable[str | None] | None]
+
+_POLL = 20.0  # seconds; below the idle timeout of common proxies
+_MAX_TEXT = 16 << 10
+_ALLOWED_TTL = 16 * 60  # seconds; as long as the reservations of a claim last
+
+
+class Approvals(Operations):
+    def request_approval(
+        self,
+        operation: str,
+        parameters: Mapping[str, Any] | None = None,
+        *,
+        resource: str | None = None,
+        run: str = "",
+        reason: str = "",
+        memory: Sequence[str] = (),
+        idempotency_key: str | None = None,
+        checkpoint: bytes | None = None,
+        checkpoint_key: bytes | None = None,
+        reserve: Mapping[str, int] | None = None,
+        reserve_budget: Money | None = None,
+        currency: str = "USD",
+        ttl: int | None = None,
+        supersedes: Approval | int | None = None,
+    ) -> Steps[Approval]:
+        """Evaluate policy for an action, and open a request if people must approve it.
+
+        This does not wait. It raises DeniedError if policy or a kill switch forbids the action.
+
+        Args:
+            operation: The policy's action, such as "pay".
+            parameters: What approvers see and approve. They are permanent.
+            resource: "account:ID" or any name. Default: the agent's account.
+            run: A name for the agent's run.
+            reason: Shown to approvers as unverified, like the references in `memory`.
+            idempotency_key: The same key and action return the same request. Default: random.
+            checkpoint: Up to 64 KiB that `Approval.checkpoint` returns.
+            checkpoint_key: 32 bytes with which this process encrypts the checkpoint. Without
+                them, the cluster encrypts it, and roles that can read events can read it.
+            reserve: Units by meter that the claim reserves. `reserve_budget` reserves money.
+            ttl: Seconds until the request expires, if that is sooner than its chain allows.
+            supersedes: The edited request whose suggested parameters these are.
+        """
+        self._check_can_request()
+        values.text("operation", operation, 1, 64)
+        encoded = _parameters.encode(values.mapping("parameters", parameters))
+        stored = _checkpoint.encrypt(checkpoint, checkpoint_key, operation)
+        amounts = [
+            (values.meter_name(meter), values.quantity(f"the quantity of {meter}", n))
+            for meter, n in values.mapping("reserve", reserve).items()
+        ]
+        if reserve_budget is not None:
+            amounts.append((values.money_meter(currency), values.to_units(reserve_budget)))
+        if isinstance(memory, str):
+            raise errors.InvalidRequestError("memory must be a list of strings")
+        if ttl is not None and not 1 <= values.quantity("ttl", ttl) < 2**32:
+            raise errors.InvalidRequestError("ttl must be from 1 to 2^32-1 seconds")
+        body = {
+            "reason": values.text("reason", reason, 0, _MAX_TEXT),
+            "memory": [values.text("a reference in memory", text, 1, 512) for text in memory],
+            "checkpoint": base64.b64encode(stored).decode(),
+            "reserve": [{"meter": meter, "amount": str(n)} for meter, n in amounts],
+            "ttl_seconds": ttl or 0,
+            "supersedes": "0" if supersedes is None else str(_id(supersedes)),
+        }
+        if resource is None:
+            yield from self._find_account()
+            resource = f"account:{self._account}"
+        allowed = Approval(
+            id=0,
+            outcome="allowed",
+            operation=operation,
+            resource=values.text("resource", resource, 1, 128),
+            run=values.text("run", run, 0, 64),
+            parameters=encoded,
+            _checkpoint=stored,
+            _reserve=tuple(amounts),
+        )
+        with _idempotent(idempotency_key) as key:
+            request = {**body, "action": _action(allowed, encoded), "idempotency_key": key}
+            answer = yield from self._nodes.call("POST", f"{self._tenant}/approvals", body=request)
+        return allowed if answer["allowed"] is True else _approval(answer["detail"])
+
+    def get_approval(self, approval: Approval | int) -> Steps[Approval]:
+        """Return the current state of a request."""
+        if isinstance(approval, Approval) and approval.outcome == "allowed":
+            return approval
+        answer = yield from self._nodes.call("GET", self._path(approval, "detail"))
+        return _approval(answer["detail"])
+
+    def await_approval(
+        self,
+        approval: Approval | int,
+        *,
+        timeout: float | None = None,
+        on_question: OnQuestion | None = None,
+    ) -> Steps[Approval]:
+        """Wait for a decision. After `timeout` seconds, the returned outcome is still "pending".
+
+        The wait continues through outages. It raises UnavailableError only if the cluster is
+        unreachable when the timeout ends. `on_question(comment, approval)` is called for each new
+        comment by an approver, and returns the agent's answer or None.
+        """
+        return (yield from self.await_any([approval], timeout, on_question))[0]
+
+    def await_any(
+        self,
+        requests: Sequence[Approval | int],
+        timeout: float | None,
+        on_question: OnQuestion | None,
+    ) -> Steps[list[Approval]]:
+        """Wait until at least one of the requests is decided, and return them all."""
+        if timeout is not None and not timeout >= 0:
+            raise errors.InvalidRequestError("timeout must be None or at least 0 seconds")
+        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        known: dict[int, Approval] = {}
+        asked: dict[int, int] = {}
+        while True:
+            try:
+                for i, request in enumerate(requests):
+                    if i not in known:
+                        known[i] = yield from self.get_approval(request)
+                    else:  # one long poll watches one request, so several take turns
+                        poll = _POLL if len(requests) == 1 else 1 / len(requests)
+                        wait = max(0, min(poll, deadline - time.monotonic()))
+                        known[i] = yield from self._poll(known[i], wait)
+                    if on_question is not None and known[i].outcome == "pending":
+                        yield from self._answer(known[i], on_question, asked)
+            except errors.UnavailableError as error:
+                if time.monotonic() >= deadline:
+                    raise
+                _log.warning("still waiting for an approval: %s", error)
+                yield min(1.0, max(0, deadline - time.monotonic()))
+                continue
+            waiting = known and all(a.outcome == "pending" for a in known.values())
+            if not waiting or time.monotonic() >= deadline:
+                return list(known.values())
+
+    def _poll(self, approval: Approval, wait: float) -> Steps[Approval]:
+        if approval.outcome != "pending":
+            return approval
+        path = self._path(approval, "detail")
+        params = {"wait_ms": math.ceil(wait * 1000), "known_comments": len(approval.comments)}
+        answer = yield from self._nodes.call("GET", path, params=params, wait=wait)
+        return _approval(answer["detail"])
+
+    def _answer(
+        self, approval: Approval, on_question: OnQuestion, asked: dict[int, int]
+    ) -> Steps[None]:
+        """Answer the comments after asked[approval.id], at first those after the agent's last."""
+        own = [comment.index for comment in approval.comments if comment.from_agent]
+        asked.setdefault(approval.id, max(own, default=0))
+        for comment in approval.comments:
+            if comment.from_agent or comment.index <= asked[approval.id]:
+                continue
+            if text := (yield from _resolve(on_question(comment, approval))):
+                key = f"answer/{comment.index}"
+                try:
+                    yield from self.comment_on_approval(approval, text, idempotency_key=key)
+                except errors.CretoError as error:
+                    # The request was decided meanwhile, or this question already has an answer.
+                    if error.kind not in ("over", "already_claimed", "conflict"):
+                        raise
+            asked[approval.id] = comment.index
+
+    def claim_approval(
+        self, approval: Approval | int, parameters: Mapping[str, Any] | None
+    ) -> Steps[Execution]:
+        """Use up an approval for the parameters that the action is about to run with.
+
+        Run the action in the result's `with` block. This raises an ApprovalError unless exactly
+        these parameters are approved and unused. It waits out a chain's hold period.
+        """
+        self._check_can_request()
+        actual = _parameters.encode(values.mapping("parameters", parameters))
+        if not isinstance(approval, Approval) or approval.outcome == "pending":
+            approval = yield from self.get_approval(approval)
+        if not approval:
+            raise refusal(approval)
+        if not _parameters.same(actual, approval.parameters):
+            text = "has other parameters; request an approval for these"
+            raise approval_error(errors.ActionMismatchError, approval, text, "digest_mismatch")
+        if approval.outcome == "allowed":
+            return (yield from self._reserve_allowed(approval))
+        claimed = yield from self._claim(approval, actual)
+        token, report_by = claimed["fencing_token"], values.from_ns(claimed["report_by_ns"])
+        holds = [
+            self._hold(Grant(int(lease), _unit(meter), units, report_by, False))
+            for lease, (meter, units) in zip(claimed["reservation_ids"], approval._reserve)
+        ]
+        path = self._path(approval, "report")
+
+        def report(result: str) -> Steps[JSON]:
+            return self._nodes.call("POST", path, body={"fencing_token": token, "result": result})
+
+        return Execution(approval, holds, report, token, values.from_ns(claimed["start_by_ns"]))
+
+    def _claim(self, approval: Approval, parameters: JSON) -> Steps[JSON]:
+        while True:
+            # The ID is new for each execution. A reused one would succeed as a retry.
+            body = {"action": _action(approval, parameters), "execution_id": uuid.uuid4().hex}
+            try:
+                return (
+                    yield from self._nodes.call("POST", self._path(approval, "claim"), body=body)
+                )
+            except errors.CretoError as error:
+                if error.kind not in ("on_hold", "over", "already_claimed", "not_approved"):
+                    raise
+                approval = yield from self.get_approval(approval)
+                if not approval:
+                    raise refusal(approval) from None
+                if error.kind != "on_hold" or approval.not_before is None:
+                    raise
+                left = approval.not_before.timestamp() - time.time()
+            yield min(max(left, 1.0), 60.0)  # bounded, since this clock may be wrong
+
+    def _reserve_allowed(self, approval: Approval) -> Steps[Execution]:
+        """Without a request there is no claim to reserve with, but the limits still apply."""
+        execution = Execution(approval, [])
+        try:
+            for meter, units in approval._reserve:
+                grant = yield from self._reserve(_unit(meter), units, _ALLOWED_TTL, None)
+                execution.holds.append(self._hold(grant))
+        except errors.CretoError:
+            yield from execution.release()
+            raise
+        return execution
+
+    def _hold(self, grant: Grant) -> Hold[int] | Hold[Decimal]:
+        if grant.unit.currency:
+            return Hold(self._writer, grant, values.from_units(grant.units), values.to_units)
+        return Hold(self._writer, grant, grant.units, lambda n: values.quantity("spent", n))
+
+    def cancel_approval(self, approval: Approval | int) -> Steps[None]:
+        """End a request that is pending, or approved and not claimed. It is safe to repeat."""
+        self._check_can_request()
+        yield from self._nodes.call("POST", self._path(approval, "cancel"), body={})
+
+    def comment_on_approval(
+        self, approval: Approval | int, text: str, *, idempotency_key: str | None = None
+    ) -> Steps[None]:
+        """Add to a pending request's thread. Those who have approved must then approve again."""
+        self._check_can_request()
+        with _idempotent(idempotency_key) as key:
+            body = {"text": values.text("text", text, 1, _MAX_TEXT), "idempotency_key": key}
+            yield from self._nodes.call("POST", self._path(approval, "comments"), body=body)
+
+    def ask_human(
+        self,
+        question: str,
+        *,
+        idempotency_key: str | None = None,
+        ttl: int | None = None,
+        timeout: float | None = None,
+    ) -> Steps[str]:
+        """Ask the people whom policy names for the operation "ask", and return their answer.
+
+        A plain approval returns "approved". Other outcomes raise an ApprovalError.
+        """
+        parameters = {"question": values.text("question", question, 1, 4096)}
+        approval = yield from self.request_approval(
+            "ask", parameters, idempotency_key=idempotency_key, ttl=ttl
+        )
+        if approval.outcome == "allowed":
+            raise errors.ConfigurationError(
+                'nobody was asked: publish a soft policy for Action::"ask" that names a chain'
+            )
+        approval = yield from self.await_decision(approval, timeout, None, idempotency_key is None)
+        if approval.outcome == "responded":
+            return approval.response
+        if approval.outcome in ("approved", "lapsed"):
+            return "approved"
+        raise refusal(approval)
+
+    def await_decision(
+        self,
+        approval: Approval,
+        timeout: float | None,
+        on_question: OnQuestion | None,
+        cancel: bool,
+    ) -> Steps[Approval]:
+        """Like await_approval, but a timeout raises.
+
+        Set `cancel` if nobody can resume the request, so that approvers do not decide it in vain.
+        """
+        approval = yield from self.await_approval(
+            approval, timeout=timeout, on_question=on_question
+        )
+        if approval.outcome != "pending":
+            return approval
+        if not cancel:
+            raise refusal(approval)
+        try:
+            yield from self.cancel_approval(approval)
+        except errors.CretoError as error:
+            if error.kind != "over":
+                raise
+        approval = yield from self.get_approval(approval)
+        if approval.outcome != "cancelled":
+            return approval
+        text = f"was cancelled because nobody decided within {timeout:g} s"
+        raise approval_error(errors.ApprovalExpiredError, approval, text)
+
+    def _check_can_request(self) -> None:
+        if self._config.key is not None:
+            raise errors.ConfigurationError(
+                "this SDK cannot sign approvals with the agent's own key; use a client without "
+                "sign=True to have a node sign them, or use `creto approval` or the Go SDK"
+            )
+        self._check_can_write()
+
+    def _path(self, approval: Approval | int, route: str) -> str:
+        return f"{self._tenant}/approvals/{_id(approval)}/{route}"
+
+
+def _id(approval: Approval | int) -> int:
+    request = approval.id if isinstance(approval, Approval) else approval
+    if values.quantity("the request ID", request) == 0:
+        raise errors.InvalidRequestError("an action that needs no approval has no request")
+    return request
+
+
+def _unit(meter: str) -> Unit:
+    return Unit(meter, values.meter_currency(meter) or "")
+
+
+def _action(approval: Approval, parameters: JSON) -> JSON:
+    text = values.text("parameters", json.dumps(parameters, ensure_ascii=False), 0, 128 << 10)
+    return {
+        "operation": approval.operation,
+        "resource": approval.resource,
+        "run": approval.run,
+        "parameters": text,
+    }
+
+
+def _approval(detail: JSON) -> Approval:
+    request, action = detail["approval"], detail["action"]
+    return Approval(
+        id=int(request["request_id"]),
+        outcome=detail["outcome"],
+        operation=action["operation"],
+        resource=action["resource"],
+        run=action["run"],
+        parameters=json.loads(action["parameters"]),
+        suggested_parameters=json.loads(detail["suggested_parameters"] or "null"),
+        response=detail["response"],
+        comments=tuple(
+            Comment(
+                author=detail["names"].get(comment["author"], comment["author"]),
+                text=comment["text"],
+                from_agent=comment["from_agent"],
+                index=int(comment["index"]),
+                time=values.from_ns(comment["time_ns"]),
+            )
+            for comment in detail["comments"]
+        ),
+        url=detail["console_url"],
+        deadline=values.optional_time(request["deadline_ns"]),
+        not_before=values.optional_time(detail["not_before_ns"]),
+        supersedes=int(detail["supersedes"]),
+        _checkpoint=base64.b64decode(detail["checkpoint"]),
+        _reserve=tuple((r["meter"], int(r["amount"])) for r in request["reserve"]),
+    )
+
+
+def _resolve(result: str | Awaitable[str | None] | None) -> Steps[str | None]:
+    """Return the result of a callback that may be async."""
+    if not inspect.isawaitable(result):
+        return result
+    results: list[str | None] = []
+
+    async def finish() -> None:
+        results.append(await result)
+
+    yield finish
+    return results[0]

@@ -1,0 +1,76 @@
+"""Approval requests and their outcomes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal
+
+from . import _checkpoint
+
+Outcome = Literal[
+    "allowed",  # policy needs no approval
+    "pending",
+    "approved",
+    "denied",
+    "edited",  # denied, with suggested parameters
+    "responded",  # denied, with feedback or an answer
+    "withdrawn",
+    "expired",  # not decided in time
+    "cancelled",
+    "lapsed",  # approved, but not claimed in time
+    "claimed",
+    "executed",
+    "failed",
+    "unknown",  # claimed, but not reported in time
+]
+
+
+@dataclass(frozen=True)
+class Comment:
+    """A message in a request's thread."""
+
+    author: str
+    text: str
+    from_agent: bool
+    index: int
+    """The position in the log."""
+    time: datetime
+
+
+@dataclass(frozen=True)
+class Approval:
+    """An approval request at the time it was read."""
+
+    id: int
+    """The ID that `creto approval` commands take. It is 0 if the outcome is "allowed"."""
+    outcome: Outcome
+    operation: str
+    resource: str
+    run: str
+    parameters: dict[str, Any]
+    suggested_parameters: dict[str, Any] | None = None
+    """The approver's parameters, if the outcome is "edited"."""
+    response: str = ""
+    """The reason, feedback or answer of the approver who denied the request."""
+    comments: tuple[Comment, ...] = ()
+    url: str = ""
+    """The request's page in the console, if the cluster has one."""
+    deadline: datetime | None = None
+    not_before: datetime | None = None
+    """The earliest time for a claim, once approved."""
+    supersedes: int = 0
+    """The edited request that this one follows."""
+    _checkpoint: bytes = field(default=b"", repr=False)
+    _reserve: tuple[tuple[str, int], ...] = field(default=(), repr=False)
+
+    def __bool__(self) -> bool:
+        """Whether the action can be claimed, so that `if approval:` does not pass on a denial."""
+        return self.outcome in ("allowed", "approved")
+
+    def checkpoint(self, key: bytes | None = None) -> bytes | None:
+        """Return the stored checkpoint, or None if there is none or it was erased.
+
+        `key` is the `checkpoint_key` that the request was made with.
+        """
+        return _checkpoint.decrypt(self._checkpoint, key, self.operation)

@@ -1,0 +1,143 @@
+"""Approvals for LangGraph: a tool pauses the graph with `interrupt()` until people decide.
+
+The graph needs a checkpointer. Resuming grants nothing: the tool reads the decision from the
+cluster, and claims it for its actual arguments.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import typing
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal
+
+from langchain_core.messages import ToolMessage
+from langchain_core.runnables import RunnableConfig
+from langchain_core.tools import InjectedToolArg
+from langgraph.config import get_config
+from langgraph.prebuilt import ToolRuntime
+from langgraph.runtime import Runtime
+from langgraph.types import Command, Interrupt, Send, interrupt
+
+from ._approvals import Approvals, OnQuestion
+from ._gate import REFUSALS, AnyClient, Call, F, Gate, Options, connect, connect_async, not_run
+from ._transport import Steps, run, run_async
+from .approval import Approval
+from .errors import ConfigurationError, CretoError, InvalidRequestError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["aresume", "require_approval", "resume", "route_tools"]
+
+
+def require_approval(
+    operation: str | None = None, /, **options: Unpack[Options]
+) -> Callable[[F], F]:
+    """Like `creto.require_approval`, but interrupt the graph instead of waiting.
+
+    Put it below `@tool`. The idempotency key defaults to the thread and tool call IDs. A refusal
+    becomes an error message for the model; outside a tool call, it is raised. The interrupt's
+    value has the keys creto_approval (the request ID), operation, parameters and url.
+    """
+    if "timeout" in options or "on_question" in options:
+        raise TypeError("pass timeout and on_question to creto.langgraph.resume, which waits")
+    decorator: Callable[[F], F] = _Gate.decorator(operation, options)
+    return decorator
+
+
+def route_tools(state: Any) -> list[Send] | Literal["__end__"]:
+    """Like `tools_condition`, but run each tool call as its own task of the node "tools".
+
+    Each call then pauses by itself, and a resume does not repeat the calls that have finished.
+    """
+    messages = state["messages"] if isinstance(state, Mapping) else state.messages
+    calls = getattr(messages[-1], "tool_calls", ())
+    return [Send("tools", [call]) for call in calls] or "__end__"
+
+
+def resume(
+    interrupts: Sequence[Interrupt],
+    *,
+    client: AnyClient = None,
+    timeout: float | None = None,
+    on_question: OnQuestion | None = None,
+) -> Command[Any]:
+    """Wait until one of the interrupts' requests is decided, and return the graph's next input.
+
+    Calls that are still pending, such as after the timeout, interrupt the graph again.
+    """
+    with connect(client) as (http, approvals):
+        return run(http, _resume(approvals, interrupts, timeout, on_question))
+
+
+async def aresume(
+    interrupts: Sequence[Interrupt],
+    *,
+    client: AnyClient = None,
+    timeout: float | None = None,
+    on_question: OnQuestion | None = None,
+) -> Command[Any]:
+    """Like `resume`, to await."""
+    async with connect_async(client) as (http, approvals):
+        return await run_async(http, _resume(approvals, interrupts, timeout, on_question))
+
+
+def _resume(
+    approvals: Approvals,
+    interrupts: Sequence[Interrupt],
+    timeout: float | None,
+    on_question: OnQuestion | None,
+) -> Steps[Command[Any]]:
+    requests = {
+        item.id: item.value["creto_approval"]
+        for item in interrupts
+        if isinstance(item.value, dict) and "creto_approval" in item.value
+    }
+    if not requests:
+        raise InvalidRequestError("none of the interrupts is from require_approval")
+    yield from approvals.await_any(list(requests.values()), timeout, on_question)
+    # The tool ignores the value. It is False in case another interrupt() in the node receives it.
+    return Command(resume=dict.fromkeys(requests, False))
+
+
+def _tool_call_id() -> str | None:
+    return get_config().get("metadata", {}).get("lc_tool_call_id")
+
+
+class _Gate(Gate):
+    def default_key(self) -> str:
+        settings = get_config().get("configurable", {})
+        if settings.get("thread_id") is None:
+            raise ConfigurationError("require_approval needs a checkpointer and a thread_id")
+        call = _tool_call_id() or settings["checkpoint_ns"]
+        digest = hashlib.sha256(repr((str(settings["thread_id"]), call)).encode())
+        return f"langgraph/{digest.hexdigest()}"
+
+    def is_injected(self, hint: Any) -> bool:
+        return any(
+            (typing.get_origin(part) or part) in (RunnableConfig, ToolRuntime, Runtime)
+            or isinstance(part, InjectedToolArg)
+            or (isinstance(part, type) and InjectedToolArg in getattr(part, "__mro__", ()))
+            for part in (hint, *typing.get_args(hint))
+        )
+
+    def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
+        # The node runs again from its start, so this read is newer than any resume. interrupt()
+        # returns once for each earlier resume, and then raises.
+        while True:
+            interrupt(
+                {
+                    "creto_approval": approval.id,
+                    "operation": approval.operation,
+                    "parameters": approval.parameters,
+                    "url": approval.url,
+                }
+            )
+
+    def refuse(self, error: CretoError) -> ToolMessage:
+        call = _tool_call_id()
+        if call is None or not isinstance(error, REFUSALS):
+            raise error
+        name = self.function.__name__
+        return ToolMessage(not_run(error), tool_call_id=call, name=name, status="error")
