@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
-	"github.com/creto-systems/creto/internal/console"
 	"github.com/creto-systems/creto/internal/ingest"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -76,17 +75,11 @@ func (s *Server) openAPI(services *grpc.Server) (*api, error) {
 // routes is the route table of the api listener. Every other request goes to the JSON API with its
 // path unchanged, which a catch-all pattern would clean and redirect.
 func (s *Server) routes(jsonAPI, web http.Handler) http.Handler {
-	table := map[string]http.Handler{
-		"GET /{$}":     redirectBrowsers(jsonAPI),
-		console.Prefix: web,
-		stripeHook:     http.HandlerFunc(s.serveStripe),
-	}
 	mux := http.NewServeMux()
-	for pattern, h := range table {
-		mux.Handle(pattern, h)
-	}
+	mountConsole(mux, web, jsonAPI)
+	mux.HandleFunc(stripeHook, s.serveStripe)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, pattern := mux.Handler(r); table[pattern] != nil {
+		if _, pattern := mux.Handler(r); pattern != "" {
 			mux.ServeHTTP(w, r)
 			return
 		}

@@ -99,14 +99,15 @@ func (d *Dev) grantTenantAdmin(ctx context.Context, s *Server, human nhi.ID) err
 	return d.submit(ctx, s, d.Tenant, d.AuthorityKey, d.Authority, ledger.KindRoleSet, grant)
 }
 
-// redirectBrowsers sends requests for HTML to the console, and all others to next.
-func redirectBrowsers(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// mountConsole serves the console, and redirects browsers from / to it.
+func mountConsole(mux *http.ServeMux, web, jsonAPI http.Handler) {
+	mux.Handle(console.Prefix, web)
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			http.Redirect(w, r, console.Prefix, http.StatusFound)
 			return
 		}
-		next.ServeHTTP(w, r)
+		jsonAPI.ServeHTTP(w, r)
 	})
 }
 

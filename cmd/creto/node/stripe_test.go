@@ -3,8 +3,6 @@ package node
 import (
 	"bytes"
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -28,10 +26,7 @@ func TestStripeOverAChangeOfLeader(t *testing.T) {
 	stripe := fake.New(t, clock.Now)
 	d := &Dev{Dir: dir}
 	s := openShop(t, DevConfig{Dir: dir, Clock: clock, configure: func(i int, cfg *datadir.Config) {
-		if i == 0 { // the tenant has to have an id before the nodes start
-			if err := os.Mkdir(filepath.Join(dir, "tenant"), 0o700); err != nil {
-				t.Fatal(err)
-			}
+		if i == 0 { // the configuration needs the tenant's ID
 			if err := d.tenantKeys(); err != nil {
 				t.Fatal(err)
 			}
