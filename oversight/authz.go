@@ -73,16 +73,27 @@ func (r *request) stillSatisfies(v ledger.View) bool {
 }
 
 func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, chain *registry.Chain) (authz.Request, error) {
-	params, err := a.Check()
-	if err != nil {
-		return authz.Request{}, err
-	}
 	who, err := registry.ResolveIdentity(ledger.RegistryView(v), agent, v.NextIndex())
 	if err != nil {
 		return authz.Request{}, fmt.Errorf("judge action of %s: %w", agent, err)
 	}
+	return ActionRequest(agent, who.Type, a, chain, func(account nhi.ID) []nhi.ID {
+		if o.cfg.Ancestors == nil {
+			return nil
+		}
+		return o.cfg.Ancestors(v, account)
+	})
+}
+
+// ActionRequest returns the policy request for an identity's action. It needs no ledger state, so
+// that policy tools evaluate exactly what the server does.
+func ActionRequest(agent nhi.ID, typ registry.Type, a *kind.Action, chain *registry.Chain, ancestors func(account nhi.ID) []nhi.ID) (authz.Request, error) {
+	params, err := a.Check()
+	if err != nil {
+		return authz.Request{}, err
+	}
 	req := authz.Request{Principal: agent.String(), Action: a.Operation, Context: make(map[string]authz.Value, len(params))}
-	switch who.Type {
+	switch typ {
 	case registry.Agent:
 		req.PrincipalType = authz.TypeAgent
 	case registry.Human:
@@ -90,15 +101,13 @@ func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, ch
 	case registry.Service:
 		req.PrincipalType = authz.TypeService
 	default:
-		return authz.Request{}, fmt.Errorf("judge action of %s: %s identities are not judged by policies", agent, who.Type)
+		return authz.Request{}, fmt.Errorf("judge action of %s: %s identities are not judged by policies", agent, typ)
 	}
 	req.ResourceType, req.Resource = authz.TypeResource, a.Resource
-	if id, ok := accountOf(a.Resource); ok {
+	if id, ok := ResourceAccount(a.Resource); ok {
 		req.ResourceType, req.Resource = authz.TypeAccount, id.String()
-		if o.cfg.Ancestors != nil {
-			for _, above := range o.cfg.Ancestors(v, id) {
-				req.Accounts = append(req.Accounts, above.String())
-			}
+		for _, above := range ancestors(id) {
+			req.Accounts = append(req.Accounts, above.String())
 		}
 	}
 	for key, value := range params {
@@ -113,8 +122,8 @@ func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, ch
 	return req, nil
 }
 
-// accountOf returns the account that a resource stands for.
-func accountOf(resource string) (nhi.ID, bool) {
+// ResourceAccount returns the account that a resource stands for.
+func ResourceAccount(resource string) (nhi.ID, bool) {
 	text, ok := strings.CutPrefix(resource, "account:")
 	if !ok {
 		return nhi.ID{}, false

@@ -58,7 +58,7 @@ func (o *Oversight) perform(v ledger.View, at ledger.Stamp, r *requestRow, id ui
 	if !slices.ContainsFunc(r.Policies, func(id string) bool { return !strings.HasPrefix(id, authz.LinkPolicy("")) }) {
 		return no(verify.OutcomeUnauthorized, nobodyDecides(r.Action.Operation))
 	}
-	account, ok := accountOf(r.Action.Resource)
+	account, ok := ResourceAccount(r.Action.Resource)
 	if !ok {
 		return no(verify.OutcomeInvalid, "the resource of "+r.Action.Operation+" is not account:ID")
 	}

@@ -281,7 +281,7 @@ func (o *Oversight) covered(v ledger.View, ev *ledger.Event, r *requestRow, at i
 	}
 	req := registry.RequestOf(ev.Event, ev.Agent, at, o.tree(v))
 	req.Action, req.Resource = r.Action.Operation, r.Action.Resource
-	if id, ok := accountOf(r.Action.Resource); ok {
+	if id, ok := ResourceAccount(r.Action.Resource); ok {
 		req.Account = id
 	}
 	sums := amounts(r.Reserve)
