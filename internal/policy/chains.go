@@ -131,9 +131,7 @@ func FormatChains(chains []*cretov1.Chain) (string, error) {
 func idTexts(ids [][]byte) []string {
 	texts := make([]string, len(ids))
 	for i, b := range ids {
-		var id nhi.ID
-		copy(id[:], b)
-		texts[i] = id.String()
+		texts[i] = idOf(b).String()
 	}
 	return texts
 }

@@ -151,6 +151,7 @@ func TestStoppedCluster(t *testing.T) {
 		"role set " + id + " billing", "sandbox list", "sandbox run --template x -- /x", "sandbox show 1", "tenant create --dir new --plain", "tenant set --strict", "tenant show", "tenant limits show", "tenant limits set --events 10", "token create --out t2", "token list", "token rotate " + link + " --out t3", "token revoke " + link,
 		"approval edit 1 --params {}", "approval respond 1 x", "approval comment 1 x", "approval break-glass 1 --reason x", "approval review 1 x",
 		"approval standing create " + id + " pay x", "approval standing list", "approval standing revoke 1", "kill-switch set --all", "kill-switch clear --all", "kill-switch list",
+		"policy explain pay x",
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
 		"price show a", "invoice run --period 2026-01 --out invoices", "invoice download INV-1 --out invoices", "usage import history.csv", "tenant add-zone Europe/Berlin",
@@ -167,7 +168,7 @@ func TestStoppedCluster(t *testing.T) {
 		"usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,
 	}
 	offline := []string{
-		"agent env", "agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "role show", "server", "sandbox-node", "verify", "version",
+		"agent env", "agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "sandbox-node", "verify", "version",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",
 		"inference serve", "monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
 	}

@@ -14,19 +14,22 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
-	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-type policyFiles struct{ hard, soft, chains string }
+type policyFiles struct{ hard, soft, chains, dir string }
 
 func (p *policyFiles) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&p.hard, "hard", "", "Cedar file with the hard policies: permit and forbid (default: those of a new tenant)")
 	f.StringVar(&p.soft, "soft", "", "Cedar file with the soft policies: forbid with @oversight(\"chain\")")
 	f.StringVar(&p.chains, "chains", "", "YAML file with the approval chains")
+	f.StringVar(&p.dir, "dir", "", "directory with hard.cedar, soft.cedar and chains.yaml")
+	for _, name := range []string{"hard", "soft", "chains"} {
+		c.MarkFlagsMutuallyExclusive("dir", name)
+	}
 }
 
 const policyHelp = `Hard policies permit or forbid actions. An action that no policy permits is forbidden. Soft
@@ -53,45 +56,50 @@ Approval chains are written in YAML:
 
 See docs/guides/policies.md for actions, context fields and examples.`
 
-// read reads and checks the files.
-func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.PublishBody, error) {
-	b := &kind.PublishBody{Hard: authz.DefaultHard}
+// source reads the files.
+func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
+	if p.dir != "" {
+		s, err := policy.ReadDir(p.dir)
+		return s, cmdenv.LocalOr(err)
+	}
+	s := &policy.Source{Hard: authz.DefaultHard, ChainsName: p.chains}
 	for _, f := range []struct {
-		path string
-		to   *string
-	}{{p.hard, &b.Hard}, {p.soft, &b.Soft}} {
+		what, path string
+		limit      int64
+		to         *string
+	}{{"policy", p.hard, kind.MaxPolicyBytes, &s.Hard}, {"policy", p.soft, kind.MaxPolicyBytes, &s.Soft}, {"chains", p.chains, kind.MaxChainsBytes, &s.Chains}} {
 		if f.path == "" {
 			continue
 		}
-		text, err := env.ReadText(f.path, kind.MaxPolicyBytes)
+		text, err := env.ReadText(f.path, f.limit)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read policy: %w", err))
+			return nil, cmdenv.LocalError(fmt.Errorf("read %s: %w", f.what, err))
 		}
 		*f.to = string(text)
 	}
-	if p.chains != "" {
-		text, err := env.ReadText(p.chains, kind.MaxChainsBytes)
-		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read chains: %w", err))
-		}
-		chains, err := policy.ParseChains(text, resolve)
-		if err != nil {
-			return nil, fmt.Errorf("read chains %s: %w", p.chains, err)
-		}
-		if b.Chains, err = kind.EncodeChains(chains); err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("check chains: %w", err))
-		}
+	return s, nil
+}
+
+func (p *policyFiles) compile(env *cmdenv.Env, resolve policy.Resolver) (*policy.Policy, error) {
+	b, err := p.read(env, resolve)
+	if err != nil {
+		return nil, err
 	}
-	if err := oversight.CheckPolicy(b); err != nil {
-		f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("the policy is invalid")}
-		if list, ok := errors.AsType[authz.PolicyErrors](err); ok {
-			for _, e := range list {
-				f.Hints = append(f.Hints, e.Error())
-			}
-		} else {
-			f.Err = fmt.Errorf("check policy: %w", err)
-		}
-		return nil, f
+	return policy.Compile(b)
+}
+
+// read reads and checks the files.
+func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.PublishBody, error) {
+	s, err := p.source(env)
+	if err != nil {
+		return nil, err
+	}
+	b, err := s.Body(resolve)
+	if list, ok := errors.AsType[authz.PolicyErrors](err); ok {
+		return nil, cmdenv.LocalError(errors.New("the policy is invalid"), cmdenv.Map(list, (*authz.PolicyError).Error)...)
+	}
+	if err != nil {
+		return nil, err
 	}
 	engine, err := authz.Compile(authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains})
 	if err == nil {
@@ -239,5 +247,5 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
-	return cmdenv.Group("policy", "Manage authorization and approval policies", "", publish, show, check)
+	return cmdenv.Group("policy", "Manage authorization and approval policies", "", newInitCmd(env), publish, show, check, newTestCmd(env), newExplainCmd(env))
 }

@@ -1,0 +1,240 @@
+package approval
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type explanationView struct {
+	Decision  string       `json:"decision"` // the policy's, or "refused" if there is an obstacle
+	Policy    string       `json:"policy"`
+	Why       string       `json:"why"`
+	Covered   *bool        `json:"delegation_covers,omitempty"`
+	Obstacles []string     `json:"obstacles,omitempty"`
+	Rules     []ruleResult `json:"rules"`
+	Steps     []askedView  `json:"steps,omitempty"`
+}
+
+func (v explanationView) QuietID() string { return v.Decision }
+
+type ruleResult struct {
+	ID     string `json:"id"`
+	Set    string `json:"set"`
+	Effect string `json:"effect"`
+	Chain  string `json:"chain,omitempty"`
+	Result string `json:"result"` // match, no match or error
+	Error  string `json:"error,omitempty"`
+}
+
+type askedView struct {
+	Chain    string            `json:"chain"`
+	Step     int               `json:"step"`
+	Approve  uint32            `json:"approve"`
+	Timeout  string            `json:"timeout"`
+	Eligible []string          `json:"eligible"`
+	Groups   []string          `json:"groups,omitempty"`
+	Excluded map[string]string `json:"excluded,omitempty"`
+}
+
+type explainOptions struct {
+	files         policyFiles
+	agent, params string
+}
+
+func newExplainCmd(env *cmdenv.Env) *cobra.Command {
+	var o explainOptions
+	c := &cobra.Command{
+		Use: "explain OPERATION RESOURCE", Short: "Explain how policy decides an action",
+		Long: `Show how an approval request for an action would be decided, without making one: the decision,
+each rule whose scope covers the action, whether the agent's delegation covers it, and who would
+be asked. Standing grants and quotas are not considered.
+
+The decision is allow, approval, deny, error (denied because a rule failed to evaluate), or
+refused (by something other than policy). The exit code is 0 for all of them.
+
+The published policy is used unless you name files. Without --agent, the principal is an agent that
+no rule names. With files and without --agent, the command needs no cluster.`,
+		Example: `  creto policy explain pay invoice:7 --params '{"amount":60000,"currency":"EUR"}' --agent bot
+  creto policy explain change.deploy service:api --dir policy`,
+		Args: cmdenv.ExactArgs("OPERATION", "RESOURCE"),
+		RunE: func(c *cobra.Command, args []string) error { return o.run(c.Context(), env, args[0], args[1]) },
+	}
+	o.files.add(c)
+	c.Flags().StringVar(&o.agent, "agent", "", "identity that acts (name or ID); --link and --account override an agent's own")
+	c.Flags().StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE")
+	return c
+}
+
+func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, resource string) (err error) {
+	action := policy.Action{Operation: operation, Resource: resource}
+	if action.Parameters, err = jsonParams(env, o.params); err != nil {
+		return err
+	}
+	local := o.files != policyFiles{}
+	if local && o.agent == "" {
+		return o.runOffline(env, action)
+	}
+	if action.Resource, err = env.ResolveResource(ctx, resource); err != nil {
+		return err
+	}
+	return env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+		cluster := policy.Cluster{Conn: cl, Tenant: nhi.ID(tenant)}
+		p, err := o.load(ctx, env, cluster, local)
+		if err != nil {
+			return err
+		}
+		by, err := o.requester(ctx, env, &agents.Manager{Client: cl, Tenant: cluster.Tenant})
+		if err != nil {
+			return err
+		}
+		e, err := cluster.Explain(ctx, p, by, action)
+		if err != nil {
+			return err
+		}
+		return printExplanation(env, viewExplanation(e, nhi.ID.String))
+	})
+}
+
+func (o *explainOptions) runOffline(env *cmdenv.Env, action policy.Action) error {
+	written := make(map[nhi.ID]string)
+	p, err := o.files.compile(env, func(text string) (nhi.ID, error) {
+		id, err := policy.PlaceholderID(text)
+		written[id] = text
+		return id, err
+	})
+	if err != nil {
+		return err
+	}
+	if _, ok := oversight.ResourceAccount(action.Resource); strings.HasPrefix(action.Resource, "account:") {
+		env.Infof("warning: without --agent, %s", map[bool]string{true: "the account's ancestors are unknown", false: "account names are not resolved"}[ok])
+	}
+	e, err := p.Explain(action)
+	if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	return printExplanation(env, viewExplanation(e, func(id nhi.ID) string { return written[id] }))
+}
+
+func (o *explainOptions) load(ctx context.Context, env *cmdenv.Env, cluster policy.Cluster, local bool) (*policy.Policy, error) {
+	if local {
+		return o.files.compile(env, func(text string) (nhi.ID, error) { return env.ResolveIdentity(ctx, text) })
+	}
+	source, _, err := cluster.Published(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b, err := source.Encode(nhi.ParseID)
+	if err != nil {
+		return nil, err
+	}
+	return policy.Compile(b)
+}
+
+// requester finds the delegation and account of --agent: those of its newest token, unless flags name others.
+func (o *explainOptions) requester(ctx context.Context, env *cmdenv.Env, m *agents.Manager) (by policy.Requester, err error) {
+	if o.agent == "" {
+		return by, nil
+	}
+	if by.ID, err = env.ResolveIdentity(ctx, o.agent); err != nil {
+		return by, err
+	}
+	by.Link, by.Account = env.Settings.Link, env.Settings.Account
+	r, err := cretov1.NewIdentityServiceClient(m.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: m.Tenant[:], Id: by.ID[:]})
+	if err != nil || r.GetIdentity().GetType() != registry.Agent.String() {
+		return by, err
+	}
+	info, err := m.Get(ctx, by.ID)
+	if err != nil {
+		return by, err
+	}
+	if n := len(info.Chain); n > 0 && env.Settings.From["link"] != "--link" {
+		copy(by.Link[:], info.Chain[n-1].GetLinkId())
+	}
+	if env.Settings.From["account"] != "--account" {
+		by.Account = cmp.Or(info.Account, by.Account)
+	}
+	if by.Link.IsZero() {
+		return by, cmdenv.UsageError(fmt.Errorf("agent %q has no token, so its delegation is unknown", o.agent), "pass --link")
+	}
+	return by, nil
+}
+
+func viewExplanation(e *policy.Explanation, name func(nhi.ID) string) explanationView {
+	v := explanationView{
+		Decision: string(e.Outcome), Policy: string(e.Outcome), Why: e.Why(), Covered: e.Covered, Obstacles: e.Obstacles, Rules: []ruleResult{},
+	}
+	if len(e.Obstacles) > 0 && (e.Outcome == policy.Allow || e.Outcome == policy.Approval) {
+		v.Decision = "refused"
+	}
+	for _, r := range e.Rules {
+		result := ruleResult{ID: r.ID, Set: r.Set, Effect: "permit", Chain: r.Chain, Result: "no match", Error: r.Error}
+		if r.Forbid {
+			result.Effect = "forbid"
+		}
+		if r.Matched {
+			result.Result = "match"
+		} else if r.Error != "" {
+			result.Result = "error"
+		}
+		v.Rules = append(v.Rules, result)
+	}
+	for _, s := range e.Steps {
+		asked := askedView{s.Chain, s.Number, s.Approve, time.Duration(s.Timeout).String(), cmdenv.Map(s.Eligible, name), s.Groups, map[string]string{}}
+		for id, why := range s.Excluded {
+			asked.Excluded[name(id)] = why
+		}
+		v.Steps = append(v.Steps, asked)
+	}
+	return v
+}
+
+func printExplanation(env *cmdenv.Env, v explanationView) error {
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		return env.PrintObject(v)
+	}
+	var b strings.Builder
+	line := func(name, format string, args ...any) {
+		fmt.Fprintf(&b, "%-11s %s\n", name, fmt.Sprintf(format, args...))
+	}
+	line("decision", "%s", v.Decision)
+	line("policy", "%s: %s", v.Policy, v.Why)
+	if v.Covered == nil {
+		line("delegation", "not checked")
+	} else if *v.Covered {
+		line("delegation", "covers the action")
+	}
+	for _, o := range v.Obstacles {
+		line("obstacle", "%s", o)
+	}
+	for _, r := range v.Rules {
+		line("rule", "%s (%s %s): %s", r.ID, r.Set, r.Effect, cmp.Or(r.Error, r.Result))
+	}
+	for _, s := range v.Steps {
+		who := env.Label(names.Identity, cmp.Or(strings.Join(s.Eligible, ", "), "nobody"))
+		if len(s.Groups) > 0 {
+			who += "; groups: " + strings.Join(s.Groups, ", ")
+		}
+		line("asks", "chain %s, step %d: %s (needs %d within %s)", s.Chain, s.Step, who, s.Approve, s.Timeout)
+		for _, id := range cmdenv.SortedKeys(s.Excluded) {
+			line("", "not %s: %s", env.Label(names.Identity, id), s.Excluded[id])
+		}
+	}
+	_, err := io.WriteString(env.Stdout(), b.String())
+	return err
+}

@@ -1,0 +1,50 @@
+package approval
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/policy"
+)
+
+// starterAgents are the commands that create an agent for each starter policy in "creto dev".
+var starterAgents = map[string]string{
+	"payments": "creto agent create bot --scope pay,ask",
+	"mcp":      "creto agent create bot --scope 'mcp.*,usage'",
+	"production": "creto identity create --type service --name ci --out ci.key --plain\n" +
+		"  creto agent create bot --scope 'change.*' --as ci.key",
+}
+
+func newInitCmd(env *cmdenv.Env) *cobra.Command {
+	var dir string
+	c := &cobra.Command{
+		Use: "init NAME", Short: "Write a starter policy with chains and tests",
+		Long: `Write a starter policy to a new directory. Each works in "creto dev" without changes.
+
+  payments     small payments are allowed; larger ones need a manager or finance
+  mcp          tool calls through "creto mcp" need approval, except for listed read-only tools
+  production   production changes need two people, with break-glass for emergencies`,
+		Example:     "  creto policy init payments\n  creto policy init mcp --dir config/policy",
+		Args:        cmdenv.ExactArgs("NAME"),
+		ValidArgs:   policy.Starters(),
+		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := policy.WriteStarter(args[0], dir); err != nil {
+				return cmdenv.LocalError(err)
+			}
+			env.Infof("wrote the %s policy to %s. Next:", args[0], dir)
+			steps := fmt.Sprintf("creto policy test %s\n  creto policy publish --dir %s\n  %s",
+				cmdenv.ShellQuote(filepath.Join(dir, policy.TestsFile)), cmdenv.ShellQuote(dir), starterAgents[args[0]])
+			for step := range strings.SplitSeq(steps, "\n  ") {
+				env.Infof("  %s", step)
+			}
+			return nil
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", defaultPolicyDir, "directory to create")
+	return c
+}

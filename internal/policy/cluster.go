@@ -1,0 +1,282 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Cluster reads what a tenant's decisions depend on. It writes nothing.
+type Cluster struct {
+	Conn   grpc.ClientConnInterface
+	Tenant nhi.ID
+}
+
+// Published returns the tenant's policy, and its epoch, which is 0 for the default policy.
+func (c Cluster) Published(ctx context.Context) (*Source, uint64, error) {
+	r, err := cretov1.NewOversightServiceClient(c.Conn).GetPolicy(ctx, &cretov1.GetPolicyRequest{Tenant: c.Tenant[:]})
+	if err != nil {
+		return nil, 0, err
+	}
+	chains, err := FormatChains(r.GetChains())
+	return &Source{Hard: r.GetHard(), Soft: r.GetSoft(), Chains: chains, ChainsName: "of the published policy"}, r.GetEpoch(), err
+}
+
+// Requester is an identity, the delegation that it acts under and the account that it charges.
+type Requester struct {
+	ID, Account nhi.ID
+	Link        nhi.LinkID
+}
+
+// Explanation is a policy's decision and what else would affect an approval request.
+type Explanation struct {
+	*Result
+	// Obstacles are the reasons, other than policy, why the request would be refused.
+	Obstacles []string
+	// Covered says whether the delegation covers the action. It is nil if there is none to check.
+	Covered *bool
+	Steps   []Asked
+}
+
+// Asked is one step of a chain that must approve.
+type Asked struct {
+	Chain  string
+	Number int // from 1
+	kind.Step
+	// Excluded has the reason why each removed human would not be asked. With a cluster, Eligible
+	// includes group members and substitutes.
+	Excluded map[nhi.ID]string
+}
+
+// Explain explains an action of AnyAgent without a cluster.
+func (p *Policy) Explain(a Action) (*Explanation, error) { return p.explain(AnyAgent(), a) }
+
+func (p *Policy) explain(who Principal, a Action) (*Explanation, error) {
+	r, err := p.Evaluate(who, a)
+	if err != nil {
+		return nil, err
+	}
+	e := &Explanation{Result: r}
+	for _, name := range r.Chains {
+		i := slices.IndexFunc(p.chains, func(c kind.Chain) bool { return c.Name == name })
+		if i < 0 {
+			e.Obstacles = append(e.Obstacles, fmt.Sprintf("the delegation requires chain %q, which the policy does not define", name))
+			continue
+		}
+		for n, s := range p.chains[i].Steps {
+			e.Steps = append(e.Steps, Asked{Chain: name, Number: n + 1, Step: s})
+		}
+	}
+	return e, nil
+}
+
+// Explain explains an action of a requester, or of AnyAgent if the requester is zero.
+func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action) (*Explanation, error) {
+	// An account as the resource also replaces the requester's account in the delegation check.
+	target, isAccount := oversight.ResourceAccount(a.Resource)
+	if !isAccount {
+		target = by.Account
+	}
+	auth, err := c.authority(ctx, by, by.Account, target)
+	if err != nil {
+		return nil, err
+	}
+	a.Ancestors = pathOf(auth, target)[1:]
+	who := AnyAgent()
+	if !by.ID.IsZero() {
+		if who, err = principalOf(by.ID, auth); err != nil {
+			return nil, err
+		}
+	}
+	e, err := p.explain(who, a)
+	if err != nil {
+		return nil, err
+	}
+	members := []nhi.ID{by.ID}
+	if chain := who.Chain; chain != nil && !by.ID.IsZero() {
+		members, e.Covered = chain.Members(), new(true)
+		last := chain.Links[len(chain.Links)-1]
+		for _, r := range []registry.Request{
+			{Action: kind.Request, Account: by.Account},
+			{Action: a.Operation, Resource: a.Resource, Account: target},
+		} {
+			r.Signer, r.Ledger, r.Tenant, r.Link = by.ID, last.Ledger, c.Tenant, by.Link
+			r.At, r.Tree = auth.GetRead().GetTimeNs(), pathOf(auth, r.Account)
+			if err := chain.Allows(r); err != nil {
+				*e.Covered = false
+				e.Obstacles = append(e.Obstacles, fmt.Sprintf("the delegation does not allow %s here (%s)", r.Action, registry.CodeOf(err)))
+			}
+		}
+	}
+	if err := c.addControls(ctx, e, members); err != nil {
+		return nil, err
+	}
+	return e, c.addApprovers(ctx, e, members)
+}
+
+// authority reads a requester's delegation and the ancestors of accounts.
+func (c Cluster) authority(ctx context.Context, by Requester, accounts ...nhi.ID) (*cretov1.GetAuthorityResponse, error) {
+	rpc := cretov1.NewIdentityServiceClient(c.Conn)
+	req := &cretov1.GetAuthorityRequest{Tenant: c.Tenant[:], Identity: by.ID[:]}
+	if by.ID.IsZero() { // the call needs some identity
+		t, err := rpc.GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
+		if err != nil {
+			return nil, err
+		}
+		req.Identity = t.GetAuthorityId()
+	}
+	if !by.Link.IsZero() {
+		req.LinkId = by.Link[:]
+	}
+	for _, id := range accounts {
+		req.Accounts = append(req.Accounts, id[:])
+	}
+	return rpc.GetAuthority(ctx, req)
+}
+
+func pathOf(auth *cretov1.GetAuthorityResponse, account nhi.ID) registry.Path {
+	path := registry.Path{account}
+	if i := slices.IndexFunc(auth.GetPaths(), func(p *cretov1.AccountPath) bool { return idOf(p.GetAccount()) == account }); i >= 0 {
+		for _, id := range auth.GetPaths()[i].GetAbove() {
+			path = append(path, idOf(id))
+		}
+	}
+	return path
+}
+
+func principalOf(id nhi.ID, auth *cretov1.GetAuthorityResponse) (who Principal, err error) {
+	if !auth.GetLive() {
+		return who, fmt.Errorf("%s cannot act: its identity or delegation is not valid (%s)", id, auth.GetReason())
+	}
+	who.ID = id
+	who.Type, _ = registry.ParseType(auth.GetIdentityType())
+	for _, text := range auth.GetGuards() {
+		g, err := authz.CompileGuard([]byte(text))
+		if err != nil {
+			return who, err
+		}
+		who.Guards = append(who.Guards, g)
+	}
+	var links []registry.ChainLink
+	for _, l := range auth.GetLinks() {
+		links = append(links, registry.ChainLink{Body: l.GetBody(), Within: l.GetWithin()})
+	}
+	if len(links) > 0 {
+		root, _ := registry.ParseType(auth.GetRootType())
+		who.Chain, err = registry.ChainOf(root, links)
+	}
+	return who, err
+}
+
+// optional drops the error of a call that the server lacks or that the caller's role does not allow.
+func optional(err error) error {
+	if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied {
+		return nil
+	}
+	return err
+}
+
+func (c Cluster) addControls(ctx context.Context, e *Explanation, members []nhi.ID) error {
+	r, err := cretov1.NewApprovalServiceClient(c.Conn).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: c.Tenant[:]})
+	for _, k := range r.GetKillSwitches() {
+		if k.GetAgent() == "" || slices.ContainsFunc(members, func(id nhi.ID) bool { return id.String() == k.GetAgent() }) {
+			e.Obstacles = append(e.Obstacles, fmt.Sprintf("a kill switch was set at index %d", k.GetIndex()))
+		}
+	}
+	return optional(err)
+}
+
+func (c Cluster) addApprovers(ctx context.Context, e *Explanation, members []nhi.ID) error {
+	if len(e.Steps) == 0 {
+		return nil
+	}
+	d := directory{humans: make(map[nhi.ID]*cretov1.Approver), requesters: members}
+	for req := (&cretov1.ListApproversRequest{Tenant: c.Tenant[:]}); ; {
+		r, err := cretov1.NewApprovalServiceClient(c.Conn).ListApprovers(ctx, req)
+		if optional(err) != nil {
+			return err
+		}
+		for _, a := range r.GetApprovers() {
+			if id, err := nhi.ParseID(a.GetId()); err == nil {
+				d.humans[id], d.now = a, r.GetRead().GetTimeNs()
+			}
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			break
+		}
+	}
+	for _, name := range e.Chains {
+		var chain kind.Chain
+		for i := range e.Steps {
+			if s := &e.Steps[i]; s.Chain == name {
+				d.expand(s)
+				chain.Steps = append(chain.Steps, s.Step)
+			}
+		}
+		if _, ok := chain.Feasible(0); !ok && len(chain.Steps) > 0 && len(d.humans) > 0 {
+			e.Obstacles = append(e.Obstacles, fmt.Sprintf("chain %q has too few humans who can vote", name))
+		}
+	}
+	return nil
+}
+
+// directory is a tenant's approvers at one time.
+type directory struct {
+	humans     map[nhi.ID]*cretov1.Approver
+	requesters []nhi.ID // the delegation chain
+	now        int64
+}
+
+// expand adds group members and substitutes to a step, and removes humans who cannot vote.
+func (d directory) expand(s *Asked) {
+	candidates := s.Eligible
+	for id, a := range d.humans {
+		if slices.ContainsFunc(slices.Concat(a.GetGroups(), a.GetClaimedGroups()), func(g string) bool { return slices.Contains(s.Groups, g) }) {
+			candidates = kind.Union(candidates, []nhi.ID{id})
+		}
+	}
+	s.Eligible, s.Excluded = nil, make(map[nhi.ID]string)
+	for _, id := range candidates {
+		why := d.exclusion(id)
+		if why == "away" {
+			s.Excluded[id] = why
+			if id, _ = nhi.ParseID(d.humans[id].GetSubstitute()); id.IsZero() {
+				continue
+			}
+			why = d.exclusion(id)
+		}
+		if why != "" {
+			s.Excluded[id] = why
+		} else {
+			s.Eligible = kind.Union(s.Eligible, []nhi.ID{id})
+		}
+	}
+}
+
+func (d directory) exclusion(id nhi.ID) string {
+	switch a := d.humans[id]; {
+	case slices.Contains(d.requesters, id):
+		return "in the delegation chain"
+	case a != nil && a.GetStatus() != registry.Active.String():
+		return a.GetStatus()
+	case d.now < a.GetAwayUntilNs():
+		return "away"
+	}
+	return ""
+}
+
+func idOf(b []byte) (id nhi.ID) {
+	copy(id[:], b)
+	return id
+}

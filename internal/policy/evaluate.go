@@ -1,0 +1,107 @@
+package policy
+
+import (
+	"fmt"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Outcome is a policy's decision about an action.
+type Outcome string
+
+// The outcomes.
+const (
+	Allow    Outcome = "allow"
+	Approval Outcome = "approval"
+	Deny     Outcome = "deny"
+	Error    Outcome = "error" // denied because a rule or the request failed to evaluate
+)
+
+// Principal is the identity that wants to act.
+type Principal struct {
+	ID     nhi.ID
+	Type   registry.Type
+	Chain  *registry.Chain // nil without a delegation
+	Guards []*authz.Guard
+}
+
+// AnyAgent returns an agent that no policy names, with a delegation from a human.
+func AnyAgent() Principal {
+	return Principal{ID: nhi.ID{1}, Type: registry.Agent, Chain: &registry.Chain{Root: nhi.ID{2}, RootType: registry.Human}}
+}
+
+// Action is an operation on a resource.
+type Action struct {
+	Operation, Resource string
+	Parameters          any      // anything that encodes as a JSON object
+	Ancestors           []nhi.ID // of the resource, if it is an account
+}
+
+// Result is a decision with its reasons.
+type Result struct {
+	Outcome  Outcome
+	Deciding []string // the rules that determined the outcome, sorted
+	Chains   []string // that must approve, sorted
+	Invalid  string   // why the request could not be evaluated
+	Rules    []authz.Rule
+}
+
+// Policy is a compiled policy.
+type Policy struct {
+	engine *authz.Engine
+	chains []kind.Chain
+}
+
+// Compile compiles a policy.
+func Compile(b *kind.PublishBody) (*Policy, error) {
+	engine, err := authz.Compile(authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains})
+	if err != nil {
+		return nil, err
+	}
+	chains, err := kind.DecodeChains(b.Chains)
+	return &Policy{engine, chains}, err
+}
+
+// Evaluate decides an action as the server decides an approval request.
+func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
+	action, err := kind.NewAction(who.ID, a.Operation, a.Resource, "", a.Parameters)
+	if err != nil {
+		return nil, err
+	}
+	req, err := oversight.ActionRequest(who.ID, who.Type, action, who.Chain, func(nhi.ID) []nhi.ID { return a.Ancestors })
+	if err != nil {
+		return nil, err
+	}
+	d := p.engine.Decide(&req, nil, who.Guards, authz.Epochs{})
+	r := &Result{Outcome: Deny, Deciding: d.Policies, Chains: d.Chains, Invalid: d.Invalid, Rules: p.engine.Explain(&req, who.Guards)}
+	switch {
+	case d.Outcome == authz.Allow:
+		r.Outcome = Allow
+	case d.Outcome == authz.NeedsOversight:
+		r.Outcome = Approval
+	case len(d.Errors) > 0 || d.Invalid != "":
+		r.Outcome, r.Deciding = Error, d.Errors
+	}
+	return r, nil
+}
+
+// Why explains the outcome in one line.
+func (r *Result) Why() string {
+	for _, rule := range r.Rules {
+		if r.Outcome == Error && rule.Error != "" {
+			return fmt.Sprintf("rule %s failed to evaluate: %s", rule.ID, rule.Error)
+		}
+	}
+	switch {
+	case r.Outcome == Error:
+		return r.Invalid
+	case len(r.Deciding) == 0:
+		return "no rule permits the action"
+	}
+	verb := map[Outcome]string{Allow: "permitted", Approval: "required", Deny: "forbidden"}[r.Outcome]
+	return verb + " by " + join(r.Deciding)
+}

@@ -1,0 +1,9 @@
+// Allow whatever an agent's delegation allows, except for what is forbidden below.
+@id("permit")
+permit (principal, action, resource);
+
+// A change is an operation such as change.deploy or change.migrate, with an environment parameter.
+@id("no-sub-agents-in-production")
+forbid (principal, action in Action::"change", resource)
+when { context.chain_depth > 0 }
+unless { context has environment && ["development", "staging"].contains(context.environment) };
