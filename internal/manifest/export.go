@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/policy"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -74,6 +75,9 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (
 		spec.Meters[m.GetName()] = of
 	}
 	spec.IDs = ids
+	if err := spec.exportPolicy(ctx, policy.Cluster{Conn: conn, Tenant: tenant}); err != nil {
+		return nil, err
+	}
 	return spec, spec.exportBilling(ctx, conn, tenant, name)
 }
 

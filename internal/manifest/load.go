@@ -54,7 +54,7 @@ func Load(dir string) (*Manifest, error) {
 		ids = make(map[string]nhi.ID)
 	}
 	spec.IDs = ids
-	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir)); err != nil {
+	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir), spec.Policy.read(dir)); err != nil {
 		return nil, err
 	}
 	return spec, nil
@@ -90,6 +90,10 @@ func (spec *Manifest) add(part *Manifest) error {
 			return err
 		}
 	}
+	if spec.Policy != nil && part.Policy != nil {
+		return errors.New("policy is defined in two files")
+	}
+	spec.Policy = cmp.Or(spec.Policy, part.Policy)
 	spec.Quotas = append(spec.Quotas, part.Quotas...)
 	spec.Customers = append(spec.Customers, part.Customers...)
 	spec.Prices = append(spec.Prices, part.Prices...)

@@ -22,6 +22,10 @@ type Manifest struct {
 	Quotas    []*Quota            `json:"quotas,omitempty"`
 	Customers []*Customer         `json:"customers,omitempty"`
 	Prices    []*Book             `json:"prices,omitempty"`
+	Policy    *Policy             `json:"policy,omitempty"`
+
+	// Warnings lists what Export had to omit.
+	Warnings []string `json:"-"`
 
 	// IDs maps account paths to ledger IDs. It is stored separately, in IDsFile.
 	IDs map[string]nhi.ID `json:"-"`

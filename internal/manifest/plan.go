@@ -92,7 +92,12 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current))
+	policy, err := planPolicy(ctx, cfg, spec.Policy)
+	if err != nil {
+		return nil, err
+	}
+	// The policy comes last, because it can forbid the other changes.
+	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), policy)
 	return p, nil
 }
 

@@ -12,7 +12,7 @@ import (
 // ExportFile is the file to which Save writes a manifest.
 const ExportFile = "ledger.yaml"
 
-// Save creates dir, which must not exist, and writes ExportFile and IDsFile to it.
+// Save creates dir, which must not exist, and writes ExportFile, IDsFile and the policy to it.
 func (spec *Manifest) Save(dir string) error {
 	text, err := yamlfile.Marshal(spec)
 	if err != nil {
@@ -20,6 +20,11 @@ func (spec *Manifest) Save(dir string) error {
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
+	}
+	if p := spec.Policy; p != nil {
+		if err := p.source.WriteDir(filepath.Join(dir, p.Dir)); err != nil {
+			return err
+		}
 	}
 	return errors.Join(os.WriteFile(filepath.Join(dir, ExportFile), text, 0o644), SaveIDs(dir, spec.IDs))
 }

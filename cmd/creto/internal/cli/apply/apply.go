@@ -51,6 +51,7 @@ The configuration is the *.yaml and *.yml files in one directory:
     - {account: search, currency: EUR, name: Acme GmbH, external_ids: [cus_81]}
   prices:
     - file: prices/2027.yaml
+  policy: {dir: policy}   # hard.cedar, soft.cedar and chains.yaml
 
 Keep price books in a subdirectory. Apply only proposes them; a second person activates them with
 "creto price approve".

@@ -19,8 +19,8 @@ func NewExportCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "export", Short: "Export the tenant's configuration as YAML",
-		Long: `Export accounts, meters, quotas, customers and price books to a new directory for "creto diff" and
-"creto apply". Accounts are named by ID; to rename one, edit both ledger.yaml and creto.ids.yaml.
+		Long: `Export accounts, meters, quotas, customers, price books and the policy to a new directory for
+"creto diff" and "creto apply". Accounts are named by ID; to rename one, edit both ledger.yaml and creto.ids.yaml.
 Personal data is omitted. Price books appear as hashes, because the ledger does not store their text.` + filesHelp,
 		Example: "  creto export -f quotas/ && creto diff -f quotas/",
 		Args:    cmdenv.NoArgs,
@@ -35,6 +35,9 @@ Personal data is omitted. Price books appear as hashes, because the ledger does 
 				}
 				if err := m.Save(dir); err != nil {
 					return cmdenv.LocalError(fmt.Errorf("write configuration: %w", err))
+				}
+				for _, w := range m.Warnings {
+					env.Infof("warning: %s", w)
 				}
 				env.Infof("exported %d accounts, %d meters, %d quotas, %d customers and %d price books to %s",
 					len(m.Accounts), len(m.Meters), len(m.Quotas), len(m.Customers), len(m.Prices), filepath.Join(dir, manifest.ExportFile))

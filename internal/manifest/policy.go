@@ -1,0 +1,105 @@
+package manifest
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// exportPolicyDir is the subdirectory to which Save writes the policy.
+const exportPolicyDir = "policy"
+
+// Policy is the desired policy with its approval chains.
+type Policy struct {
+	Dir string `json:"dir"` // a policy directory, relative to the manifest's
+
+	source *policy.Source
+}
+
+func (p *Policy) read(dir string) (err error) {
+	if p == nil {
+		return nil
+	}
+	if !filepath.IsLocal(p.Dir) || filepath.Clean(p.Dir) == "." {
+		return fmt.Errorf("policy: dir %q is not a subdirectory of the configuration", p.Dir)
+	}
+	if p.source, err = policy.ReadDir(filepath.Join(dir, p.Dir)); err == nil {
+		_, err = p.source.Body(policy.PlaceholderID)
+	}
+	if err != nil {
+		return fmt.Errorf("policy %s: %w", p.Dir, err)
+	}
+	return nil
+}
+
+func planPolicy(ctx context.Context, cfg Config, p *Policy) ([]Change, error) {
+	if p == nil {
+		return nil, nil
+	}
+	want, err := p.source.Body(identityResolver(ctx, cfg))
+	if err != nil {
+		return nil, err
+	}
+	published, epoch, err := policy.Cluster{Conn: cfg.Conn, Tenant: cfg.Tenant}.Published(ctx)
+	if err != nil {
+		return nil, err
+	}
+	have, err := published.Encode(nhi.ParseID)
+	if err != nil {
+		return nil, err
+	}
+	var parts []string
+	for _, f := range []struct{ name, have, want string }{
+		{policy.HardFile, have.Hard, want.Hard}, {policy.SoftFile, have.Soft, want.Soft}, {policy.ChainsFile, string(have.Chains), string(want.Chains)},
+	} {
+		if f.have != f.want {
+			parts = append(parts, f.name)
+		}
+	}
+	if len(parts) == 0 {
+		return nil, nil
+	}
+	diff := Diff{Update, "policy", p.Dir, fmt.Sprintf("epoch %d", epoch), "new " + strings.Join(parts, ", ")}
+	if epoch == 0 {
+		diff.Action, diff.From = Create, ""
+	}
+	return []Change{{Diff: diff, kind: kind.Publish, body: want.Encode}}, nil
+}
+
+// identityResolver resolves names of identities. It reads the names when it first needs one.
+func identityResolver(ctx context.Context, cfg Config) policy.Resolver {
+	var directory *names.Directory
+	return func(text string) (id nhi.ID, err error) {
+		if id, err = nhi.ParseID(text); err == nil {
+			return id, nil
+		}
+		if directory == nil {
+			if directory, err = names.Load(ctx, cfg.Conn, cfg.Tenant, names.Identity, names.MaxEntries); err != nil {
+				return id, fmt.Errorf("look up %q: %w", text, err)
+			}
+		}
+		return directory.Resolve(text)
+	}
+}
+
+// exportPolicy adds the published policy, if there is one and the caller may read it.
+func (spec *Manifest) exportPolicy(ctx context.Context, cluster policy.Cluster) error {
+	source, epoch, err := cluster.Published(ctx)
+	if status.Code(err) == codes.PermissionDenied {
+		spec.Warnings = append(spec.Warnings, "the policy is omitted, because your role cannot read it")
+		return nil
+	}
+	if epoch != 0 {
+		spec.Policy = &Policy{Dir: exportPolicyDir, source: source}
+	}
+	return err
+}
