@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/identity"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/inference"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/ledger"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/mcp"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/meter"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/sandbox"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/server"
@@ -42,7 +43,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 	add("Approvals and sandboxes",
 		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), approval.NewKillSwitchCmd(env),
 		approver.NewApproverCmd(env),
-		sandbox.NewSandboxCmd(env),
+		mcp.NewMCPCmd(env), sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",
 		ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewVerifyCmd(env),
