@@ -135,6 +135,9 @@ func (r *Reader) eventOf(ctx context.Context, view *cretov1.EventView) (Event, *
 		Index: leaf.Index, Time: utc(leaf.Time), Kind: leaf.Kind, Outcome: leaf.Outcome.Code.String(),
 		Accepted: leaf.Outcome.Code.Accepted(), Suspect: view.GetSuspect(), Agent: r.identityName(ctx, leaf.Agent),
 	}
+	if e.Accepted && r.unregistered[leaf.Agent] { // such as a node that signs for a person
+		e.Agent = "The cluster"
+	}
 	if !leaf.Agent.IsZero() {
 		e.AgentID = leaf.Agent.String()
 	}

@@ -36,15 +36,16 @@ type Reader struct {
 	conn   grpc.ClientConnInterface
 	tenant nhi.ID
 
-	names    map[nhi.ID]string
-	accounts map[nhi.ID]*cretov1.Account
+	names        map[nhi.ID]string
+	accounts     map[nhi.ID]*cretov1.Account
+	unregistered map[nhi.ID]bool // signers that are not identities of the tenant
 	// NamesHidden is set once the viewer's roles have prevented reading a name.
 	NamesHidden bool
 }
 
 // NewReader returns a reader of one tenant.
 func NewReader(conn grpc.ClientConnInterface, tenant nhi.ID) *Reader {
-	return &Reader{conn: conn, tenant: tenant, names: make(map[nhi.ID]string)}
+	return &Reader{conn: conn, tenant: tenant, names: make(map[nhi.ID]string), unregistered: make(map[nhi.ID]bool)}
 }
 
 // name returns the name of id, or else the ID. index finds the event that holds the name.
@@ -67,11 +68,18 @@ func (r *Reader) name(ctx context.Context, id nhi.ID, index func() (uint64, erro
 }
 
 func (r *Reader) identityName(ctx context.Context, id nhi.ID) string {
-	return r.name(ctx, id, func() (uint64, error) {
+	var identity *cretov1.Identity
+	name := r.name(ctx, id, func() (uint64, error) {
 		req := &cretov1.GetIdentityRequest{Tenant: r.tenant[:], Id: id[:], Consistency: local}
 		res, err := cretov1.NewIdentityServiceClient(r.conn).GetIdentity(ctx, req)
-		return res.GetIdentity().GetRegisteredIndex(), err
+		identity, r.unregistered[id] = res.GetIdentity(), status.Code(err) == codes.NotFound
+		return identity.GetRegisteredIndex(), err
 	})
+	if identity.GetType() == "authority" && name == id.String() {
+		r.names[id] = "Tenant authority"
+		return r.names[id]
+	}
+	return name
 }
 
 // chainName names a delegation chain from its root, as in "ada › planner › coder".

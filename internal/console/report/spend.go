@@ -215,13 +215,6 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 		a := d.parse(amount)
 		return Row{Name: name, Total: costAmount(a, s.Currency), Percent: percent(a, total)}
 	}
-	for _, g := range limit(&s.Models, res.GetGroups()) {
-		model := row(modelName(g), g.GetAmount())
-		// Money that was reported directly has no model and is listed separately.
-		if model.Unpriced = g.GetUnpriced(); model.Total.Exact != "0" || model.Name != noModel {
-			s.Models.Rows = append(s.Models.Rows, model)
-		}
-	}
 	products := slices.SortedStableFunc(slices.Values(res.GetProducts()), func(a, b *cretov1.ProductCost) int {
 		return d.parse(b.GetAmount()).Cmp(d.parse(a.GetAmount()))
 	})
@@ -241,8 +234,15 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 			s.Products.Rows = append(s.Products.Rows, product)
 		}
 	}
-	links := byCost(res.GetLinks(), &d)
-	for _, l := range limit(&s.Delegations, links) {
+	for _, g := range limit(&s.Models, res.GetGroups()) {
+		model := row(modelName(g), g.GetAmount())
+		// The API also counts directly reported money as unpriced. The page lists that separately.
+		model.Unpriced = g.GetUnpriced() && len(s.Unpriced) > 0
+		if model.Total.Exact != "0" || model.Name != noModel && model.Unpriced == g.GetUnpriced() {
+			s.Models.Rows = append(s.Models.Rows, model)
+		}
+	}
+	for _, l := range limit(&s.Delegations, byCost(res.GetLinks(), &d)) {
 		node := row(noDelegation, l.GetTotal())
 		node.Depth, node.Direct = int(l.GetDepth()), costAmount(d.parse(l.GetDirect()), s.Currency)
 		if len(l.GetLinkId()) > 0 {
