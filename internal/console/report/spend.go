@@ -100,7 +100,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, err
 	}
 	if s.Book == "" {
-		return s, r.unpricedUsage(ctx, s, req)
+		return s, r.unpricedUsage(ctx, s)
 	}
 	req.BookId = s.Book
 	total, err := r.cost(ctx, req)
@@ -180,12 +180,12 @@ func (r *Reader) cost(ctx context.Context, req *cretov1.QueryCostRequest) (*cret
 }
 
 // unpricedUsage lists the usage of a range in which no price book is in force.
-func (r *Reader) unpricedUsage(ctx context.Context, s *Spend, cost *cretov1.QueryCostRequest) error {
+func (r *Reader) unpricedUsage(ctx context.Context, s *Spend) error {
 	if s.Link != "" {
 		return nil // QueryUsage would leave out the delegation's descendants
 	}
 	res, err := cretov1.NewMeterServiceClient(r.conn).QueryUsage(ctx, &cretov1.QueryUsageRequest{
-		Tenant: r.tenant[:], FromTimeNs: cost.GetFromTimeNs(), ToTimeNs: cost.GetToTimeNs(), GroupBy: []string{"meter"},
+		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{"meter"},
 	})
 	for _, row := range res.GetRows() {
 		s.exclude(row.GetMeter(), strconv.FormatUint(row.GetSum(), 10))
