@@ -182,6 +182,8 @@ func (u *user) continueApproval() {
 	u.expect("approval approve $PENDING --as bob.key --yes", "state", "approved")
 	token := u.run("approval claim $PENDING -q $AS_AGENT")
 	u.expect("approval report $PENDING --result executed $AS_AGENT --token "+token, "state", "executed")
+	u.run("ledger trust --out current-trust.txt")
+	u.expect("verify --trust current-trust.txt "+u.run("approval evidence $PENDING -q"), "outcome", "executed")
 }
 
 // call sends an API request with one of the release's tokens and checks the status.
@@ -228,6 +230,7 @@ func (u *user) passDeadlines() {
 	u.expect("approval show $EXPIRING", "state", "pending")
 	u.Clock.Advance(72 * time.Hour)
 	u.await("approval show $EXPIRING", "state", "expired")
+	u.expect("verify --trust current-trust.txt "+u.run("approval evidence $EXPIRING -q"), "outcome", "expired")
 	u.record("valid.agent-token", "late", http.StatusUnauthorized)
 	u.expect("retention show $IN_PRUNED", "pruned", "2")
 	u.run("retention release $HOLD $IN_PRUNED")

@@ -280,10 +280,13 @@ func (v *verifier) conclude() {
 			vouched["group memberships from an identity provider's claims: only the node that recorded the sign-in vouches for them"] = true
 		}
 		if record.Kind == kind.Enroll {
-			vouched["who holds a passkey, or what the browser displayed: a node recorded the enrollment and served the page"] = true
+			vouched["who holds a passkey: a node recorded the enrollment, for whoever had the invitation"] = true
 		}
 	}
 	r.NotProved = append(r.NotProved, slices.Sorted(maps.Keys(vouched))...)
+	if len(s.Votes) > 0 {
+		doesNotProve("what a voter's screen displayed: a vote cites the request by digest")
+	}
 	if s.Reason != nil || s.Memory != nil {
 		doesNotProve("that the agent's reason and references are true")
 	}
