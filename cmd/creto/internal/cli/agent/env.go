@@ -95,7 +95,7 @@ only for the agent's process.`,
 				vars = clientVariables(url, token)
 			}
 			// What a shell evaluates must not depend on CRETO_OUTPUT.
-			if env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
+			if env.Settings.Quiet || env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
 				return env.PrintObject(vars)
 			}
 			return vars.print(env, shell)
