@@ -165,6 +165,17 @@ test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) $(LITELLM) $(PY_CLIENTS) 
 	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
 	@$(call lane,system)
 
+# playwright-core and axe-core, for the console's browser tests.
+BROWSER_NPM := bin/browser/node_modules/.ready
+
+.PHONY: browser-env
+browser-env: $(BROWSER_NPM) ## install the browser tests' pinned packages in bin/browser
+test-system: $(BROWSER_NPM)
+
+$(BROWSER_NPM): $(wildcard test/console/testdata/package*.json)
+	@mkdir -p bin/browser && cp $^ bin/browser
+	-npm ci --silent --no-audit --no-fund --prefix bin/browser && touch $@
+
 # Real components for the inference gateway. llama.cpp and its model take 1.2 GB, so checkouts
 # share them.
 MODEL_NPM   := bin/models/node_modules/.ready

@@ -1,0 +1,9 @@
+@id("large-refunds") @oversight("refunds")
+forbid (principal, action == Action::"refund", resource)
+when { context.amount_cents > 50000 };
+
+@id("deploys") @oversight("deploys")
+forbid (principal, action == Action::"deploy", resource);
+
+@id("routine") @oversight("routine")
+forbid (principal, action in [Action::"export", Action::"ask"], resource);
