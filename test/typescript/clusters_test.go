@@ -45,7 +45,24 @@ func startDev(t *testing.T, bin string, s shell) shell {
 	for name, value := range vars {
 		s = s.with(name + "=" + value)
 	}
+	publishPolicy(t, bin, s, "dev-approver")
 	return s
+}
+
+// publishPolicy forbids payments above 100000, and requires approval above 50000 and for questions.
+func publishPolicy(t *testing.T, bin string, s shell, approver string) {
+	t.Helper()
+	s.dir = t.TempDir()
+	for name, text := range map[string]string{
+		"hard": `@id("permit") permit (principal, action, resource);
+			@id("max-payment") forbid (principal, action == Action::"pay", resource) when { context.amount > 100000 };`,
+		"soft": `@id("large") @oversight("people") forbid (principal, action == Action::"pay", resource) when { context.amount > 50000 };
+			@id("questions") @oversight("people") forbid (principal, action == Action::"ask", resource);`,
+		"chains": `[{name: people, steps: [{eligible: [` + approver + `], approve: 1, timeout: 1h}]}]`,
+	} {
+		check(t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
+	}
+	s.run(t, bin, "policy", "publish", "--hard", "hard", "--soft", "soft", "--chains", "chains")
 }
 
 // startProcesses starts three node processes that serve the HTTP API over TLS, and returns a shell

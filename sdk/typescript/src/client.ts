@@ -1,9 +1,14 @@
 import { randomUUID } from "node:crypto";
 
+import { askHuman, requireApproval } from "./approval-flows.js";
+import type {
+  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, RequestApprovalOptions, RequireApprovalOptions,
+} from "./approval-types.js";
+import { Approvals } from "./approvals.js";
 import { READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
-import { ConflictError, CretoError, DeniedError, InvalidRequestError } from "./errors.js";
+import { ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError } from "./errors.js";
 import type { Fields } from "./fields.js";
-import { CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
+import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
 import { Reservation } from "./reservation.js";
 import { accepted, type EventResult, readResult } from "./results.js";
@@ -29,6 +34,7 @@ const MAX_TTL_SECONDS = 86_400;
 export class Client {
   readonly #api: Transport;
   readonly #writer: Writer;
+  readonly #approvals: Approvals;
   readonly #account: string | undefined;
   readonly #readOnly: boolean;
   #scope: Scope | undefined;
@@ -41,6 +47,7 @@ export class Client {
     this.#account = config.account;
     this.#readOnly = config.token.startsWith(READ_TOKEN_PREFIX) && !agent?.key;
     this.#scope = agent;
+    this.#approvals = new Approvals(this.#api, async (call) => (await this.#findScope(call)).account);
     this.#writer = agent?.key
       ? new SigningWriter(this.#api, agent.key, agent)
       : new TokenWriter(this.#api, config.account);
@@ -112,13 +119,9 @@ export class Client {
     checkOptions(query, { meter: "string", ...CALL_OPTIONS });
     const call = this.#api.begin(query);
     const parameters = new URLSearchParams(query.meter === undefined ? {} : { meter: toMeter(query.meter) });
-    if (!this.#scope) {
-      // This response names the token's account and delegation, even if there is no budget.
-      const response = (await this.#budgets(call)).require("account");
-      this.#scope = { account: response.text("account"), linkId: response.text("link_id") };
-    }
-    if (this.#scope.linkId) parameters.set("link_id", this.#scope.linkId);
-    const path = this.#api.path(`/accounts/${this.#scope.account}/quotas?${parameters.toString()}`);
+    const { account, linkId } = await this.#findScope(call);
+    if (linkId) parameters.set("link_id", linkId);
+    const path = this.#api.path(`/accounts/${account}/quotas?${parameters.toString()}`);
     const quotas = readQuotas(await this.#api.request(call, path));
     return quotas.filter(({ meter }) => meter === query.meter || currencyOf(meter) === undefined);
   }
@@ -149,9 +152,91 @@ export class Client {
     return readCost(response, groupBy);
   }
 
+  /**
+   * Evaluates policy for an action, and opens a request if people must approve it. It does not wait.
+   * The same idempotency key and action return the same request. A forbidden action is a DeniedError.
+   */
+  async requestApproval(operation: string, parameters: object = {}, options: RequestApprovalOptions = {}): Promise<Approval> {
+    checkOptions(options, {
+      resource: "string", run: "string", reason: "string", memory: "strings", checkpoint: "any", checkpointKey: "any",
+      ttlSeconds: "number", supersedes: "any", ...WRITE_OPTIONS,
+    });
+    return this.#write(options, (call, key) => this.#tokenApprovals().request(call, key, operation, parameters, options));
+  }
+
+  /** Returns the current state of a request. */
+  async getApproval(approval: Approval | bigint, options: CallOptions = {}): Promise<Approval> {
+    checkOptions(options, CALL_OPTIONS);
+    return this.#approvals.get(this.#api.begin(options), approval);
+  }
+
+  /** Waits for a decision, also through outages. After timeoutMs, the outcome is still pending. */
+  async awaitApproval(approval: Approval | bigint, options: AwaitApprovalOptions = {}): Promise<Approval> {
+    checkOptions(options, AWAIT_OPTIONS);
+    return (options.onQuestion ? this.#tokenApprovals() : this.#approvals).wait(approval, options);
+  }
+
+  /**
+   * Uses up an approval for the parameters that the action is about to run with. It throws an
+   * ApprovalError unless exactly these are approved and unused. It waits out a chain's hold.
+   */
+  async claimApproval(approval: Approval | bigint, parameters: object, options: CallOptions = {}): Promise<Claim> {
+    checkOptions(options, CALL_OPTIONS);
+    return this.#tokenApprovals().claim(approval, parameters, options);
+  }
+
+  /** Ends a request that is pending, or approved and not claimed. It is safe to repeat. */
+  async cancelApproval(approval: Approval | bigint, options: CallOptions = {}): Promise<void> {
+    checkOptions(options, CALL_OPTIONS);
+    await this.#tokenApprovals().cancel(this.#api.begin(options), approval);
+  }
+
+  /** Adds to a pending request's thread. Those who have approved must then approve again. */
+  async commentOnApproval(approval: Approval | bigint, text: string, options: WriteOptions = {}): Promise<void> {
+    checkOptions(options, WRITE_OPTIONS);
+    await this.#write(options, (call, key) => this.#tokenApprovals().comment(call, key, approval, text));
+  }
+
+  /**
+   * Asks the people whom policy names for the operation "ask", and returns their answer. A plain
+   * approval returns "approved". Other outcomes throw an ApprovalError.
+   */
+  askHuman(question: string, options: AskHumanOptions = {}): Promise<string> {
+    return askHuman(this, question, options);
+  }
+
+  /**
+   * Wraps a function so that it runs only if policy allows it or people approve it. Its first
+   * argument is the action's parameters. Other arguments are passed on without being checked.
+   */
+  requireApproval<Args extends [object, ...unknown[]], Result>(
+    fn: (...args: Args) => Result, options: RequireApprovalOptions<Args> = {},
+  ): (...args: Args) => Promise<Awaited<Result>> {
+    return requireApproval(this, fn, options);
+  }
+
   /** Closes open connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
     this.#api.close();
+  }
+
+  /** Refuses a signing client, whose owner expects that no node signs for the agent. */
+  #tokenApprovals(): Approvals {
+    if (this.#writer instanceof SigningWriter) {
+      throw new ConfigurationError("this SDK cannot sign approvals with the agent's own key", {
+        hint: "use a client without sign to have a node sign them, or use `creto approval` or the Go SDK",
+      });
+    }
+    return this.#approvals;
+  }
+
+  async #findScope(call: Call): Promise<Scope> {
+    if (!this.#scope) {
+      // This response names the token's account and delegation, even if there is no budget.
+      const response = (await this.#budgets(call)).require("account");
+      this.#scope = { account: response.text("account"), linkId: response.text("link_id") };
+    }
+    return this.#scope;
   }
 
   #budgets(call: Call): Promise<Fields> {

@@ -9,6 +9,8 @@ const TYPES = {
   boolean: ["true or false", (value) => typeof value === "boolean"],
   strings: ['an array of strings, such as ["a"]', isStrings],
   urls: ["a string or an array of strings", (value) => typeof value === "string" || isStrings(value)],
+  function: ["a function", (value) => typeof value === "function"],
+  derived: ["a string or a function", (value) => typeof value === "string" || typeof value === "function"],
   signal: ["an AbortSignal", (value) => value instanceof Object && "throwIfAborted" in value],
   /** For a value that is checked where it is converted. */
   any: ["", () => true],
@@ -41,4 +43,5 @@ export function checkOptions<T extends object>(
 export const CALL_OPTIONS = { signal: "signal" } as const;
 export const WRITE_OPTIONS = { idempotencyKey: "string", ...CALL_OPTIONS } as const;
 export const RESERVE_OPTIONS = { ttlSeconds: "number", ...WRITE_OPTIONS } as const;
+export const AWAIT_OPTIONS = { timeoutMs: "number", onQuestion: "function", ...CALL_OPTIONS } as const;
 export const RANGE_OPTIONS = { start: "any", end: "any", ...CALL_OPTIONS } as const;

@@ -21,6 +21,8 @@ export interface Call {
   /** On the clock of performance.now. */
   deadline: number;
   signal: AbortSignal | undefined;
+  /** How long a node may hold a request on purpose, as in a long poll. */
+  holdMs: number;
 }
 
 interface Response {
@@ -49,8 +51,8 @@ export class Transport {
     this.#https = new https.Agent({ keepAlive: true, ca: config.ca });
   }
 
-  begin({ signal }: CallOptions): Call {
-    return { deadline: performance.now() + this.#config.timeoutMs, signal };
+  begin({ signal }: CallOptions, holdMs = 0): Call {
+    return { deadline: performance.now() + this.#config.timeoutMs + holdMs, signal, holdMs };
   }
 
   /** Returns the path of a resource of the client's tenant. */
@@ -72,7 +74,7 @@ export class Transport {
       if (left < 1) {
         throw new UnavailableError(`no node completed the call in ${timeoutMs} ms${describe(failures)}`, { status });
       }
-      const response = await this.#send(url + path, json, Math.min(left, attemptTimeoutMs), call.signal);
+      const response = await this.#send(url + path, json, Math.min(left, attemptTimeoutMs + call.holdMs), call.signal);
       const result = "reason" in response ? response : this.#read(url, response);
       if (result instanceof Fields) {
         this.#preferred = node;

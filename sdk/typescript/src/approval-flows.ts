@@ -1,0 +1,82 @@
+// Whole approval flows, built on the client's public calls.
+
+import { AlreadyClaimedError, ApprovalExpiredError, errorOfApproval } from "./approval-errors.js";
+import type { Approval, AskHumanOptions, AwaitApprovalOptions, RequireApprovalOptions } from "./approval-types.js";
+import { hasKind } from "./approvals.js";
+import type { Client } from "./client.js";
+import { ConfigurationError, InvalidRequestError } from "./errors.js";
+import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
+import { toArgument, toParameters } from "./parameters.js";
+
+export function requireApproval<Args extends [object, ...unknown[]], Result>(
+  client: Client, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
+): (...args: Args) => Promise<Awaited<Result>> {
+  if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
+  checkOptions(options, {
+    operation: "string", resource: "derived", run: "derived", reason: "derived", idempotencyKey: "derived",
+    ttlSeconds: "number", followEdits: "boolean", ...AWAIT_OPTIONS,
+  });
+  const { operation = fn.name, ttlSeconds, followEdits = true, timeoutMs, onQuestion, signal } = options;
+  if (!operation) throw new InvalidRequestError("the function has no name", { hint: "pass operation" });
+
+  return async function (this: unknown, ...args: Args): Promise<Awaited<Result>> {
+    const derive = (name: "resource" | "run" | "reason" | "idempotencyKey"): string | undefined => {
+      const option = options[name];
+      return typeof option === "function" ? option(...args) : option;
+    };
+    const request = {
+      resource: derive("resource"), run: derive("run"), reason: derive("reason"),
+      idempotencyKey: derive("idempotencyKey"), ttlSeconds, signal,
+    };
+    const resumable = request.idempotencyKey !== undefined;
+    // A private copy, so that the caller cannot change the arguments between the claim and the run.
+    toParameters(args[0]);
+    let input = structuredClone(args[0]);
+    let approval = await client.requestApproval(operation, input, request);
+    for (;;) {
+      approval = await awaitDecision(client, approval, { timeoutMs, onQuestion, signal }, resumable);
+      if (approval.outcome !== "edited" || !followEdits) break;
+      input = toArgument(approval.suggestedParameters, input) as object;
+      // With the first key, an edit back to the first parameters would find the first request.
+      const edited = approval;
+      approval = await client.requestApproval(operation, input, {
+        ...request, idempotencyKey: `edit/${edited.id}`, supersedes: edited.id,
+      }).catch((error: unknown) => {
+        if (!hasKind(error, "already_claimed")) throw error;
+        throw new AlreadyClaimedError(edited, "was edited, and the edit was already used", "already_claimed");
+      });
+    }
+    const claim = await client.claimApproval(approval, input, { signal });
+    return await claim.run(() => fn.apply(this, [input, ...args.slice(1)] as Args));
+  };
+}
+
+export async function askHuman(client: Client, question: string, options: AskHumanOptions): Promise<string> {
+  checkOptions(options, { ttlSeconds: "number", timeoutMs: "number", ...WRITE_OPTIONS });
+  const { timeoutMs, ...request } = options;
+  const asked = await client.requestApproval("ask", { question }, request);
+  if (asked.outcome === "allowed") {
+    throw new ConfigurationError("nobody was asked", { hint: 'publish a soft policy for Action::"ask" that names a chain' });
+  }
+  const approval = await awaitDecision(client, asked, { timeoutMs, signal: request.signal }, request.idempotencyKey !== undefined);
+  if (approval.outcome === "responded") return approval.response;
+  if (approval.outcome === "approved" || approval.outcome === "lapsed") return "approved";
+  throw errorOfApproval(approval);
+}
+
+/** Waits for a decision. A request that nobody can resume is cancelled if the wait ends first. */
+async function awaitDecision(client: Client, request: Approval, options: AwaitApprovalOptions, resumable: boolean): Promise<Approval> {
+  if (request.outcome !== "pending") return request;
+  let approval = await client.awaitApproval(request, options).catch(async (error: unknown) => {
+    if (!resumable) await client.cancelApproval(request, { signal: AbortSignal.timeout(2000) }).catch(() => undefined);
+    throw error;
+  });
+  if (approval.outcome !== "pending") return approval;
+  if (resumable) throw errorOfApproval(approval);
+  await client.cancelApproval(approval).catch((error: unknown) => {
+    if (!hasKind(error, "over")) throw error;
+  });
+  approval = await client.getApproval(approval);
+  if (approval.outcome !== "cancelled") return approval;
+  throw new ApprovalExpiredError(approval, `was cancelled because nobody decided within ${options.timeoutMs} ms`, "expired");
+}

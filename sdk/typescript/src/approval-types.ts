@@ -1,0 +1,103 @@
+import type { CallOptions, WriteOptions } from "./types.js";
+
+/** A value as policies and approvers see it. Numbers are safe integers. */
+export type Parameter = string | number | boolean | Parameter[] | Parameters;
+export interface Parameters {
+  [name: string]: Parameter;
+}
+
+export interface ApprovalComment {
+  author: string;
+  text: string;
+  fromAgent: boolean;
+  index: bigint;
+  time: Date;
+}
+
+interface ApprovalFields {
+  /** 0 if the outcome is allowed. */
+  id: bigint;
+  operation: string;
+  resource: string;
+  run: string;
+  parameters: Parameters;
+  /** The approver's reason for a denial, feedback or answer. */
+  response: string;
+  comments: ApprovalComment[];
+  /** The request's page in the console. May be empty. */
+  url: string;
+  deadline: Date | undefined;
+  /** The earliest claim, once approved. */
+  notBefore: Date | undefined;
+  /** The edited request that this one follows, or 0. */
+  supersedes: bigint;
+  /** Returns the stored checkpoint. Pass the key if it was encrypted with one. */
+  checkpoint(key?: Uint8Array): Promise<Uint8Array | undefined>;
+}
+
+export type ApprovalOutcome =
+  | "allowed" | "pending" | "approved" | "denied" | "edited" | "responded" | "expired" | "cancelled" | "withdrawn"
+  | "lapsed" | "claimed" | "executed" | "failed" | "unknown";
+
+/** A request, or with the outcome allowed, an action that needs none. */
+export type Approval = ApprovalFields & (
+  | { outcome: "edited"; suggestedParameters: Parameters }
+  | { outcome: Exclude<ApprovalOutcome, "edited">; suggestedParameters?: undefined }
+);
+
+export interface RequestApprovalOptions extends WriteOptions {
+  /** "account:ID" or any name. Default: the agent's account. */
+  resource?: string | undefined;
+  /** A name for the agent's run. */
+  run?: string | undefined;
+  /** Shown to approvers as unverified, like the references in memory. */
+  reason?: string | undefined;
+  memory?: readonly string[] | undefined;
+  /** Up to 64 KiB that Approval.checkpoint returns. */
+  checkpoint?: Uint8Array | undefined;
+  /** 32 bytes with which this process encrypts the checkpoint, so that the cluster cannot read it. */
+  checkpointKey?: Uint8Array | undefined;
+  /** Ends the request sooner than its chain would. */
+  ttlSeconds?: number | undefined;
+  /** The edited request whose suggested parameters these are. */
+  supersedes?: bigint | undefined;
+}
+
+export interface AwaitApprovalOptions extends CallOptions {
+  /** Default: no limit. */
+  timeoutMs?: number | undefined;
+  /** Called for each unanswered comment by an approver. A returned text is posted as the answer. */
+  onQuestion?: ((comment: ApprovalComment, approval: Approval) => string | undefined | Promise<string | undefined>) | undefined;
+}
+
+export interface AskHumanOptions extends WriteOptions {
+  ttlSeconds?: number | undefined;
+  timeoutMs?: number | undefined;
+}
+
+/** A text, or a function that computes it from the wrapped function's arguments. */
+type Derived<Args extends unknown[]> = string | ((...args: Args) => string) | undefined;
+
+export interface RequireApprovalOptions<Args extends unknown[]> extends AwaitApprovalOptions {
+  /** Default: the function's name, which minifiers change. */
+  operation?: string | undefined;
+  resource?: Derived<Args>;
+  run?: Derived<Args>;
+  reason?: Derived<Args>;
+  /** Identifies one use, such as a tool call's ID, so that it can resume. Default: random. */
+  idempotencyKey?: Derived<Args>;
+  ttlSeconds?: number | undefined;
+  /** Default: true. If false, an edit is an ApprovalEditedError. */
+  followEdits?: boolean | undefined;
+}
+
+/** The permission to run an action once. */
+export interface Claim {
+  approval: Approval;
+  /** Empty if the action needed no approval. */
+  fencingToken: string;
+  /** Records how the action ended. It is safe to repeat. */
+  report(result: "executed" | "failed", options?: CallOptions): Promise<void>;
+  /** Runs the action and reports it as executed, or as failed if it throws. */
+  run<T>(action: () => T | Promise<T>): Promise<T>;
+}
