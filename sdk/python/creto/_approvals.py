@@ -389,7 +389,7 @@ def _approval(detail: JSON) -> Approval:
         not_before=values.optional_time(detail["not_before_ns"]),
         supersedes=int(detail["supersedes"]),
         _checkpoint=base64.b64decode(detail["checkpoint"]),
-        _reserve=tuple((r["meter"], int(r["amount"])) for r in request["reserve"]),
+        _reserve=tuple((r["meter"], int(r["n"])) for r in request["reserve"]),
     )
 
 
