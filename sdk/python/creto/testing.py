@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 import uuid
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,6 +19,8 @@ from .client import AsyncClient, Client
 from .errors import ConfigurationError, CretoError
 
 _TIMEOUT = 120  # seconds for startup and for each command
+_APPROVER = ("--as", "dev-approver", "--yes")
+_CHAINS = "- {name: default, steps: [{eligible: [dev-approver], approve: 1, timeout: 1h}]}"
 
 
 @dataclass(frozen=True)
@@ -122,10 +124,12 @@ class DevCluster:
         budget: str | None = None,
         quota: str | Sequence[str] = (),
         parent: Agent | None = None,
+        scope: str | None = None,
     ) -> Agent:
         """Create an agent, for example with budget="5USD/day" and quota="tokens=1000/day".
 
-        The default name is unique, so tests that share a cluster do not share limits.
+        The default name is unique, so tests that share a cluster do not share limits. `scope`
+        replaces the default actions, as in scope="pay,usage".
         """
         name = name or f"agent-{uuid.uuid4().hex[:12]}"
         flags = [f"--quota={q}" for q in ([quota] if isinstance(quota, str) else quota)]
@@ -133,8 +137,55 @@ class DevCluster:
             flags.append(f"--budget={budget}")
         if parent is not None:
             flags.append(f"--parent={parent.name}")
+        if scope is not None:
+            flags.append(f"--scope={scope}")
         created = json.loads(self.run("agent", "create", "-o", "json", *flags, "--", name))
         return Agent(name, created["id"], created["account"], created["token"], self)
+
+    def publish_policy(self, soft: str, *, hard: str | None = None, chains: str = _CHAINS) -> None:
+        """Replace the tenant's policy with this Cedar and YAML text.
+
+        Without `chains`, rules with @oversight("default") ask dev-approver.
+        """
+        with tempfile.TemporaryDirectory(prefix="creto-") as directory:
+            flags = []
+            for name, text in {"soft": soft, "hard": hard, "chains": chains}.items():
+                if text is not None:
+                    Path(directory, name).write_text(text, encoding="utf-8")
+                    flags.append(f"--{name}={Path(directory, name)}")
+            self.run("policy", "publish", *flags)
+
+    def pending(self, agent: Agent, *, count: int = 1, timeout: float = 60) -> list[int]:
+        """Wait until the agent has `count` pending requests, and return all, oldest first."""
+        deadline = time.monotonic() + timeout
+        while True:
+            listed = self.run("approval", "list", "--state=pending", "--limit=0", "-o", "json")
+            ids = sorted(r["request_id"] for r in json.loads(listed) if r["agent"] == agent.id)
+            if len(ids) >= count:
+                return ids
+            if time.monotonic() > deadline:
+                raise CretoError(f"{agent.name} has {len(ids)} pending requests, not {count}")
+            time.sleep(0.05)
+
+    def approve(self, request: int) -> None:
+        """Approve a request as dev-approver, like the other decisions here."""
+        self.run("approval", "approve", str(request), *_APPROVER)
+
+    def deny(self, request: int, reason: str = "") -> None:
+        """Deny a request."""
+        self.run("approval", "deny", str(request), f"--reason={reason}", *_APPROVER)
+
+    def edit(self, request: int, parameters: Mapping[str, Any]) -> None:
+        """Suggest parameters that replace all of a request's parameters."""
+        self.run("approval", "edit", str(request), f"--params={json.dumps(parameters)}", *_APPROVER)
+
+    def respond(self, request: int, text: str) -> None:
+        """End a request with feedback, or with the answer to `ask_human`."""
+        self.run("approval", "respond", *_APPROVER, "--", str(request), text)
+
+    def comment(self, request: int, text: str) -> None:
+        """Ask the agent a question."""
+        self.run("approval", "comment", "--as=dev-approver", "--", str(request), text)
 
     def close(self) -> None:
         """Stop the cluster and delete its data."""
