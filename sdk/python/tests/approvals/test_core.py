@@ -1,0 +1,137 @@
+import asyncio
+import os
+from dataclasses import dataclass
+from datetime import date, datetime, timezone
+from decimal import Decimal
+
+import pytest
+
+import creto
+from creto._parameters import decode, encode
+
+BIG = {"amount": 900}
+
+
+def test_claim_reports_and_settles(cluster, client):
+    key = os.urandom(32)
+    request = client.request_approval(
+        "pay", BIG, checkpoint=b"step 3", checkpoint_key=key, reserve_budget="2"
+    )
+    assert not client.await_approval(request, timeout=0.05)
+    with pytest.raises(creto.ApprovalPendingError):
+        client.claim_approval(request, BIG)
+    cluster.approve(request.id)
+    approval = client.await_approval(request.id)
+    assert approval.checkpoint(key) == b"step 3" and b"step" not in approval._checkpoint
+    for wrong in (None, os.urandom(32)):
+        with pytest.raises(creto.InvalidRequestError):
+            approval.checkpoint(wrong)
+    with pytest.raises(creto.ActionMismatchError):
+        client.claim_approval(approval, {"amount": 901})
+    with pytest.raises(KeyError), client.claim_approval(approval, BIG) as claim:
+        claim.reservations[0].settle("0.25")
+        raise KeyError
+    with pytest.raises(creto.AlreadyClaimedError, match="failed"):
+        client.claim_approval(approval, BIG)
+    assert (client.budgets()[0].used, client.budgets()[0].reserved) == (Decimal("0.25"), 0)
+
+
+def test_allowed_action_still_reserves(client):
+    approval = client.request_approval("pay", {"amount": 5}, reserve_budget="3")
+    with client.claim_approval(approval, {"amount": 5}):
+        pass
+    with pytest.raises(creto.BudgetExceededError):
+        client.claim_approval(approval, {"amount": 5})
+
+
+def test_late_start_and_failed_report(cluster, client, unreachable, caplog):
+    late, lost = (client.request_approval("pay", BIG) for _ in range(2))
+    cluster.approve(late.id)
+    cluster.approve(lost.id)
+    claim = client.claim_approval(late, BIG)
+    claim._execution.start_by = datetime(2000, 1, 1, tzinfo=timezone.utc)
+    with pytest.raises(creto.ApprovalExpiredError), claim:
+        pytest.fail("started late")
+    with client.claim_approval(lost, BIG):
+        client._operations._nodes = unreachable._operations._nodes
+    assert "cannot report" in caplog.text
+
+
+def test_decorator_follows_edits(cluster, bot, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, fee: Decimal = Decimal("0.10"), note: str | None = None):
+        return amount, fee, note
+
+    assert pay(5) == pay(5) == (5, Decimal("0.10"), None)
+    call = background(pay, 900, note="x")
+    cluster.edit(*cluster.pending(bot), {"amount": 800, "fee": "2.00"})
+    cluster.approve(*cluster.pending(bot))
+    assert call.result() == (800, Decimal("2.00"), None)
+    call = background(pay, 900)
+    cluster.edit(*cluster.pending(bot), {"amount": 8, "fee": "free"})
+    assert isinstance(call.exception(), creto.ApprovalEditedError)
+
+
+def test_decorator_refusals(cluster, bot, client):
+    def pay(amount):
+        pytest.fail("ran without approval")
+
+    with pytest.raises(creto.DeniedError):
+        creto.require_approval(pay)(200000)
+    with pytest.raises(creto.ApprovalExpiredError, match="cancelled"):
+        creto.require_approval(timeout=0)(pay)(900)
+    with pytest.raises(creto.ConfigurationError, match="own key"), bot.client(sign=True) as own:
+        creto.require_approval(client=own)(pay)(5)
+    keyed = creto.require_approval(idempotency_key="k", timeout=0, follow_edits=False)(pay)
+    for amount, decide, error in [
+        (601, cluster.deny, creto.ApprovalDeniedError),
+        (602, client.cancel_approval, creto.ApprovalCancelledError),
+        (603, lambda id: cluster.edit(id, {"amount": 1}), creto.ApprovalEditedError),
+    ]:
+        with pytest.raises(creto.ApprovalPendingError) as pending:
+            keyed(amount)
+        decide(pending.value.approval.id)
+        with pytest.raises(error):
+            keyed(amount)
+    assert client.await_approval(client.request_approval("pay", BIG, ttl=1)).outcome == "expired"
+
+
+def test_questions_in_both_directions(cluster, bot, client, background):
+    async def answer(comment, approval):
+        return f"{comment.author} asked {comment.text}"
+
+    @creto.require_approval(client=client, on_question=answer, timeout=60)
+    async def pay(amount):
+        return amount
+
+    call = background(asyncio.run, pay(900))
+    [request] = cluster.pending(bot)
+    cluster.comment(request, "why?")
+    while len(comments := client.await_approval(request, timeout=0.05).comments) < 2:
+        assert not call.done()
+    assert comments[1].text == "dev-approver asked why?"
+    cluster.approve(request)
+    assert call.result() == 900
+    asked = background(client.ask_human, "Which account?", timeout=60)
+    cluster.respond(*cluster.pending(bot), "The second.")
+    assert asked.result() == "The second."
+
+
+@dataclass
+class Line:
+    price: float
+    due: date | None = None
+
+
+def test_parameters():
+    numbers = [5.0, 0.1, 1e-6, 1e-7, 1e16, 1.5e21, 2**53, Decimal("1.50"), True]
+    texts = [5, "0.1", "0.000001", "1e-7", "10000000000000000", "1.5e+21", str(2**53), "1.50", True]
+    assert encode({"a": numbers, "b": None, "c": Line(2)}) == {"a": texts, "c": {"price": 2}}
+    for bad in (float("nan"), float("inf"), [None], b"x", {1: 2}, {1}, Decimal("1e999999")):
+        with pytest.raises(creto.InvalidRequestError):
+            encode({"a": bad})
+    suggested = [{"price": "2.5", "due": "2030-01-02"}]
+    assert decode(suggested, list[Line], [Line(1)]) == [Line(2.5, date(2030, 1, 2))]
+    for value, hint in [("5", int), (True, int), (5, str), (None, int), ("nan", float), (1, bool)]:
+        with pytest.raises(ValueError):
+            decode(value, hint, None)
