@@ -2,6 +2,7 @@ import json
 import os
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
 
@@ -31,6 +32,13 @@ def test_examples(creto_cluster, monkeypatch, tmp_path):
         assert client.budgets()[0].used == Decimal("0.143")
         cost = client.cost()
         assert (cost.amount, cost.reported) == (Decimal("0.003"), Decimal("0.14"))
+    scope["test_payment_needs_approval"](creto_cluster, monkeypatch)
+    payer = creto_cluster.create_agent(scope="pay,quota.reserve,quota.close", budget="5USD/day")
+    with payer.client() as client, ThreadPoolExecutor() as pool:
+        call = pool.submit(scope["pay_with_checkpoint"], client, os.urandom(32))
+        creto_cluster.approve(*creto_cluster.pending(payer))
+        call.result()
+        assert client.budgets()[0].used == Decimal("0.12")
 
 
 def test_setup_ends_if_the_cluster_does_not_start(tmp_path):
