@@ -126,6 +126,11 @@ func run(t *testing.T, env []string, name string, args ...string) string {
 // runScript runs a browser script of testdata against the shared cluster.
 func runScript(t *testing.T, script string, env ...string) {
 	t.Helper()
+	dev(t).runScript(t, script, env...)
+}
+
+func (d *devCluster) runScript(t *testing.T, script string, env ...string) {
+	t.Helper()
 	node := lane.Program(t, "node")
 	chromium := lane.Program(t, "chromium")
 	modules, err := filepath.Abs("../../bin/browser")
@@ -133,7 +138,7 @@ func runScript(t *testing.T, script string, env ...string) {
 	if _, err := os.Stat(filepath.Join(modules, "node_modules", ".ready")); err != nil {
 		lane.Missing(t, "playwright-core and axe-core are not installed; run make browser-env")
 	}
-	env = slices.Concat(dev(t).environ(), env, []string{"CRETO_CHROMIUM=" + chromium, "CRETO_BROWSER_MODULES=" + modules})
+	env = slices.Concat(d.environ(), env, []string{"CRETO_CHROMIUM=" + chromium, "CRETO_BROWSER_MODULES=" + modules})
 	t.Log(run(t, env, node, filepath.Join("testdata", script)))
 }
 

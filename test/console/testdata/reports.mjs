@@ -1,0 +1,33 @@
+// Checks the report pages of the cluster that seedReports fills.
+
+import assert from "node:assert/strict";
+import { browse, checkPage, signIn, url } from "./harness.mjs";
+
+await browse(async (newPage) => {
+  const page = await signIn(await newPage(), "dev-owner");
+  for (const [name, path] of Object.entries({
+    "spend-empty": "spend?period=24h",
+    budgets: "budgets",
+    invoices: "invoices",
+    invoice: "invoices/INV-000001",
+    events: "events?kind=usage",
+    event: "events/3",
+    cluster: "cluster",
+  })) {
+    assert.equal((await page.goto(url(path))).status(), 200, path);
+    await checkPage(page, name);
+  }
+
+  // The period, the grouping, the data table and a delegation are all reachable by keyboard.
+  await page.goto(url("spend"));
+  for (const [name, query] of [["Last month", /period=last-month/], ["Agent", /by=agent/]]) {
+    await page.getByRole("link", { name, exact: true }).press("Enter");
+    await page.waitForURL(query);
+  }
+  await page.getByText("Data table", { exact: true }).press("Enter");
+  await page.getByRole("columnheader", { name: "coder" }).waitFor();
+  await checkPage(page, "spend");
+  await page.getByRole("link", { name: "coder" }).press("Enter");
+  await page.waitForURL(/link=/);
+  assert.equal(await page.innerText("#rounded"), "11.11");
+});
