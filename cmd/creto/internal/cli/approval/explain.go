@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/internal/policy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -121,8 +120,8 @@ func (o *explainOptions) runOffline(env *cmdenv.Env, action policy.Action) error
 	if err != nil {
 		return err
 	}
-	if _, ok := oversight.ResourceAccount(action.Resource); strings.HasPrefix(action.Resource, "account:") {
-		env.Infof("warning: without --agent, %s", map[bool]string{true: "the account's ancestors are unknown", false: "account names are not resolved"}[ok])
+	if strings.HasPrefix(action.Resource, "account:") {
+		env.Infof("warning: without --agent, account names and ancestors are not looked up")
 	}
 	e, err := p.Explain(action)
 	if err != nil {

@@ -1,10 +1,6 @@
 package approval
 
 import (
-	"fmt"
-	"path/filepath"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
@@ -12,11 +8,10 @@ import (
 )
 
 // starterAgents are the commands that create an agent for each starter policy in "creto dev".
-var starterAgents = map[string]string{
-	"payments": "creto agent create bot --scope pay,ask",
-	"mcp":      "creto agent create bot --scope 'mcp.*,usage'",
-	"production": "creto identity create --type service --name ci --out ci.key --plain\n" +
-		"  creto agent create bot --scope 'change.*' --as ci.key",
+var starterAgents = map[string][]string{
+	"payments":   {"agent create bot --scope pay,ask"},
+	"mcp":        {"agent create bot --scope 'mcp.*,usage'"},
+	"production": {"identity create --type service --name ci --out ci.key --plain", "agent create bot --scope 'change.*' --as ci.key"},
 }
 
 func newInitCmd(env *cmdenv.Env) *cobra.Command {
@@ -37,10 +32,9 @@ func newInitCmd(env *cmdenv.Env) *cobra.Command {
 				return cmdenv.LocalError(err)
 			}
 			env.Infof("wrote the %s policy to %s. Next:", args[0], dir)
-			steps := fmt.Sprintf("creto policy test %s\n  creto policy publish --dir %s\n  %s",
-				cmdenv.ShellQuote(filepath.Join(dir, policy.TestsFile)), cmdenv.ShellQuote(dir), starterAgents[args[0]])
-			for step := range strings.SplitSeq(steps, "\n  ") {
-				env.Infof("  %s", step)
+			quoted := cmdenv.ShellQuote(dir)
+			for _, step := range append([]string{"policy test --dir " + quoted, "policy publish --dir " + quoted}, starterAgents[args[0]]...) {
+				env.Infof("  creto %s", step)
 			}
 			return nil
 		},
