@@ -113,6 +113,9 @@ func (c *Console) redeem(r *request, inv invitation, passkey webauthn.Credential
 		if body.Human, err = inv.invitee(s); err != nil {
 			return err
 		}
+		if q := s.Info.GetTimeQuality(); s.Tenant().Strict && (strings.Contains(q, "STALE") || strings.Contains(q, "TAINTED")) {
+			return failure(http.StatusConflict, "The cluster's time is not certified. Your invitation is still valid; try again later.")
+		}
 		if other, ok := approver.Find(s.View, approver.BySubject, subject); ok && other != body.Human {
 			return failure(http.StatusConflict, "This account at the identity provider is linked to another person. Sign out there, then open the invitation again.")
 		}
