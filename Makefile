@@ -222,5 +222,9 @@ bench: build ## benchmark Creto and comparable systems for BENCHTIME (60s) per l
 	$(GO) run -C test/peers . -time $(BENCHTIME) -creto ../../bin/bench.json || status=$$?; \
 	exit $$status
 
+.PHONY: bench-oversight
+bench-oversight: build ## measure approvals with 10,000 pending requests
+	$(GO) run ./test/bench -only oversight
+
 bench-inference: build $(PEER_PROXY) ## compare the inference gateway with LiteLLM's proxy
 	CRETO_BENCH=$(BENCHTIME) $(GO) run ./test/bench -only inference -litellm $(dir $(PEER_PROXY))
