@@ -8,6 +8,9 @@
 //	agent, err := creto.Connect(ctx, creto.AgentConfig{Client: client, Signer: key, ID: id, Link: link, Tenant: tenant, Account: account})
 //	result, err := agent.Usage(ctx, creto.Quantity{Meter: "tokens", N: 1200})
 //
+// An agent that has only an API token uses [Client.Approvals]. [Approvals.Run] requests approval for an action, waits, claims
+// the grant, runs the action and reports the result.
+//
 // Invariants:
 //   - An event is serialised and signed once. Every retry sends the same bytes, so that it cannot take effect twice.
 //   - Only what may succeed later is retried: no leader, a node that is gone, push-back, authority that changed meanwhile. What
@@ -16,7 +19,7 @@
 //     difference is a *EvidenceError.
 //   - What a cluster has published once it cannot take back unnoticed: HeadStore keeps its newest head between runs, CheckHead holds
 //     the next one against it, and a difference is a *HeadError with a file of evidence.
-//   - Nothing here reads a clock or draws randomness but through AgentConfig.
+//   - An Agent reads the clock and draws randomness only through AgentConfig.
 //
 // It does not hold policies, decide quotas or verify for others: ledger/verify does the checking, and the cluster the deciding.
 // It links neither Raft nor a store.
