@@ -198,6 +198,8 @@ http:
       get: /v1/tenants/{tenant}/controls
     - selector: creto.v1.ApprovalService.ListApprovers
       get: /v1/tenants/{tenant}/approvers
+    - selector: creto.v1.ChannelService.ListChannels
+      get: /v1/tenants/{tenant}/channels
 
     # Sandboxes
     - selector: creto.v1.SandboxService.ListSandboxes

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -97,6 +98,8 @@ type Config struct {
 	// The web console, which `listen.api` serves under `/console/`. Use the same settings on every
 	// node.
 	Console ConsoleConfig `yaml:"console,omitempty"`
+	// Outbound connections of notification channels.
+	Channels ChannelsConfig `yaml:"channels,omitempty"`
 	// Free space and integrity checks for the data directory.
 	Disk DiskConfig `yaml:"disk,omitempty"`
 }
@@ -258,6 +261,14 @@ type PKCS11KEKConfig struct {
 	Key string `yaml:"key"`
 	// File with the PIN, mode 0600.
 	PINFile string `yaml:"pin_file"`
+}
+
+// ChannelsConfig limits where tenants can send notifications.
+type ChannelsConfig struct {
+	// Loopback, private or link-local networks that the channels of every tenant may connect to,
+	// such as `10.0.8.25/32` for a mail relay. Public addresses are always allowed, and test
+	// ledgers also allow loopback. Use the same list on every voter.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 }
 
 // StripeConfig is a tenant's Stripe account.
@@ -624,6 +635,11 @@ func (c *Config) Validate() error {
 			bad("time.anchors[%d]: duplicate name %q", i, a.Name)
 		}
 		anchors[a.Name] = true
+	}
+	for _, network := range c.Channels.AllowNetworks {
+		if _, err := netip.ParsePrefix(network); err != nil {
+			bad("channels.allow_networks: %q is not a network in CIDR notation, such as 10.0.8.0/24", network)
+		}
 	}
 	billed := make(map[nhi.ID]bool)
 	for i := range c.Stripe {
