@@ -1,0 +1,259 @@
+package outbox
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+const (
+	timerReceipts = "outbox.receipts" // Ref is a key of TableReceipts
+	timerCallback = "outbox.callback" // Ref is a key of TableCallback
+
+	// MaxRetryAfter is the longest pause that a provider can ask for.
+	MaxRetryAfter = time.Hour
+
+	receiptLifetime  = 90 * 24 * time.Hour // if a subject's last message never comes
+	callbackLifetime = 15 * time.Minute    // longer than a callback's signature is valid
+	testLifetime     = 10 * time.Minute
+
+	// undeliverableRounds is how often a whole route fails before Config.Undeliverable is called.
+	undeliverableRounds = 3
+)
+
+// backoff is the delay after each failed round. The last one repeats.
+var backoff = [...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour}
+
+// Config connects the outbox to the domains. Its functions run in Apply and must be pure.
+type Config struct {
+	// Announce returns the message that every channel gets for a system leaf, if there is one.
+	Announce func(*ledger.SystemLeaf) (Message, bool)
+	// Undeliverable is called at most once for a Required message. Its decision can write Tables and
+	// queue messages.
+	Undeliverable func(v ledger.View, at int64, m *Message) ledger.Decision
+	Tables        []ledger.Table
+}
+
+// Outbox handles the outbox's events.
+type Outbox struct {
+	cfg     Config
+	changes *changes // only wakes the worker; decisions never depend on it
+}
+
+// New returns an Outbox.
+func New(cfg Config) *Outbox { return &Outbox{cfg: cfg, changes: newChanges()} }
+
+// Kinds returns the outbox's event kinds.
+func (o *Outbox) Kinds() (kinds []ledger.Kind) {
+	for _, b := range newBodies() {
+		admin := byAdmin(b)
+		kinds = append(kinds, ledger.Kind{
+			Name: b.Kind(), Since: level.Channels, Handler: o, InApply: admin, Nodes: !admin,
+			Check: func(ev *nhi.Event) error {
+				_, err := decode(ev)
+				return err
+			},
+		})
+	}
+	return kinds
+}
+
+func byAdmin(b Body) bool {
+	return b.Kind() == KindSet || b.Kind() == KindRemove || b.Kind() == KindTest
+}
+
+// Name implements ledger.Handler.
+func (*Outbox) Name() string { return "outbox" }
+
+// Tables implements ledger.Handler.
+func (o *Outbox) Tables() []ledger.Table { return append(Tables(), o.cfg.Tables...) }
+
+// Expire implements ledger.Handler.
+func (*Outbox) Expire(_ ledger.View, t ledger.Timer, _ ledger.Stamp) ledger.Decision {
+	table := TableReceipts
+	if t.Name == timerCallback {
+		table = TableCallback
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: table, Key: t.Ref, Delete: true}}}
+}
+
+func refuse(code verify.OutcomeCode, message string) ledger.Decision {
+	return ledger.Decision{Outcome: code, Detail: canon.MustMarshal(Refusal{message})}
+}
+
+func noChannel(name string) ledger.Decision {
+	return refuse(verify.OutcomeNotFound, "channel "+name+" does not exist")
+}
+
+func isAdmin(v ledger.View, ev *ledger.Event) bool {
+	if ev.Signer == nil || ev.SignerSystem || !ev.Link.IsZero() {
+		return false
+	}
+	return ev.Signer.Type == registry.Authority || ev.Signer.Type != registry.Agent && ledger.RolesOf(v, ev.Signer).Has(roles.TenantAdmin)
+}
+
+// Decide implements ledger.Handler.
+func (o *Outbox) Decide(v ledger.View, ev *ledger.Event, stamp ledger.Stamp) ledger.Decision {
+	body, err := decode(ev.Event)
+	switch {
+	case err != nil:
+		return refuse(verify.OutcomeInvalid, "the body is invalid")
+	case byAdmin(body) && !isAdmin(v, ev):
+		return refuse(verify.OutcomeUnauthorized, "only the tenant's authority or a tenant admin can manage channels")
+	case !byAdmin(body) && (!ev.SignerSystem || ev.Signer.Role != registry.RoleVoter):
+		return refuse(verify.OutcomeUnauthorized, "only a voter of the cluster can record deliveries")
+	}
+	x, at := newTxn(v), stamp.Time
+	switch b := body.(type) {
+	case *SetBody:
+		if _, exists := GetChannel(v, b.Name); !exists && len(Channels(v)) >= MaxChannels {
+			return refuse(verify.OutcomeLimit, fmt.Sprintf("a tenant can have at most %d channels", MaxChannels))
+		}
+		x.put(TableChannel, []byte(b.Name), Channel{Name: b.Name, Type: b.Type, Config: b.Config, Index: v.NextIndex()})
+	case *RemoveBody:
+		if _, exists := GetChannel(v, b.Name); !exists {
+			return noChannel(b.Name)
+		}
+		x.delete(TableChannel, []byte(b.Name))
+		x.updateStatus(b.Name, func(s *Status) { *s = Status{Backlog: s.Backlog} })
+	case *TestBody:
+		if _, exists := GetChannel(v, b.Name); !exists {
+			return noChannel(b.Name)
+		}
+		if GetStatus(v, b.Name).Backlog >= MaxBacklog {
+			return refuse(verify.OutcomeLimit, "the backlog of channel "+b.Name+" is full")
+		}
+		m := Message{Topic: KindTest, Subject: v.NextIndex(), To: b.To, Until: at + int64(testLifetime)}
+		x.add(Queue(v, at, m, Routing{Channels: []string{b.Name}})...)
+	case *TakeBody:
+		take(x, at, b)
+	case *SentBody:
+		for i := range b.Results {
+			o.record(x, at, b, &b.Results[i])
+		}
+	case *CallbackBody:
+		if SeenCallback(v, b.Digest) {
+			return refuse(verify.OutcomeExists, "the callback was already received")
+		}
+		x.write(ledger.Write{Table: TableCallback, Key: b.Digest[:]})
+		x.timer(ledger.Timer{Due: at + int64(callbackLifetime), Name: timerCallback, Ref: b.Digest[:]})
+	}
+	o.changes.note(v.Tenant().ID)
+	return x.decision
+}
+
+func take(x *txn, at int64, b *TakeBody) {
+	for _, ref := range b.Messages {
+		m, ok := getRow[Message](x, TableMessage, messageKey(b.Channel, ref))
+		switch {
+		case !ok:
+		case at >= m.Until:
+			x.updateStatus(b.Channel, func(s *Status) { s.Dropped++ })
+			finish(x, b.Channel, ref, &m)
+		default:
+			m.Take, m.TakeTime = x.NextIndex(), at
+			x.write(putMessage(b.Channel, ref, &m))
+		}
+	}
+}
+
+// record applies one result. After a newer take, a delivery still counts and a failure does not.
+func (o *Outbox) record(x *txn, at int64, b *SentBody, r *Result) {
+	if r.Receipt != "" {
+		addReceipt(x, at, receiptsKey(b.Channel, r.Subject), r.Receipt)
+	}
+	m, ok := getRow[Message](x, TableMessage, messageKey(b.Channel, r.Message))
+	if !ok || r.Error != "" && m.Take != b.Take {
+		return
+	}
+	x.updateStatus(b.Channel, func(s *Status) {
+		if r.Error != "" {
+			s.LastFailure, s.LastError = at, r.Error
+		}
+		if r.Error == "" && !r.Skipped || len(r.Reached) > 0 {
+			s.LastDelivery = at
+		}
+		if m.Topic == KindTest {
+			s.Test, s.TestError = m.Subject, r.Error
+		}
+	})
+	if r.Error == "" || m.Topic == KindTest {
+		finish(x, b.Channel, r.Message, &m)
+		return
+	}
+	o.retry(x, at, b.Channel, r, &m)
+}
+
+// retry moves a failed message to the next channel of its route at once, or after a delay to the first.
+func (o *Outbox) retry(x *txn, at int64, channel string, r *Result, m *Message) {
+	m.Take, m.TakeTime = 0, 0
+	for _, id := range r.Reached {
+		if !slices.Contains(m.Reached, id) {
+			m.Reached = append(m.Reached, id)
+		}
+	}
+	next := slices.Index(m.Route, channel) + 1
+	if r.Permanent {
+		next--
+		m.Route = slices.Delete(m.Route, next, next+1)
+	}
+	due := at
+	if next == len(m.Route) {
+		due += max(int64(backoff[min(int(m.Rounds), len(backoff)-1)]), r.RetryAfter)
+		next = 0
+		m.Rounds++
+	}
+	givenUp := len(m.Route) == 0 || due >= m.Until
+	// A provider's long pause must not postpone the report.
+	failed := givenUp || m.Rounds >= undeliverableRounds || due-at > int64(backoff[undeliverableRounds-2])
+	if m.Required && failed && len(m.Reached) == 0 {
+		m.Required = false
+		d := o.cfg.Undeliverable(x, at, m)
+		x.add(d.Writes...)
+		x.decision.Timers, x.decision.Leaves = append(x.decision.Timers, d.Timers...), append(x.decision.Leaves, d.Leaves...)
+	}
+	if givenUp {
+		x.updateStatus(channel, func(s *Status) { s.Dropped++ })
+		finish(x, channel, r.Message, m)
+		return
+	}
+	x.add(ledger.Write{Table: TableMessage, Key: messageKey(channel, r.Message), Delete: true}, putMessage(m.Route[next], newRef(due, m.ID), m))
+}
+
+// finish deletes a message that was delivered or given up.
+func finish(x *txn, channel string, ref Ref, m *Message) {
+	x.add(ledger.Write{Table: TableMessage, Key: messageKey(channel, ref), Delete: true})
+	key := receiptsKey(channel, m.Subject)
+	if row, ok := getRow[receiptsRow](x, TableReceipts, key); ok && m.Last {
+		x.delete(TableReceipts, key)
+		x.timer(ledger.Timer{Due: row.Expires, Name: timerReceipts, Ref: key, Cancel: true})
+	}
+}
+
+// receiptsKey hashes the name so that the key fits into a timer.
+func receiptsKey(channel string, subject uint64) []byte {
+	sum := sha256.Sum256([]byte(channel))
+	return binary.BigEndian.AppendUint64(sum[:16:16], subject)
+}
+
+func addReceipt(x *txn, at int64, key []byte, receipt string) {
+	row, ok := getRow[receiptsRow](x, TableReceipts, key)
+	if !ok {
+		row.Expires = at + int64(receiptLifetime)
+		x.timer(ledger.Timer{Due: row.Expires, Name: timerReceipts, Ref: key})
+	}
+	if !slices.Contains(row.Receipts, receipt) {
+		row.Receipts = append(row.Receipts[max(0, len(row.Receipts)-maxReceipts+1):], receipt)
+		x.put(TableReceipts, key, row)
+	}
+}

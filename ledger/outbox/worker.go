@@ -1,0 +1,379 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	// pollInterval is how often the worker checks leadership and the clock. Commits wake it at once.
+	pollInterval = 250 * time.Millisecond
+	// SendTimeout bounds one attempt.
+	SendTimeout = 10 * time.Second
+	// takeGrace is how long a batch starts attempts, and how long the next leader waits for its results.
+	takeGrace = 3 * time.Second
+	// shortPause is the longest Retry-After that is waited out instead of failing over.
+	shortPause   = 5 * time.Second
+	shortPauses  = 2
+	maxBatchSize = 1000 // recipients in the results of one batch, which must fit into an event
+)
+
+// Delivery is one attempt to send a message.
+type Delivery struct {
+	Tenant   nhi.ID
+	Channel  Channel
+	Message  Message
+	Receipts []string // of the subject on this channel, oldest first
+}
+
+// Report is what an attempt achieved, even if it failed.
+type Report struct {
+	Receipt string
+	Reached []nhi.ID
+	Skipped bool // the channel had nothing to send
+}
+
+// SendError classifies a failed attempt. Any other error is retried. An error's text enters the
+// tenant's log, so it must not hold secrets or personal data.
+type SendError struct {
+	Err        error
+	Permanent  bool          // this channel will never deliver the message
+	RetryAfter time.Duration // the provider asked for a pause
+}
+
+func (e *SendError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *SendError) Unwrap() error { return e.Err }
+
+// WorkerConfig names the worker's dependencies.
+type WorkerConfig struct {
+	Log     *ledger.Log
+	Leading func() bool
+	Now     func() time.Time
+	// Commit signs an event as the node and returns its index once it is accepted and applied.
+	Commit func(ctx context.Context, tenant nhi.ID, body Body) (index uint64, err error)
+	Send   func(context.Context, *Delivery) (Report, error)
+	Logger *slog.Logger
+}
+
+// Worker delivers the messages of all tenants while its node leads. Each channel with a backlog has
+// its own goroutine, so a slow provider delays no other.
+type Worker struct {
+	cfg     WorkerConfig
+	changes *changes
+
+	delivered, failed atomic.Uint64
+
+	mu     sync.Mutex
+	queues map[queueID]*queue // guarded by mu
+}
+
+type queueID struct {
+	tenant  nhi.ID
+	channel string
+}
+
+type queue struct {
+	queueID
+	wake    chan struct{}
+	backlog atomic.Uint64
+
+	// Until pausedUntil, messages fail with pauseErr without an attempt, unless the channel changes.
+	pausedUntil time.Time
+	pausedIndex uint64
+	pauseErr    error
+}
+
+// Stats are a worker's counters.
+type Stats struct {
+	Backlog           uint64 // 0 unless the node leads
+	Delivered, Failed uint64 // attempts by this process
+}
+
+// NewWorker returns the worker of an outbox.
+func (o *Outbox) NewWorker(cfg WorkerConfig) *Worker {
+	return &Worker{cfg: cfg, changes: o.changes, queues: make(map[queueID]*queue)}
+}
+
+// Stats returns the current counters.
+func (w *Worker) Stats() Stats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := Stats{Delivered: w.delivered.Load(), Failed: w.failed.Load()}
+	for _, q := range w.queues {
+		s.Backlog += q.backlog.Load()
+	}
+	return s
+}
+
+// Run delivers messages until ctx ends.
+func (w *Worker) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	for scanned := false; ; {
+		if w.cfg.Leading() {
+			scanned = scanned || w.revisitAll() == nil
+			for tenant := range w.changes.drain() {
+				if err := w.wakeQueues(ctx, tenant, &running); err != nil {
+					w.cfg.Logger.Warn("cannot read the outbox", "tenant", tenant, "err", err)
+					w.changes.revisit(tenant)
+				}
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-poll.C:
+		case <-w.changes.wake:
+		}
+	}
+}
+
+// revisitAll finds the messages that were queued before this process started.
+func (w *Worker) revisitAll() error {
+	snap, err := w.cfg.Log.Read()
+	if err != nil {
+		return err
+	}
+	defer snap.Close()
+	tenants, err := snap.Tenants(0, math.MaxInt)
+	for _, t := range tenants {
+		w.changes.revisit(t.ID)
+	}
+	return err
+}
+
+// read calls fn with a tenant's state and the time, unless the tenant was erased.
+func (w *Worker) read(tenant nhi.ID, fn func(v ledger.View, now int64)) error {
+	snap, err := w.cfg.Log.Read()
+	if err != nil {
+		return err
+	}
+	defer snap.Close()
+	t, err := snap.Tenant(tenant)
+	if err != nil {
+		return err
+	}
+	if closed, err := snap.Closed(t.Slot); closed || err != nil {
+		return err
+	}
+	v, err := snap.View(t)
+	if err != nil {
+		return err
+	}
+	return ledger.Guard(func() error {
+		fn(v, max(snap.Time(), w.cfg.Now().UnixNano()))
+		return nil
+	})
+}
+
+func (w *Worker) wakeQueues(ctx context.Context, tenant nhi.ID, running *sync.WaitGroup) error {
+	return w.read(tenant, func(v ledger.View, _ int64) {
+		v.Scan(TableStatus, nil, nil, false, func(key, value []byte) bool {
+			backlog := decodeRow[Status](TableStatus, value).Backlog
+			if backlog == 0 {
+				return true
+			}
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			id := queueID{tenant, string(key)}
+			q := w.queues[id]
+			if q == nil {
+				q = &queue{queueID: id, wake: make(chan struct{}, 1)}
+				w.queues[id] = q
+				running.Go(func() { w.runQueue(ctx, q) })
+			}
+			q.backlog.Store(backlog)
+			signal(q.wake)
+			return true
+		})
+	})
+}
+
+// runQueue serves a channel until it is empty or the node stops leading.
+func (w *Worker) runQueue(ctx context.Context, q *queue) {
+	for ctx.Err() == nil {
+		select {
+		case <-q.wake:
+		default:
+		}
+		leading := w.cfg.Leading()
+		var due []Ref
+		var err error
+		if leading {
+			if due, err = w.dueMessages(q); len(due) > 0 {
+				err = w.sendBatch(ctx, q, due)
+			}
+		}
+		switch {
+		case err != nil:
+			if ctx.Err() == nil {
+				w.cfg.Logger.Warn("cannot record notifications", "tenant", q.tenant, "channel", q.channel, "err", err)
+			}
+			sleep(ctx, takeGrace, nil)
+		case len(due) > 0:
+		case !w.retire(q, leading):
+			sleep(ctx, pollInterval, q.wake)
+		default:
+			return
+		}
+	}
+}
+
+// retire removes a queue that has nothing to do on this node.
+func (w *Worker) retire(q *queue, leading bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !leading {
+		w.changes.revisit(q.tenant)
+	} else if len(q.wake) > 0 || q.backlog.Load() > 0 || w.cfg.Now().Before(q.pausedUntil) {
+		return false
+	}
+	delete(w.queues, q.queueID)
+	return true
+}
+
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-wake:
+	}
+}
+
+func (w *Worker) dueMessages(q *queue) (due []Ref, err error) {
+	var backlog uint64
+	err = w.read(q.tenant, func(v ledger.View, now int64) {
+		backlog = GetStatus(v, q.channel).Backlog
+		prefix := queuePrefix(q.channel)
+		v.Scan(TableMessage, prefix, nil, false, func(key, value []byte) bool {
+			ref := Ref(key[len(prefix):])
+			// The previous leader may still report on its take. Later messages wait, to keep the order.
+			if ref.due() > now || now < decodeRow[Message](TableMessage, value).TakeTime+int64(takeGrace) {
+				return false
+			}
+			due = append(due, ref)
+			return len(due) < MaxBatch
+		})
+	})
+	q.backlog.Store(backlog)
+	return due, err
+}
+
+// sendBatch takes messages, sends them in order and commits the results.
+func (w *Worker) sendBatch(ctx context.Context, q *queue, refs []Ref) error {
+	index, err := w.cfg.Commit(ctx, q.tenant, &TakeBody{Channel: q.channel, Messages: refs})
+	if err != nil {
+		return err
+	}
+	sent := &SentBody{Channel: q.channel, Take: index}
+	start, recipients := time.Now(), 0
+	for _, ref := range refs {
+		// A deposed leader's take is forwarded to its successor and can commit, so check again.
+		if ctx.Err() != nil || !w.cfg.Leading() || time.Since(start) > takeGrace || recipients > maxBatchSize {
+			break
+		}
+		var d *Delivery
+		if d, err = w.delivery(q, ref, sent); err != nil {
+			break
+		}
+		if d != nil {
+			result := w.attempt(ctx, q, d)
+			result.Message = ref
+			sent.Results, recipients = append(sent.Results, result), recipients+len(result.Reached)
+		}
+	}
+	if len(sent.Results) > 0 {
+		_, err = w.cfg.Commit(ctx, q.tenant, sent)
+	}
+	return err
+}
+
+// delivery returns nil if the message is gone or belongs to another take.
+func (w *Worker) delivery(q *queue, ref Ref, batch *SentBody) (d *Delivery, err error) {
+	err = w.read(q.tenant, func(v ledger.View, _ int64) {
+		m, ok := getRow[Message](v, TableMessage, messageKey(q.channel, ref))
+		if !ok || m.Take != batch.Take {
+			return
+		}
+		channel, _ := GetChannel(v, q.channel)
+		row, _ := getRow[receiptsRow](v, TableReceipts, receiptsKey(q.channel, m.Subject))
+		d = &Delivery{Tenant: q.tenant, Channel: channel, Message: m, Receipts: row.Receipts}
+		for _, r := range batch.Results {
+			if r.Receipt != "" && r.Subject == m.Subject {
+				d.Receipts = append(d.Receipts, r.Receipt)
+			}
+		}
+	})
+	return d, err
+}
+
+func (w *Worker) attempt(ctx context.Context, q *queue, d *Delivery) Result {
+	report, err := w.send(ctx, q, d)
+	result := Result{Skipped: report.Skipped}
+	if report.Receipt != "" && len(report.Receipt) <= MaxReceipt {
+		result.Subject, result.Receipt = d.Message.Subject, strings.ToValidUTF8(report.Receipt, "")
+	}
+	if err == nil {
+		if !report.Skipped {
+			w.delivered.Add(1)
+		}
+		return result
+	}
+	w.failed.Add(1)
+	text := err.Error()
+	result.Error, result.Reached = strings.ToValidUTF8(text[:min(len(text), MaxError)], "?"), report.Reached
+	if e, ok := errors.AsType[*SendError](err); ok {
+		result.Permanent, result.RetryAfter = e.Permanent, int64(min(max(e.RetryAfter, 0), MaxRetryAfter))
+	}
+	return result
+}
+
+// send calls the provider, unless it has asked for a pause or has just timed out. Failing at once
+// lets a whole backlog fail over without waiting for a timeout per message.
+func (w *Worker) send(ctx context.Context, q *queue, d *Delivery) (Report, error) {
+	if d.Channel.Name == "" {
+		return Report{}, &SendError{Err: errors.New("the channel does not exist"), Permanent: true}
+	}
+	if left := q.pausedUntil.Sub(w.cfg.Now()); left > 0 && q.pausedIndex == d.Channel.Index && d.Message.Topic != KindTest {
+		return Report{}, &SendError{Err: q.pauseErr, RetryAfter: left}
+	}
+	for pauses := 0; ; pauses++ {
+		attempt, cancel := context.WithTimeout(ctx, SendTimeout)
+		report, err := w.cfg.Send(attempt, d)
+		timedOut := attempt.Err() != nil
+		cancel()
+		if err == nil {
+			return report, nil
+		}
+		var pause time.Duration
+		if e, ok := errors.AsType[*SendError](err); ok {
+			pause = min(e.RetryAfter, MaxRetryAfter)
+		}
+		if pause > 0 && pause <= shortPause && pauses < shortPauses && report.Receipt == "" {
+			if sleep(ctx, pause, nil); ctx.Err() == nil && w.cfg.Leading() {
+				continue
+			}
+		}
+		if timedOut && len(report.Reached) == 0 {
+			pause = SendTimeout
+		}
+		q.pausedUntil, q.pausedIndex, q.pauseErr = w.cfg.Now().Add(pause), d.Channel.Index, err
+		w.cfg.Logger.Warn("notification failed", "tenant", q.tenant, "channel", q.channel, "topic", d.Message.Topic, "err", err)
+		return report, err
+	}
+}
