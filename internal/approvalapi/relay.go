@@ -42,13 +42,19 @@ func (s *Service) Relay(ctx context.Context, tenant nhi.ID, body kind.Body, adde
 		return edge.Result{}, invalid(err)
 	}
 	r, err := s.cfg.SubmitAsNode(ctx, tenant, body.Kind(), raw, addenda)
-	switch {
-	case err != nil:
+	if err != nil {
 		return r, err
-	case r.State == ledger.Invalid:
-		return r, invalid(r.Err)
-	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
-		return r, errNotRecorded
 	}
-	return r, refusalOf(r.Outcome, r.Detail, "")
+	return r, ResultError(r)
+}
+
+// ResultError returns nil for an accepted event that a node signed. A refusal is a *Refusal.
+func ResultError(r edge.Result) error {
+	switch {
+	case r.State == ledger.Invalid:
+		return invalid(r.Err)
+	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
+		return errNotRecorded
+	}
+	return refusalOf(r.Outcome, r.Detail, "")
 }

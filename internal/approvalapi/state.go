@@ -75,7 +75,12 @@ func (s *State) Personal(id nhi.ID) (p names.Personal) {
 	if err != nil {
 		return p
 	}
-	for _, data := range s.addenda(who.Registered, func(nhi.Digest) bool { return true }) {
+	return s.PersonalAt(who.Registered)
+}
+
+// PersonalAt returns the personal data of the event that created an identity or an account.
+func (s *State) PersonalAt(index uint64) (p names.Personal) {
+	for _, data := range s.addenda(index, func(nhi.Digest) bool { return true }) {
 		if json.Unmarshal(data, &p) == nil {
 			break
 		}

@@ -4,6 +4,7 @@ import (
 	"reflect"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/timecert"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -143,6 +144,13 @@ var bodies = map[string]any{
 	oversight.SignOut:        oversight.SignOutBody{},
 	oversight.Standing:       oversight.StandingBody{},
 	oversight.Stop:           oversight.StopBody{},
+
+	outbox.KindCallback: outbox.CallbackBody{},
+	outbox.KindRemove:   outbox.RemoveBody{},
+	outbox.KindSent:     outbox.SentBody{},
+	outbox.KindSet:      outbox.SetBody{},
+	outbox.KindTake:     outbox.TakeBody{},
+	outbox.KindTest:     outbox.TestBody{},
 
 	sandbox.Allocated: sandbox.Claimed{},
 	sandbox.Claim:     sandbox.ClaimBody{},

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -18,6 +19,7 @@ import (
 // stateMachine hands what consensus has ordered to the ledger.
 type stateMachine struct {
 	log       *ledger.Log
+	outbox    *outbox.Outbox
 	views     *views
 	sealed    atomic.Pointer[publish.Sealed] // newest seal that this process has applied or found
 	certified func(*ledger.CertifyResult)    // told of every round about the time
@@ -54,6 +56,7 @@ func (m *stateMachine) Apply(entries []consensus.Entry) ([]any, error) {
 	}
 	results, err := m.log.Apply(in)
 	m.views.applied()
+	m.outbox.Applied()
 	for _, r := range results {
 		switch r := r.(type) {
 		case ledger.SealResult:

@@ -78,6 +78,8 @@ func (s *Server) routes(jsonAPI, web http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mountConsole(mux, web, jsonAPI)
 	mux.HandleFunc(stripeHook, s.serveStripe)
+	mux.HandleFunc("POST /hooks/slack/{tenant}/{channel}", s.channels.ServeSlack)
+	mux.HandleFunc("POST /hooks/webhook/{tenant}/{channel}", s.channels.ServeWebhook)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern != "" {
 			mux.ServeHTTP(w, r)

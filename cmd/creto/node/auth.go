@@ -157,6 +157,8 @@ var methods = map[string]rule{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:    of(roles.UsageRecord),
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName: of(roles.UsageRecord),
 
+	cretov1.ChannelService_ListChannels_FullMethodName: of(roles.PolicyRead),
+
 	cretov1.SandboxService_Connect_FullMethodName:       accessSandbox,
 	cretov1.SandboxService_GetSandbox_FullMethodName:    of(roles.SandboxRead),
 	cretov1.SandboxService_ListSandboxes_FullMethodName: of(roles.SandboxRead),

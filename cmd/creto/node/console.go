@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/console"
+	"github.com/creto-systems/creto/internal/notify"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -47,7 +48,12 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface) (http.Handler, error)
 			return d.grantTenantAdmin(ctx, s, human)
 		}}
 	}
-	return console.New(cfg)
+	c, err := console.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	c.Handle(notify.EmailRoute, s.channels.EmailHandler(c.RenderBare))
+	return c, nil
 }
 
 // statusReads reports a missing tenant or an outage as a gRPC status, for callers that are not
@@ -102,6 +108,7 @@ func (d *Dev) grantTenantAdmin(ctx context.Context, s *Server, human nhi.ID) err
 // mountConsole serves the console, and redirects browsers from / to it.
 func mountConsole(mux *http.ServeMux, web, jsonAPI http.Handler) {
 	mux.Handle(console.Prefix, web)
+	mux.Handle(notify.EmailRoute, web)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			http.Redirect(w, r, console.Prefix, http.StatusFound)

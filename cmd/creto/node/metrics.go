@@ -181,6 +181,7 @@ func newMetrics(s *Server) *metrics {
 	}
 	m.all = append(append(m.all, s.time.Collectors()...), s.anchors.Collectors()...)
 	m.all = append(append(m.all, newRetentionMetrics(s)), s.stripeMetrics()...)
+	m.all = append(m.all, s.channelMetrics()...)
 	return m
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -161,7 +162,8 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 	default:
 		v.AddendaState = "present"
 	}
-	if !o.addenda || e.Erased != nil || e.Addenda == 0 {
+	// A channel's addendum holds its secrets, which no role may read.
+	if !o.addenda || e.Erased != nil || e.Addenda == 0 || e.Leaf.Kind == outbox.KindSet {
 		return v, nil
 	}
 	sealed, err := snap.Addenda(t.Slot, e.Index)

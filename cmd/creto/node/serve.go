@@ -138,6 +138,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterInferenceServiceServer(g, &inferenceService{reads: s, now: s.now})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())
+	cretov1.RegisterChannelServiceServer(g, s.channels)
 	cretov1.RegisterLedgerServiceServer(g, &ledgerService{s: s, exportTime: maxExport})
 	cretov1.RegisterIdentityServiceServer(g, &identityService{s: s})
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})

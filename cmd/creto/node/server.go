@@ -25,10 +25,12 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/notify"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/audit"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/ledger/transfer"
 	"github.com/creto-systems/creto/ledger/witness"
@@ -116,6 +118,8 @@ type Server struct {
 	time      *timekeeper.Keeper
 	anchors   *timekeeper.Anchors
 	stripe    map[nhi.ID]billed // by tenant
+	channels  *notify.Service
+	outbox    *outbox.Worker
 	history   keyHistory
 
 	gate         *authn.Gate
@@ -278,7 +282,7 @@ func (s *Server) open() error {
 		return err
 	}
 	s.metrics = newMetrics(s)
-	s.machine = &stateMachine{log: s.ledger, views: s.views, certified: s.time.Applied}
+	s.machine = &stateMachine{log: s.ledger, views: s.views, certified: s.time.Applied, outbox: s.domains.Outbox}
 	s.published = &publishLedger{log: s.ledger, machine: s.machine, cluster: s.identity.Genesis.Cluster}
 	if err := s.published.restore(); err != nil {
 		return err
@@ -314,6 +318,7 @@ func (s *Server) open() error {
 		Waited: func(d time.Duration) { s.metrics.waited.Observe(d.Seconds()) },
 	})
 	s.openStripe()
+	s.openChannels()
 	if err := s.register(); err != nil {
 		return err
 	}
@@ -449,6 +454,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("transfer of state", s.transfers)
 	task("copies of state", s.pins.Run)
 	task("confirmation of state", s.prove)
+	task("notifications", s.runOutbox)
 	for _, b := range s.stripe {
 		task("billing through stripe", b.courier.Run)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/approval"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/approver"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/billing"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/channel"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cluster"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/demo"
@@ -43,7 +44,8 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 	add("Approvals and sandboxes",
 		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), approval.NewKillSwitchCmd(env),
 		approver.NewApproverCmd(env),
-		mcp.NewMCPCmd(env), sandbox.NewSandboxCmd(env),
+		mcp.NewMCPCmd(env),
+		channel.NewChannelCmd(env), sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",
 		ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewVerifyCmd(env),

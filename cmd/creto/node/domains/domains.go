@@ -4,8 +4,10 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/notify"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -36,11 +38,13 @@ type Domains struct {
 	Calls     inference.Calls
 	Oversight *oversight.Oversight
 	Sandbox   *sandbox.Sandbox
+	Outbox    *outbox.Outbox
 }
 
 // New makes the rooms and wires them.
 func New() *Domains {
 	m := meter.New()
+	o := oversight.New(oversight.Config{Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{}})
 	return &Domains{
 		Meter:     m,
 		Catalog:   catalog.New(),
@@ -51,14 +55,16 @@ func New() *Domains {
 		Billing:   billing.New(m),
 		Stripe:    stripe.New(m),
 		Calls:     inference.New(m),
-		Oversight: oversight.New(oversight.Config{Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors}),
+		Oversight: o,
+		Outbox:    notify.NewOutbox(o),
 		Sandbox:   sandbox.New(charger{m}),
 	}
 }
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.
 func (d *Domains) Kinds() []ledger.Kind {
-	return slices.Concat(d.Meter.Kinds(), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), d.Oversight.Kinds(), d.Sandbox.Kinds())
+	kinds := slices.Concat(d.Meter.Kinds(), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), d.Oversight.Kinds(), d.Sandbox.Kinds())
+	return append(d.Outbox.Wrap(kinds), d.Outbox.Kinds()...)
 }
 
 // Authorizer returns what asks a tenant's published policy about an event.

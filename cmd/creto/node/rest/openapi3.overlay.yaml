@@ -386,6 +386,47 @@ paths:
         "404": {description: The node has no webhook secret for this tenant., content: *text}
         "503": {description: The event was not recorded. Retry later., content: *text}
 
+  /hooks/slack/{tenant}/{channel}:
+    post:
+      operationId: Webhooks_Slack
+      tags: [Webhooks]
+      summary: Receives a click on a Slack button. The signature authenticates the request.
+      security: []
+      parameters:
+        - {name: tenant, in: path, required: true, schema: {type: string}}
+        - {name: channel, in: path, required: true, schema: {type: string}}
+        - {name: X-Slack-Request-Timestamp, in: header, required: true, schema: {type: string}}
+        - {name: X-Slack-Signature, in: header, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/x-www-form-urlencoded: {schema: {type: object, properties: {payload: {type: string}}}}}
+      responses:
+        "200": {description: The click was handled. The user gets the result in Slack.}
+        default: {description: "The callback is malformed, forged, replayed or too large.", content: *text}
+
+  /hooks/webhook/{tenant}/{channel}:
+    post:
+      operationId: Webhooks_Decision
+      tags: [Webhooks]
+      summary: Receives a decision from a webhook's receiver. A Standard Webhooks signature authenticates the request.
+      security: []
+      parameters:
+        - {name: tenant, in: path, required: true, schema: {type: string}}
+        - {name: channel, in: path, required: true, schema: {type: string}}
+        - {name: Webhook-Id, in: header, required: true, schema: {type: string}}
+        - {name: Webhook-Timestamp, in: header, required: true, schema: {type: string}}
+        - {name: Webhook-Signature, in: header, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        "200":
+          description: The vote is recorded.
+          content: {application/json: {schema: {type: object, properties: {state: {type: string}}}}}
+        default:
+          description: The vote was refused or not recorded.
+          content: {application/json: {schema: {type: object, properties: {error: {type: string}}}}}
+
 components:
   securitySchemes:
     token:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -120,6 +121,11 @@ func describeDetail(r *creto.RefusedError) []string {
 		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; see `creto policy show`"}
 	}
 	switch {
+	case strings.HasPrefix(r.Kind, "channel."):
+		var refusal outbox.Refusal
+		if canon.Unmarshal(d, &refusal) == nil {
+			return []string{refusal.Message}
+		}
 	case strings.HasPrefix(r.Kind, "admin."), r.Kind == registry.KindErase:
 		if text := describeRetention(d); text != nil {
 			return text

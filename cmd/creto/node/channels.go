@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/notify"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+)
+
+// openChannels wires the notification channels and the outbox's worker to the node.
+func (s *Server) openChannels() {
+	var allow []netip.Prefix
+	if s.identity.Genesis.Test {
+		allow = notify.Loopback()
+	}
+	for _, network := range s.cfg.Channels.AllowNetworks {
+		allow = append(allow, netip.MustParsePrefix(network)) // checked by Config.Validate
+	}
+	s.channels = notify.New(notify.Config{
+		Approvals: s.newApprovalService(), Commit: s.commitOutbox, Dialer: notify.NewDialer(allow), Origin: s.consoleOrigin(), Logger: s.log,
+		MayReadSettings: func(ctx context.Context) bool { return allows(ctx, roles.EventAddenda) },
+	})
+	s.outbox = s.domains.Outbox.NewWorker(outbox.WorkerConfig{
+		Log: s.ledger, Leading: s.raft.Leading, Now: s.clock.Now, Commit: s.commitOutbox, Send: s.channels.Send, Logger: s.log,
+	})
+}
+
+func (s *Server) runOutbox(ctx context.Context) error {
+	defer s.channels.Close()
+	return s.outbox.Run(ctx)
+}
+
+func (s *Server) commitOutbox(ctx context.Context, tenant nhi.ID, body outbox.Body) (uint64, error) {
+	raw, err := outbox.Encode(body)
+	if err != nil {
+		return 0, err
+	}
+	r, err := s.submitAsNode(ctx, tenant, body.Kind(), raw, nil)
+	if err != nil {
+		return 0, err
+	}
+	return r.Index, approvalapi.ResultError(r)
+}
+
+// channelMetrics cover all tenants together.
+func (s *Server) channelMetrics() []prometheus.Collector {
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "creto_channel_backlog", Help: "On the leader: notifications that are not delivered yet. 0 elsewhere.",
+		}, func() float64 { return float64(s.outbox.Stats().Backlog) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "creto_channel_deliveries_total", Help: "Notifications that this node has delivered.",
+		}, func() float64 { return float64(s.outbox.Stats().Delivered) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "creto_channel_failures_total", Help: "Attempts of this node to deliver a notification that failed.",
+		}, func() float64 { return float64(s.outbox.Stats().Failed) }),
+	}
+}

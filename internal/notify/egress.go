@@ -1,0 +1,130 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"time"
+)
+
+// maxResponse bounds what is read from a provider, whose address a tenant has chosen.
+const maxResponse = 1 << 20
+
+// connectTimeout is per address, and leaves time to try another.
+const connectTimeout = 4 * time.Second
+
+var errForbiddenAddress = errors.New("is not a public address; an operator can allow it with channels.allow_networks in node.yaml")
+
+// Loopback returns the loopback networks.
+func Loopback() []netip.Prefix { return prefixes("127.0.0.0/8", "::1/128") }
+
+// reserved are the non-public ranges that netip classifies as global and not private.
+var reserved = prefixes(
+	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "fec0::/10",
+	"168.63.129.16/32",                                                                     // Azure's host agent
+	"::/96", "::ffff:0:0:0/96", "64:ff9b::/96", "64:ff9b:1::/48", "2001::/32", "2002::/16", // these embed IPv4 addresses
+)
+
+func prefixes(texts ...string) (out []netip.Prefix) {
+	for _, text := range texts {
+		out = append(out, netip.MustParsePrefix(text))
+	}
+	return out
+}
+
+// Dialer connects to addresses that tenants have chosen. It resolves a name once and dials the
+// address that it checked, so a second DNS answer cannot redirect it.
+type Dialer struct {
+	Allow   []netip.Prefix // besides public addresses
+	Resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// NewDialer returns a Dialer that uses the system's resolver and network.
+func NewDialer(allow []netip.Prefix) *Dialer {
+	return &Dialer{Allow: allow, Resolve: net.DefaultResolver.LookupNetIP, Dial: (&net.Dialer{Timeout: connectTimeout}).DialContext}
+}
+
+func (d *Dialer) allows(ip netip.Addr) bool {
+	contains := func(p netip.Prefix) bool { return p.Contains(ip) }
+	return slices.ContainsFunc(d.Allow, contains) || ip.IsGlobalUnicast() && !ip.IsPrivate() && !slices.ContainsFunc(reserved, contains)
+}
+
+func (d *Dialer) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{ip}, nil
+	}
+	if host == "localhost" { // it is exempt from TLS, so DNS must not be able to move it
+		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
+	}
+	ips, err := d.Resolve(ctx, "ip", host)
+	if err != nil { // its text names the operator's DNS server
+		return nil, fmt.Errorf("cannot resolve %s", host)
+	}
+	return ips, nil
+}
+
+// DialContext connects to the first allowed address of a host that answers.
+func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := d.resolve(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	err = fmt.Errorf("%s %w", host, errForbiddenAddress)
+	for _, ip := range ips {
+		if ip = ip.Unmap().WithZone(""); !d.allows(ip) {
+			continue
+		}
+		var conn net.Conn
+		if conn, err = d.Dial(ctx, "tcp", net.JoinHostPort(ip.String(), port)); err == nil {
+			return conn, nil
+		}
+	}
+	return nil, err
+}
+
+// httpClient follows no redirects and uses no proxy, since either would bypass the address check.
+func (d *Dialer) httpClient() *http.Client {
+	return &http.Client{
+		Transport: limitedTransport{&http.Transport{
+			DialContext: d.DialContext, MaxIdleConns: 64, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: 64 << 10,
+			TLSHandshakeTimeout: 10 * time.Second,
+		}},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+type limitedTransport struct{ *http.Transport }
+
+func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.Transport.RoundTrip(r)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxResponse)
+	}
+	return resp, err
+}
+
+type limitedConn struct {
+	net.Conn
+	reader io.Reader
+}
+
+func (c limitedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
+
+// withoutURL removes the URL, which can hold a token, from an HTTP client's error.
+func withoutURL(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return e.Err
+	}
+	return err
+}
