@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/approvalapi"
+	evidence "github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -49,7 +52,7 @@ func (c *Console) showApproval(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := &approvalPage{}
+	p := &approvalPage{Evidence: r.Can(roles.LedgerProof)}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
 		if p.Detail, err = state.Detail(id, r.Human); err != nil {
 			return err
@@ -158,4 +161,19 @@ func (p *approvalPage) basisOf(chain string, human nhi.ID) string {
 		}
 	}
 	return "Named in the chain"
+}
+
+func (c *Console) downloadEvidence(r *request) error {
+	id, err := r.pathID()
+	if err != nil {
+		return err
+	}
+	file, err := evidence.Fetch(r.Context(), c.cfg.Conn, r.Tenant, id, evidence.FetchOptions{})
+	if err != nil {
+		return err
+	}
+	r.w.Header().Set("Content-Type", "application/octet-stream")
+	r.w.Header().Set("Content-Disposition", `attachment; filename="approval-`+strconv.FormatUint(id, 10)+evidence.Extension+`"`)
+	_, _ = r.w.Write(file) // fails only if the browser has gone
+	return nil
 }

@@ -38,6 +38,7 @@ func (c *Console) approvalRoutes() {
 	c.private("POST /approvals/{id}/decide", readers(c.decideOne))
 	c.private("POST /approvals/{id}/comment", readers(c.commentOnApproval))
 	c.private("POST /approvals/{id}/review", readers(c.reviewApproval))
+	c.private("GET /approvals/{id}/evidence", readers(c.downloadEvidence))
 }
 
 // queueFilter selects requests. Zero fields select everything.

@@ -6,10 +6,19 @@ const nodeGlobals = [
   "AbortController", "AbortSignal", "Buffer", "URL", "console", "fetch", "process", "setTimeout",
 ];
 
+// For the console's scripts, which test/typescript copies to browser/.
+const browserGlobals = [
+  "FormData", "URLSearchParams", "atob", "btoa", "document", "history", "location", "navigator", "setInterval", "window",
+];
+
 export default defineConfig(
-  { ignores: ["dist"] },
+  { ignores: ["dist", "browser/*.min.js"] },
   js.configs.recommended,
   { languageOptions: { globals: Object.fromEntries(nodeGlobals.map((name) => [name, "readonly"])) } },
+  {
+    files: ["browser/*.js"],
+    languageOptions: { globals: Object.fromEntries(browserGlobals.map((name) => [name, "readonly"])) },
+  },
   { files: ["**/*.{ts,mts,cts}"], extends: [ts.configs.recommended] },
   {
     files: ["src/**/*.ts"],

@@ -52,10 +52,15 @@ func TestTypeScriptClient(t *testing.T) {
 	t.Run("eslint", func(t *testing.T) {
 		t.Parallel()
 		// This is the repository's only eslint installation, so it also checks other tests' scripts.
-		scripts, err := filepath.Glob("../clients/testdata/*.mjs")
-		check(t, err)
-		for _, script := range scripts {
-			copyFile(t, script, filepath.Join(build.dir, filepath.Base(script)))
+		for pattern, dir := range map[string]string{
+			"../clients/testdata/*.mjs": ".", "../console/testdata/*.mjs": "console", "../../internal/console/static/*.js": "browser",
+		} {
+			scripts, err := filepath.Glob(pattern)
+			check(t, err)
+			check(t, os.MkdirAll(filepath.Join(build.dir, dir), 0o700))
+			for _, script := range scripts {
+				copyFile(t, script, filepath.Join(build.dir, dir, filepath.Base(script)))
+			}
 		}
 		build.run(t, "npm", "run", "lint")
 	})

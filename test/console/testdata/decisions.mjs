@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { agent, browse, checkPage, describe, enroll, request, signIn, url } from "./harness.mjs";
+import { agent, browse, checkPage, creto, describe, enroll, request, signIn, url } from "./harness.mjs";
 
 const click = (page, name) => page.getByRole("button", { name, exact: true }).click();
 const see = (page, text) => page.getByText(text).first().waitFor();
@@ -58,6 +58,10 @@ async function approveAfterQuestion(approver, reviewer, owner) {
   await agent(`approvals/${id}/report`, { fencing_token: claim.fencing_token, result: "executed" });
   await see(approver, "The approval cannot be used again");
   await checkPage(approver, "request-executed");
+
+  const evidence = approver.waitForEvent("download");
+  await approver.getByRole("link", { name: "Download evidence" }).click();
+  assert.match(creto("verify", await (await evidence).path()), /refund/);
 }
 
 async function suggestAndRespond(approver, reviewer) {
