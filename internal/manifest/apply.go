@@ -28,11 +28,11 @@ type ApplyConfig struct {
 }
 
 // Steps returns the changes that Apply submits. It fails if one of them would drop personal data
-// that the caller cannot read.
+// that the caller cannot read, or lacks a secret.
 func (p *Plan) Steps() ([]Change, error) {
 	var steps []Change
 	for _, c := range p.Changes {
-		if c.kind == "" {
+		if c.kind == "" && c.send == nil {
 			continue
 		}
 		if c.refusal != nil {
@@ -62,6 +62,11 @@ func (p *Plan) Apply(ctx context.Context, cfg ApplyConfig) error {
 }
 
 func (p *Plan) submit(ctx context.Context, cfg ApplyConfig, c Change) error {
+	ctx, cancel := context.WithTimeout(ctx, cfg.StepTimeout)
+	defer cancel()
+	if c.send != nil {
+		return c.send(ctx, cfg.Submitter)
+	}
 	body, err := c.body()
 	if err != nil {
 		return err
@@ -72,8 +77,6 @@ func (p *Plan) submit(ctx context.Context, cfg ApplyConfig, c Change) error {
 			return fmt.Errorf("save account IDs: %w", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, cfg.StepTimeout)
-	defer cancel()
 	opts := append([]creto.EventOption{creto.WithAccount(nhi.ID{})}, c.options...)
 	_, err = cfg.Submitter.Do(ctx, c.kind, body, opts...)
 	return err

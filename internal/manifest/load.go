@@ -28,7 +28,7 @@ func Load(dir string) (*Manifest, error) {
 			names = append(names, filepath.Join(dir, e.Name()))
 		}
 	}
-	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter)}, make(map[string]nhi.ID)
+	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter), Channels: make(map[string]*Channel)}, make(map[string]nhi.ID)
 	for _, name := range names {
 		b, err := yamlfile.Read(name)
 		if err != nil {
@@ -54,7 +54,7 @@ func Load(dir string) (*Manifest, error) {
 		ids = make(map[string]nhi.ID)
 	}
 	spec.IDs = ids
-	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir), spec.Policy.read(dir)); err != nil {
+	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir), spec.checkChannels(dir), spec.Policy.read(dir)); err != nil {
 		return nil, err
 	}
 	return spec, nil
@@ -81,6 +81,12 @@ func (spec *Manifest) add(part *Manifest) error {
 			return fmt.Errorf("meter %s is defined in two files", name)
 		}
 		spec.Meters[name] = m
+	}
+	for name, c := range part.Channels {
+		if _, defined := spec.Channels[name]; defined {
+			return fmt.Errorf("channel %s is defined in two files", name)
+		}
+		spec.Channels[name] = c
 	}
 	if slices.Contains(part.Quotas, nil) || slices.Contains(part.Customers, nil) || slices.Contains(part.Prices, nil) {
 		return errors.New("a list has an empty entry")

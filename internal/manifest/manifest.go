@@ -22,6 +22,7 @@ type Manifest struct {
 	Quotas    []*Quota            `json:"quotas,omitempty"`
 	Customers []*Customer         `json:"customers,omitempty"`
 	Prices    []*Book             `json:"prices,omitempty"`
+	Channels  map[string]*Channel `json:"channels,omitempty"`
 	Policy    *Policy             `json:"policy,omitempty"`
 
 	// Warnings lists what Export had to omit.

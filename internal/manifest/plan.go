@@ -47,7 +47,8 @@ type Change struct {
 	assignID func()                 // records the ID of a new account
 	book     *price.Book            // stored after it is proposed
 	options  []creto.EventOption
-	refusal  error // why this caller must not apply the change
+	send     func(context.Context, Submitter) error // replaces kind and body
+	refusal  error                                  // why this caller must not apply the change
 }
 
 // Plan lists the differences between a manifest and the ledger in dependency order.
@@ -62,7 +63,8 @@ type Plan struct {
 type Config struct {
 	Conn   grpc.ClientConnInterface
 	Tenant nhi.ID
-	Reason string // recorded with each quota change; optional
+	Reason string              // recorded with each quota change; optional
+	Getenv func(string) string // reads channel secrets; needed only to apply the plan
 }
 
 // NewPlan compares a manifest from Load or Export with the ledger. It changes neither.
@@ -92,12 +94,16 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	channels, err := p.planChannels(ctx, cfg, spec)
+	if err != nil {
+		return nil, err
+	}
 	policy, err := planPolicy(ctx, cfg, spec.Policy)
 	if err != nil {
 		return nil, err
 	}
 	// The policy comes last, because it can forbid the other changes.
-	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), policy)
+	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), channels, policy)
 	return p, nil
 }
 

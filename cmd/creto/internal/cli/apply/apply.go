@@ -51,6 +51,8 @@ The configuration is the *.yaml and *.yml files in one directory:
     - {account: search, currency: EUR, name: Acme GmbH, external_ids: [cus_81]}
   prices:
     - file: prices/2027.yaml
+  channels:
+    hook: {type: webhook, settings: {url: "https://example.com/creto"}, secrets: {signing_secret: {env: HOOK_SECRET}}}
   policy: {dir: policy}   # hard.cedar, soft.cedar and chains.yaml
 
 Keep price books in a subdirectory. Apply only proposes them; a second person activates them with
@@ -109,7 +111,7 @@ Signed by the tenant's authority (--as).` + filesHelp,
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, by *cmdenv.Actor) error {
-				plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason}, m)
+				plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv}, m)
 				if err != nil {
 					return err
 				}
