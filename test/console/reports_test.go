@@ -188,7 +188,7 @@ func TestReports(t *testing.T) {
 		v := newViewer(t, d, "dev-owner")
 		v.get("invoices", 200, "INV-000001", "Acme", "30.89 USD")
 		v.get("invoices?state=paid", 200, "No matching invoices")
-		v.get("invoices/INV-000001", 200, "25.96", "VAT 19%", "30.89", "Not billed")
+		v.get("invoices/INV-000001", 200, "25.96", "VAT 19%", "30.89", "0.45 EUR reported directly")
 		issued, err := os.ReadFile(filepath.Join(d.dir, "INV-000001.pdf"))
 		check(t, err)
 		if v.get("invoices/INV-000001/pdf", 200) != string(issued) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -46,6 +47,7 @@ type Invoice struct {
 	// Only Reader.Invoice sets these, and only if the document is stored.
 	Document    *invoice.Invoice
 	Lines, Sums []invoice.Row
+	Unbilled    []string // usage without a price
 }
 
 // Path returns the path of the invoice's page below its tenant.
@@ -129,6 +131,14 @@ func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
 		return nil, err
 	}
 	out.Document, out.Sums = doc, []invoice.Row{{Name: "Net", Amount: invoice.Grouped(doc.Net)}}
+	for _, u := range doc.Unpriced {
+		text := u.String()
+		currency, isMoney := money.Currency(u.Meter)
+		if n, err := strconv.ParseUint(u.Units, 10, 64); isMoney && err == nil {
+			text = money.Format(n, currency) + " reported directly"
+		}
+		out.Unbilled = append(out.Unbilled, text)
+	}
 	for _, tax := range doc.Taxes {
 		out.Sums = append(out.Sums, invoice.Row{Name: tax.Name + " " + tax.Percent + "%", Amount: invoice.Grouped(tax.Amount)})
 	}
