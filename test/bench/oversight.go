@@ -76,6 +76,9 @@ func (b *bench) oversight(ctx context.Context, o cluster.Options) (err error) {
 		return err
 	}
 	b.addRatio("queue page, 10,000 pending / 100 pending", took[0], took[1])
+	if err := b.notificationDelay(ctx, tenants[0], backlogs[0]); err != nil {
+		return err
+	}
 	var peak float64
 	for i := range b.c.Nodes {
 		peak = max(peak, memoryMiB(b.c.PID(i), "VmHWM"))
