@@ -57,7 +57,7 @@ document.addEventListener("submit", async (event) => {
 
 const invitation = document.getElementById("invitation");
 if (invitation) {
-  addEventListener("hashchange", () => location.reload());
+  window.addEventListener("hashchange", () => location.reload());
   const { post, showError } = await shared;
   try {
     const response = await post("/console/invitation/open", new URLSearchParams({ invitation: location.hash.slice(1) }));
