@@ -113,7 +113,7 @@ func card(r *request, call string) slack.MsgOption {
 		buttons = append(buttons, slack.NewButtonBlockElement("open", "", plain("Open in Creto")).WithURL(link))
 	}
 	if len(buttons) > 0 {
-		blocks = append(blocks, slack.NewActionBlock("decision", buttons...))
+		blocks = append(blocks, slack.NewActionBlock("", buttons...))
 	} else if r.pending() {
 		blocks = append(blocks, section(fmt.Sprintf("To decide, run: creto approval approve %d", r.ID)))
 	}

@@ -24,6 +24,9 @@ type click struct {
 	Team struct {
 		ID string `json:"id"`
 	} `json:"team"`
+	Enterprise struct {
+		ID string `json:"id"`
+	} `json:"enterprise"`
 	User struct {
 		ID   string `json:"id"`
 		Team string `json:"team_id"`
@@ -133,7 +136,8 @@ func identifyVoter(state *approvalapi.State, e *endpoint, c *click, v *vote) (*r
 	if err != nil {
 		return nil, errNoRequest
 	}
-	if c.User.Team != "" && c.User.Team != e.Settings.Team {
+	// In an Enterprise organization, a member's team can be the organization.
+	if c.User.Team != e.Settings.Team && c.User.Team != c.Enterprise.ID {
 		return req, &httpError{http.StatusForbidden, "members of other workspaces cannot decide"}
 	}
 	human, ok := approver.Find(state.View, approver.BySlack, kind.SlackDigest(e.tenant, c.User.ID))
