@@ -193,6 +193,16 @@ test-system: export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
 test-system: export CRETO_LLAMA := $(CRETO_LLAMA)
 test-system: $(MODEL_NPM) $(MODEL_PYTHON) llama
 
+# A real SMTP server for the e-mail channel.
+MAILPIT_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/creto/mailpit
+
+.PHONY: mailpit
+mailpit:
+	-test/fakes/mailpit/install.sh '$(MAILPIT_DIR)'
+
+test-system: export PATH := $(PATH):$(MAILPIT_DIR)/bin
+test-system: mailpit
+
 # Long runs, for an idle machine. They gate nothing.
 
 test-long: build $(LITELLM) ## latency bounds, mutation tests and a large state transfer

@@ -133,6 +133,8 @@ func TestStoppedCluster(t *testing.T) {
 	}
 	asks := []string{
 		"approver invite ada", "approver set ada --group x", "approver list", "approver show ada", "approver away ada --clear", "approver passkey revoke ada 1",
+		"channel add email m --smtp 127.0.0.1:1 --from a@example.com", "channel add webhook w --url http://127.0.0.1:1", "channel list", "channel test w", "channel remove w",
+		"channel add slack s --conversation C01 --team T01 --app A01 --api-url http://127.0.0.1:1",
 		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot",
 		"budget set bot 5USD/day", "budget get", "budget remove bot", "budget raise bot +1USD --for 1h --reason x", "budget request bot +1USD --for 1h --reason x",
 		"account create", "account list", "approval approve 1 --yes", "approval await 1", "approval cancel 1", "approval claim 1", "approval deny 1 --yes",
@@ -168,7 +170,7 @@ func TestStoppedCluster(t *testing.T) {
 		"usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,
 	}
 	offline := []string{
-		"agent env", "agent renew", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "sandbox-node", "verify", "version",
+		"agent env", "agent renew", "channel manifest", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "sandbox-node", "verify", "version",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",
 		"inference serve", "mcp", "monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
 	}
@@ -178,6 +180,7 @@ func TestStoppedCluster(t *testing.T) {
 		seen[path] = true
 	}
 	vars := map[string]string{"CRETO_READY": "ready.json", "CRETO_TIMEOUT": (300 * time.Millisecond).String(), "CRETO_AS": "human.key"}
+	vars["SLACK_BOT_TOKEN"], vars["SLACK_SIGNING_SECRET"] = "token", "secret"
 	var group sync.WaitGroup
 	for _, line := range asks {
 		words := strings.Fields(line)

@@ -1,0 +1,108 @@
+// Package mailpit starts a real SMTP server on loopback and reads the mail that it receives.
+package mailpit
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/ports"
+)
+
+// Server is a running mailpit.
+type Server struct {
+	SMTP string // host:port
+	api  string
+}
+
+// Message is a received mail.
+type Message struct {
+	ID, MessageID, Subject, Text string
+	To                           []struct{ Address string }
+	Headers                      http.Header `json:"-"`
+}
+
+// Start runs $CRETO_MAILPIT, or mailpit from the PATH, until the test ends.
+func Start(t testing.TB, flags ...string) *Server {
+	t.Helper()
+	program := lane.Program(t, cmp.Or(os.Getenv("CRETO_MAILPIT"), "mailpit"))
+	pool := new(ports.Pool)
+	t.Cleanup(pool.Close)
+	address := func() string {
+		a, err := pool.Take()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return a
+	}
+	s, api := &Server{SMTP: address()}, address()
+	s.api = "http://" + api
+	cmd := exec.CommandContext(t.Context(), program, append([]string{
+		"--smtp", s.SMTP, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"), "--disable-version-check", "--smtp-disable-rdns",
+	}, flags...)...)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+	await(t, "mailpit to start", func() bool { return s.get("/messages", new(any)) == nil })
+	return s
+}
+
+func await(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("waited a minute for %s", what)
+		}
+	}
+}
+
+func (s *Server) get(path string, into any) error {
+	req, err := http.NewRequest(http.MethodGet, s.api+"/api/v1"+path, nil)
+	if err != nil {
+		return err
+	}
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	return json.NewDecoder(resp.Body).Decode(into)
+}
+
+// Messages returns the received mail, newest first.
+func (s *Server) Messages(t testing.TB) []Message {
+	t.Helper()
+	var list struct{ Messages []Message }
+	err := s.get("/messages?limit=1000", &list)
+	for i := range list.Messages {
+		m := &list.Messages[i]
+		err = cmp.Or(err, s.get("/message/"+m.ID, m), s.get("/message/"+m.ID+"/headers", &m.Headers))
+	}
+	if err != nil {
+		t.Fatalf("read mail: %v", err)
+	}
+	return list.Messages
+}
+
+// Await waits for a mail to an address whose subject or body contains text.
+func (s *Server) Await(t testing.TB, to, text string) (found Message) {
+	t.Helper()
+	await(t, "a mail to "+to+" with "+text, func() bool {
+		for _, found = range s.Messages(t) {
+			if len(found.To) == 1 && found.To[0].Address == to && strings.Contains(found.Subject+found.Text, text) {
+				return true
+			}
+		}
+		return false
+	})
+	return found
+}
