@@ -121,7 +121,8 @@ var staleDetail = canon.MustMarshal(TimeQualityDetail{Hint: "consensus time is n
 // Withdraws says whether an event of the kind takes authority away. Neither a clock that fails nor a flood must protect who is to lose it.
 func Withdraws(kind string) bool {
 	switch kind {
-	case registry.KindSuspend, registry.KindRevoke, registry.KindRevokeLink, registry.KindTokenRevoke, KindReadTokenRemove, "oversight.stop":
+	case registry.KindSuspend, registry.KindRevoke, registry.KindRevokeLink, registry.KindTokenRevoke, KindReadTokenRemove,
+		"oversight.stop", "approver.signout", "approver.passkey.revoke":
 		return true
 	}
 	return false

@@ -142,10 +142,11 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		c := &r.Chains[i]
 		step, ok := c.Feasible(0)
 		if !ok {
-			return refuse(verify.OutcomeNotFound, kind.Refusal{
-				Reason: kind.ReasonNoApprovers,
-				Hint:   fmt.Sprintf("chain %q has too few active humans outside the requester's own delegation chain", c.Name),
-			})
+			hint := fmt.Sprintf("chain %q has too few active humans outside the requester's own delegation chain", c.Name)
+			if v.Active() >= level.Oversight {
+				hint += "; a group may be empty or an approver out of office: see creto policy explain"
+			}
+			return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNoApprovers, Hint: hint})
 		}
 		s.Steps[i] = stepRow{Step: uint64(step), Deadline: at.Time + c.Steps[step].Timeout}
 		last := at.Time + c.Hold + int64(ClaimGrace)

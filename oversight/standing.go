@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -65,21 +66,36 @@ func (g *StandingGrant) writes() []ledger.Write {
 	}
 }
 
+// longestStanding returns the longest standing grant that any published chain accepts from a person.
+func longestStanding(v ledger.View, by *approver.Actor) (longest int64) {
+	policy, index := currentPolicy(v)
+	for _, c := range policy.chains(index) {
+		if c.MaxStanding <= longest || by.Assurance < c.Minimum() {
+			continue
+		}
+		frozen, _ := freeze(v, []kind.Chain{c}, nil, math.MaxInt64) // after every absence
+		if kind.HasID(frozen[0].Asked(len(c.Steps)-1), by.ID) {
+			longest = c.MaxStanding
+		}
+	}
+	return longest
+}
+
 // decideStanding refuses a grant that no published chain would accept, so that it is not silently useless.
 func decideStanding(v ledger.View, by *approver.Actor, b *kind.StandingBody, at int64) ledger.Decision {
-	policy, index := currentPolicy(v)
-	accepts := func(c kind.Chain) bool {
-		asked, _ := freeze(v, []kind.Chain{c}, nil, math.MaxInt64) // after every absence
-		return b.Duration <= c.MaxStanding && by.Assurance >= c.Minimum() && kind.HasID(asked[0].Asked(len(c.Steps)-1), by.ID)
-	}
+	longest := longestStanding(v, by)
 	switch {
 	case !by.IsHuman() || !by.Has(v, roles.Approver):
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "a standing grant requires the approver role, and a console session or stronger"})
 	case !registered(v, b.Agent):
 		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "the agent is not registered"})
-	case !slices.ContainsFunc(policy.chains(index), func(c kind.Chain) bool { return c.MaxStanding > 0 && accepts(c) }):
+	case longest == 0:
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
-			Reason: kind.ReasonNotEligible, Hint: "no chain that asks this person allows a standing grant of this duration and assurance; see max_standing and min_assurance",
+			Reason: kind.ReasonNotEligible, Hint: "no chain that asks this person has max_standing and accepts the assurance " + by.Assurance.String(),
+		})
+	case b.Duration > longest:
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
+			Reason: kind.ReasonNotEligible, Hint: "this person's standing grants can last at most " + time.Duration(longest).String() + " (max_standing)",
 		})
 	case len(StandingGrants(v, b.Agent, MaxStandingGrants)) == MaxStandingGrants:
 		return refuse(verify.OutcomeLimit, kind.Refusal{Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("an agent can have at most %d standing grants", MaxStandingGrants)})

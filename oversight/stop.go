@@ -45,7 +45,7 @@ func Stopped(v ledger.View, members []nhi.ID) (*Stop, bool) {
 
 func refuseStopped(s *Stop) ledger.Decision {
 	return refuse(verify.OutcomeFrozen, kind.Refusal{
-		Reason: kind.ReasonStopped, Index: s.Index, Time: s.Time, Hint: "a kill switch stops this agent; a tenant admin can clear it",
+		Reason: kind.ReasonStopped, Index: s.Index, Time: s.Time, Hint: "a kill switch stops this agent; the person who set it or a tenant admin can clear it",
 	})
 }
 

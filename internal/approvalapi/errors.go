@@ -71,6 +71,9 @@ func refusalOf(outcome verify.OutcomeCode, detail []byte, explanation string) er
 	if r.Hint == "" && r.State != 0 {
 		r.Hint = "the request is already " + r.State.String()
 	}
+	if r.Reason == kind.ReasonScope {
+		r.Hint += "; name the operation in the agent's scope with creto agent renew --scope"
+	}
 	if r.Reason == kind.ReasonNoRequest {
 		r.Hint = "the approval request does not exist"
 	}
@@ -83,7 +86,8 @@ func policyMessage(outcome verify.OutcomeCode, policies []string) string {
 	case outcome == verify.OutcomeNeedsApproval:
 		return "the policy changed after this request was opened; request a new approval"
 	case len(policies) == 0:
-		return "no policy permits this action, or a policy failed to evaluate; see creto policy explain"
+		return "no policy permits this action, or a rule read a parameter that is missing or has another type " +
+			"(fractions are strings, so send amounts as integers); see creto policy explain"
 	}
 	return "forbidden by policies " + strings.Join(policies, ", ")
 }

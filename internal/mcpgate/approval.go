@@ -179,14 +179,15 @@ func (g *gate) begin(ctx context.Context, c *call, e *execution, d *cretov1.Appr
 	if err != nil {
 		return err
 	}
-	for _, r := range resp.GetResults() {
-		logged := r.GetState() == cretov1.Result_STATE_SEQUENCED || r.GetState() == cretov1.Result_STATE_DUPLICATE
-		if !logged || !verify.OutcomeCode(r.GetOutcomeCode()).Accepted() {
-			return usageRefusal(r)
-		}
-		return nil
+	if len(resp.GetResults()) != 1 {
+		return notRun("the cluster did not record its usage.")
 	}
-	return notRun("the cluster did not record its usage.")
+	r := resp.GetResults()[0]
+	logged := r.GetState() == cretov1.Result_STATE_SEQUENCED || r.GetState() == cretov1.Result_STATE_DUPLICATE
+	if !logged || !verify.OutcomeCode(r.GetOutcomeCode()).Accepted() {
+		return usageRefusal(r)
+	}
+	return nil
 }
 
 // report records how a claimed call ended. It retries while the ledger would accept the report.

@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/nhi"
@@ -36,6 +37,19 @@ func TestCanonicalParameters(t *testing.T) {
 	for _, bad := range []string{`{"a":1.0000000000000000001}`, `{"a":1e2}`, `{"a":9007199254740993}`, `{"a":1,"a":2}`, `{"a":null}`, `[]`, `{} {}`, `{`} {
 		if got, err := CanonicalParameters([]byte(bad)); err == nil {
 			t.Errorf("%s: got %s, want an error", bad, got)
+		}
+	}
+}
+
+func TestParameterErrorsNameTheParameter(t *testing.T) {
+	for want, value := range map[string]any{
+		`"a.b[1]"`:   map[string]any{"b": []any{1, nil}},
+		`"a.Straße"`: map[string]any{"Straße": 1},
+		"5000 bytes": strings.Repeat("x", 5000),
+		"cents":      600.5,
+	} {
+		if _, err := Parameters(map[string]any{"a": value}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %s", err, want)
 		}
 	}
 }

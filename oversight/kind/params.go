@@ -2,6 +2,7 @@ package kind
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -39,7 +40,7 @@ func CanonicalParameters(text []byte) ([]byte, error) {
 	tokens.UseNumber()
 	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
 		if n, ok := token.(json.Number); ok && strings.ContainsAny(string(n), ".eE") {
-			return nil, invalid("parameters", fmt.Sprintf("have the number %.32s; use an integer in the smallest unit, or a string", n))
+			return nil, invalid("parameters", fmt.Sprintf("have the number %.32s; use an integer in the smallest unit, such as cents", n))
 		}
 	}
 	if !json.Valid(text) {
@@ -57,7 +58,7 @@ func canonicalParameters(raw []byte) ([]byte, error) {
 		return nil, fmt.Errorf("encode parameters: %w", err)
 	}
 	if _, err := ParseParameters(b); err != nil {
-		return nil, err
+		return nil, cmp.Or(parameterError(b), err)
 	}
 	return b, nil
 }
