@@ -144,11 +144,11 @@ func TestFences(t *testing.T) {
 			switch {
 			case language != "":
 				language = ""
-			case info == "sh", info == "sh quickstart", info == "sh inference", info == "text", info == "mermaid":
+			case info == "sh", info == "sh quickstart", info == "sh inference", info == "python", info == "text", info == "mermaid":
 				language = info
 				seen++
 			default:
-				t.Errorf("line %d: got a fence marked %q, want sh (run by make readme), text or mermaid", n+1, info)
+				t.Errorf("line %d: got a fence marked %q, want sh (run by make readme), python, text or mermaid", n+1, info)
 				language = "?"
 			}
 			continue
