@@ -219,13 +219,27 @@ class Gate:
         return hints
 
     @functools.cached_property
-    def shown(self) -> list[str]:
-        """The names of the arguments that are the action's parameters."""
+    def shown(self) -> dict[str, str]:
+        """The names of the action's parameters, each with the name of its argument."""
         names = list(self.signature.parameters)
         if names[:1] in (["self"], ["cls"]):
             del names[0]
         excluded = self.options.get("exclude", ())
-        return [n for n in names if n not in excluded and not self.is_injected(self.hints.get(n))]
+        return {
+            _parameters.escape(name): name
+            for name in names
+            if name not in excluded and not self.is_injected(self.hints.get(name))
+        }
+
+
+def _default(parameter: inspect.Parameter) -> Any:
+    """Return an argument's default, which tools can declare with pydantic's Field."""
+    default = parameter.default
+    if not (hasattr(default, "is_required") and hasattr(default, "get_default")):
+        return default
+    if default.is_required():
+        return parameter.empty
+    return default.get_default(call_default_factory=True)
 
 
 class Call:
@@ -233,7 +247,9 @@ class Call:
 
     def __init__(self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         self._gate = gate
-        self._suggested: dict[str, Any] = {}  # as the approver wrote them, such as "12.50"
+        # Edited parameters as the approver wrote them, such as "12.50", or None if omitted. The
+        # next request must equal the suggestion, so it does not get an omitted argument's default.
+        self._suggested: dict[str, Any] = {}
         self.bound = gate.signature.bind(*args, **kwargs)
         self.bound.apply_defaults()
         given = self.option("idempotency_key")
@@ -249,31 +265,29 @@ class Call:
 
     def parameters(self) -> dict[str, Any]:
         """Encode the arguments as they are now, since mutable ones can change during a wait."""
-        shown = {name: self.bound.arguments[name] for name in self._gate.shown}
-        encoded: dict[str, Any] = _parameters.encode(shown)
-        return encoded | self._suggested
+        shown = {key: self.bound.arguments[name] for key, name in self._gate.shown.items()}
+        encoded: dict[str, Any] = _parameters.encode(shown | self._suggested)
+        return encoded
 
     def edit(self, approval: Approval) -> None:
         """Replace the arguments with those that an approver suggested."""
         gate, arguments = self._gate, self.bound.arguments
         suggested = approval.suggested_parameters or {}
         try:
-            if unknown := suggested.keys() - set(gate.shown):
+            if unknown := suggested.keys() - gate.shown.keys():
                 raise ValueError(f"there is no argument {min(unknown)!r}")
-            for name in gate.shown:
-                value = suggested.get(name)
-                if _parameters.same(value, approval.parameters.get(name)):
+            for key, name in gate.shown.items():
+                value = suggested.get(key)
+                if _parameters.same(value, approval.parameters.get(key)):
                     continue
                 hint, parameter = gate.hints.get(name, Any), gate.signature.parameters[name]
                 if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
                     hint = Any  # the annotation describes one item
-                if value is None and parameter.default is None:
-                    arguments[name] = None
+                if value is None and (default := _default(parameter)) is not parameter.empty:
+                    arguments[name] = default
                 else:
                     arguments[name] = _parameters.decode(value, hint, arguments[name])
-                self._suggested.pop(name, None)
-                if value is not None:
-                    self._suggested[name] = value
+                self._suggested[key] = value
             if self.option("resource") not in (None, approval.resource):
                 raise ValueError("they change the resource")
         except ValueError as error:

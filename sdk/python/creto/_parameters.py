@@ -23,6 +23,16 @@ from .errors import InvalidRequestError
 _MAX_INTEGER = 2**53 - 1
 _MAX_DEPTH = 6
 _MAX_DIGITS = 4096
+_RESERVED = ("approval", "chain_depth", "purpose", "root_human")  # the ledger's own context keys
+
+
+def escape(argument: str) -> str:
+    """Return the name of an argument's parameter.
+
+    A reserved name gets a trailing underscore. So does one that already looks escaped, so that two
+    arguments never share a parameter.
+    """
+    return f"{argument}_" if argument.rstrip("_") in _RESERVED else argument
 
 
 def encode(value: Any, path: str = "parameters", depth: int = 0) -> Any:

@@ -6,7 +6,7 @@ import { hasKind } from "./approvals.js";
 import type { Client } from "./client.js";
 import { ConfigurationError, InvalidRequestError } from "./errors.js";
 import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
-import { toArgument, toParameters } from "./parameters.js";
+import { escapeNames, toArgument, toParameters, unescapeNames } from "./parameters.js";
 
 export function requireApproval<Args extends [object, ...unknown[]], Result>(
   client: Client, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
@@ -31,7 +31,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
     const resumable = request.idempotencyKey !== undefined;
     // A private copy, so that the caller cannot change the arguments between the claim and the run.
     toParameters(args[0]);
-    let input = structuredClone(args[0]);
+    let input = escapeNames(structuredClone(args[0]));
     let approval = await client.requestApproval(operation, input, request);
     for (;;) {
       approval = await awaitDecision(client, approval, { timeoutMs, onQuestion, signal }, resumable);
@@ -47,7 +47,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
       });
     }
     const claim = await client.claimApproval(approval, input, { signal });
-    return await claim.run(() => fn.apply(this, [input, ...args.slice(1)] as Args));
+    return await claim.run(() => fn.apply(this, [unescapeNames(input), ...args.slice(1)] as Args));
   };
 }
 

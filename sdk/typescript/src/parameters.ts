@@ -4,6 +4,8 @@ import { InvalidRequestError } from "./errors.js";
 import type { Parameter, Parameters } from "./approval-types.js";
 
 const MAX_DEPTH = 6;
+/** The ledger's own context keys. Names that look escaped match too, so that two never share a key. */
+const RESERVED = /^(approval|chain_depth|purpose|root_human)_*$/;
 
 function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
@@ -35,6 +37,20 @@ function toParameter(value: unknown, path: string, depth: number): Parameter {
   throw new InvalidRequestError(`${path} cannot be a parameter`, {
     hint: "use valid text, a finite number, a bigint, a boolean, a Date, a plain object or an array without null",
   });
+}
+
+/** Appends an underscore to the reserved names among a function's arguments. */
+export function escapeNames(args: object): object {
+  return renameReserved(args, (name) => `${name}_`);
+}
+
+/** Reverses escapeNames. */
+export function unescapeNames(parameters: object): object {
+  return renameReserved(parameters, (name) => name.replace(/_$/, ""));
+}
+
+function renameReserved(members: object, rename: (name: string) => string): object {
+  return Object.fromEntries(Object.entries(members).map(([name, value]) => [RESERVED.test(name) ? rename(name) : name, value]));
 }
 
 export function sameParameters(a: Parameters, b: Parameters): boolean {

@@ -113,6 +113,16 @@ describe("approvals", { concurrency: true }, () => {
     assert.deepEqual(pay.runs, [{ amount: 100n, rate: 0.25, memo: null }]);
   });
 
+  test("reserved argument names get an underscore", async () => {
+    const pay = wrap({ idempotencyKey: "reserved", timeoutMs: 0 });
+    const input = { ...large, purpose: "a", purpose_: 0.5 };
+    const request = await pending(pay(input));
+    assert.deepEqual(request.parameters, { ...large, purpose_: "a", purpose__: "0.5" });
+    await decide("edit", request, "--params", '{"amount":100,"purpose_":"b","purpose__":"0.25"}');
+    await pay(input);
+    assert.deepEqual(pay.runs, [{ amount: 100, purpose: "b", purpose_: 0.25 }]);
+  });
+
   test("a claim is for the approved parameters, and reports a failure", async () => {
     const request = await client.requestApproval("pay", large);
     await failure(client.claimApproval(request, large), ApprovalPendingError);

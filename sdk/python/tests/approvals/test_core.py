@@ -72,6 +72,35 @@ def test_decorator_follows_edits(cluster, bot, background):
     assert isinstance(call.exception(), creto.ApprovalEditedError)
 
 
+def test_decorator_escapes_reserved_names(cluster, bot, client, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, purpose: str, purpose_: str):
+        return purpose, purpose_
+
+    call = background(pay, 900, "a", "b")
+    [request] = cluster.pending(bot)
+    assert client.get_approval(request).parameters == {**BIG, "purpose_": "a", "purpose__": "b"}
+    cluster.edit(request, {"amount": 8, "purpose_": "c", "purpose__": "d"})
+    assert call.result() == ("c", "d")
+
+
+def test_edit_that_omits_an_argument(cluster, bot, client, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, rate: float = 1.0):
+        return amount, rate
+
+    call = background(pay, 900, 2.5)
+    cluster.edit(*cluster.pending(bot), {"amount": 800})
+    [request] = cluster.pending(bot)
+    assert client.get_approval(request).parameters == {"amount": 800}
+    cluster.approve(request)
+    assert call.result() == (800, 1.0)
+    call = background(pay, 900)
+    cluster.edit(*cluster.pending(bot), {"rate": 2, "amount": 800})
+    cluster.edit(*cluster.pending(bot), {"amount": 8})
+    assert call.result() == (8, 1.0)
+
+
 def test_decorator_refusals(cluster, bot, client):
     def pay(amount):
         pytest.fail("ran without approval")

@@ -14,6 +14,7 @@ from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, ToolRuntime
 from langgraph.types import Command
+from pydantic import Field
 
 import creto
 import creto.agent_framework
@@ -161,9 +162,19 @@ def test_parallel_calls_are_decided_separately(framework, cluster, bot, client):
     cluster.approve(requests[700])
     assert (run.resume(), run.paid) == (2, [5, 700])
     cluster.deny(requests[600], "wrong supplier")
-    cluster.edit(requests[800], {"amount": 80, "currency": "EUR"})
+    cluster.edit(requests[800], {"amount": 80})  # currency has a default
     assert (run.resume(), run.paid) == (0, [5, 700, 80])
     assert "wrong supplier" in run.told and "forbidden by policies max" in run.told
+
+
+def test_edit_uses_the_default_of_a_pydantic_field(cluster, bot, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, rate: float = Field(1.0)):
+        return rate
+
+    call = background(pay, 900, 2.5)
+    cluster.edit(*cluster.pending(bot), {"amount": 8})
+    assert call.result() == 1.0
 
 
 def test_unreachable_cluster_runs_nothing(framework, unreachable):
