@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -19,23 +18,23 @@ import (
 
 // Chain is an approval chain as a chain file defines it. Humans are names or IDs.
 type Chain struct {
-	Name         string        `yaml:"name"`
-	MinAssurance string        `yaml:"min_assurance,omitempty"`
-	Channels     []string      `yaml:"channels,omitempty,flow"`
-	BreakGlass   []string      `yaml:"break_glass,omitempty,flow"`
-	MaxStanding  time.Duration `yaml:"max_standing,omitempty"`
-	Hold         time.Duration `yaml:"hold,omitempty"`
-	Steps        []Step        `yaml:"steps"`
+	Name         string   `yaml:"name"`
+	MinAssurance string   `yaml:"min_assurance,omitempty"`
+	Channels     []string `yaml:"channels,omitempty,flow"`
+	BreakGlass   []string `yaml:"break_glass,omitempty,flow"`
+	MaxStanding  Duration `yaml:"max_standing,omitempty"`
+	Hold         Duration `yaml:"hold,omitempty"`
+	Steps        []Step   `yaml:"steps"`
 }
 
 // Step is one step of a Chain.
 type Step struct {
-	Eligible []string      `yaml:"eligible,omitempty,flow"`
-	Groups   []string      `yaml:"groups,omitempty,flow"`
-	Approve  uint32        `yaml:"approve"`
-	Deny     uint32        `yaml:"deny"` // default 1
-	Timeout  time.Duration `yaml:"timeout"`
-	Remind   time.Duration `yaml:"remind,omitempty"`
+	Eligible []string `yaml:"eligible,omitempty,flow"`
+	Groups   []string `yaml:"groups,omitempty,flow"`
+	Approve  uint32   `yaml:"approve"`
+	Deny     uint32   `yaml:"deny"` // default 1
+	Timeout  Duration `yaml:"timeout"`
+	Remind   Duration `yaml:"remind,omitempty"`
 }
 
 // Resolver returns the identity that a name or ID refers to.
@@ -76,7 +75,10 @@ func (c Chain) Resolve(resolve Resolver) (out kind.Chain, err error) {
 	if out.BreakGlass, err = resolveAll(c.BreakGlass, resolve); err != nil {
 		return out, err
 	}
-	for _, s := range c.Steps {
+	for i, s := range c.Steps {
+		if s.Timeout == 0 {
+			return out, fmt.Errorf("step %d: timeout is required and must be from 1s to 30d", i+1)
+		}
 		eligible, err := resolveAll(s.Eligible, resolve)
 		if err != nil {
 			return out, err
@@ -104,12 +106,12 @@ func resolveAll(texts []string, resolve Resolver) ([]nhi.ID, error) {
 func ChainOf(p *cretov1.Chain) Chain {
 	c := Chain{
 		Name: p.GetName(), MinAssurance: p.GetMinAssurance(), Channels: p.GetChannels(), BreakGlass: idTexts(p.GetBreakGlass()),
-		MaxStanding: time.Duration(p.GetMaxStandingNs()), Hold: time.Duration(p.GetHoldNs()),
+		MaxStanding: Duration(p.GetMaxStandingNs()), Hold: Duration(p.GetHoldNs()),
 	}
 	for _, s := range p.GetSteps() {
 		c.Steps = append(c.Steps, Step{
 			Eligible: idTexts(s.GetEligible()), Groups: s.GetGroups(), Approve: s.GetApprove(), Deny: s.GetDeny(),
-			Timeout: time.Duration(s.GetTimeoutNs()), Remind: time.Duration(s.GetRemindNs()),
+			Timeout: Duration(s.GetTimeoutNs()), Remind: Duration(s.GetRemindNs()),
 		})
 	}
 	return c

@@ -1,10 +1,31 @@
 package policy
 
-import "testing"
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestChainDurations(t *testing.T) {
+	chains, err := ParseChains([]byte("- {name: a, hold: 1h30m, steps: [{timeout: 2d}]}"), PlaceholderID)
+	if err != nil || chains[0].Hold != int64(90*time.Minute) || chains[0].Steps[0].Timeout != int64(48*time.Hour) {
+		t.Errorf("got %v, %v; want a hold of 90m and a timeout of 48h", chains, err)
+	}
+	for step, want := range map[string]string{
+		"approve: 1":       "step 1: timeout is required",
+		"timeout: 60":      "expected a duration with a unit",
+		"timeout: -1d":     "expected a duration with a unit",
+		"timeout: 213504d": "expected a duration with a unit", // would overflow to 25m
+	} {
+		if _, err := ParseChains([]byte("- {name: a, steps: [{"+step+"}]}"), PlaceholderID); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", step, err, want)
+		}
+	}
+}
 
 func FuzzParseChains(f *testing.F) {
 	f.Add([]byte("- name: payments\n  hold: 1m\n  steps:\n  - {approve: 2, timeout: 1h}\n"))
-	f.Add([]byte("- {name: a, min_assurance: slack, break_glass: [b], steps: [{groups: [c], remind: 5m}]}"))
+	f.Add([]byte("- {name: a, min_assurance: slack, break_glass: [b], steps: [{groups: [c], timeout: 2d, remind: 5m}]}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		chains, _ := ParseChains(b, PlaceholderID)
 		for _, c := range chains {

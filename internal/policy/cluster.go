@@ -201,21 +201,11 @@ func (c Cluster) addApprovers(ctx context.Context, e *Explanation, members []nhi
 	if len(e.Steps) == 0 {
 		return nil
 	}
-	d := directory{humans: make(map[nhi.ID]*cretov1.Approver), requesters: members}
-	for req := (&cretov1.ListApproversRequest{Tenant: c.Tenant[:]}); ; {
-		r, err := cretov1.NewApprovalServiceClient(c.Conn).ListApprovers(ctx, req)
-		if optional(err) != nil {
-			return err
-		}
-		for _, a := range r.GetApprovers() {
-			if id, err := nhi.ParseID(a.GetId()); err == nil {
-				d.humans[id], d.now = a, r.GetRead().GetTimeNs()
-			}
-		}
-		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			break
-		}
+	d, err := c.directory(ctx)
+	if optional(err) != nil {
+		return err
 	}
+	d.requesters = members
 	for _, name := range e.Chains {
 		var chain kind.Chain
 		for i := range e.Steps {
@@ -238,14 +228,37 @@ type directory struct {
 	now        int64
 }
 
-// expand adds group members and substitutes to a step, and removes humans who cannot vote.
-func (d directory) expand(s *Asked) {
-	candidates := s.Eligible
-	for id, a := range d.humans {
-		if slices.ContainsFunc(slices.Concat(a.GetGroups(), a.GetClaimedGroups()), func(g string) bool { return slices.Contains(s.Groups, g) }) {
-			candidates = kind.Union(candidates, []nhi.ID{id})
+func (c Cluster) directory(ctx context.Context) (directory, error) {
+	d := directory{humans: make(map[nhi.ID]*cretov1.Approver)}
+	for req := (&cretov1.ListApproversRequest{Tenant: c.Tenant[:]}); ; {
+		r, err := cretov1.NewApprovalServiceClient(c.Conn).ListApprovers(ctx, req)
+		if err != nil {
+			return d, err
+		}
+		for _, a := range r.GetApprovers() {
+			if id, err := nhi.ParseID(a.GetId()); err == nil {
+				d.humans[id], d.now = a, r.GetRead().GetTimeNs()
+			}
+		}
+		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
+			return d, nil
 		}
 	}
+}
+
+// members returns the humans who are in any of the groups, sorted.
+func (d directory) members(groups ...string) (ids []nhi.ID) {
+	for id, a := range d.humans {
+		if slices.ContainsFunc(slices.Concat(a.GetGroups(), a.GetClaimedGroups()), func(g string) bool { return slices.Contains(groups, g) }) {
+			ids = kind.Union(ids, []nhi.ID{id})
+		}
+	}
+	return ids
+}
+
+// expand adds group members and substitutes to a step, and removes humans who cannot vote.
+func (d directory) expand(s *Asked) {
+	candidates := kind.Union(s.Eligible, d.members(s.Groups...))
 	s.Eligible, s.Excluded = nil, make(map[nhi.ID]string)
 	for _, id := range candidates {
 		why := d.exclusion(id)

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"embed"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -28,18 +30,39 @@ const (
 // Source is the text of a policy.
 type Source struct {
 	Hard, Soft, Chains string
-	ChainsName         string // the chain file's name in errors
+	// The names of the files, for errors.
+	HardName, SoftName, ChainsName string
 }
 
 // ReadDir reads a policy directory.
 func ReadDir(dir string) (*Source, error) {
-	hard, hardErr := textfile.Read(filepath.Join(dir, HardFile), kind.MaxPolicyBytes)
-	soft, softErr := textfile.Read(filepath.Join(dir, SoftFile), kind.MaxPolicyBytes)
-	chains, chainsErr := textfile.Read(filepath.Join(dir, ChainsFile), kind.MaxChainsBytes)
+	s := &Source{HardName: filepath.Join(dir, HardFile), SoftName: filepath.Join(dir, SoftFile), ChainsName: filepath.Join(dir, ChainsFile)}
+	hard, hardErr := textfile.Read(s.HardName, kind.MaxPolicyBytes)
+	soft, softErr := textfile.Read(s.SoftName, kind.MaxPolicyBytes)
+	chains, chainsErr := textfile.Read(s.ChainsName, kind.MaxChainsBytes)
 	if err := cmp.Or(hardErr, softErr, chainsErr); err != nil {
 		return nil, err
 	}
-	return &Source{string(hard), string(soft), string(chains), filepath.Join(dir, ChainsFile)}, nil
+	s.Hard, s.Soft, s.Chains = string(hard), string(soft), string(chains)
+	return s, nil
+}
+
+// HasFiles reports whether dir contains at least one of the files that ReadDir reads.
+func HasFiles(dir string) bool {
+	return slices.ContainsFunc([]string{HardFile, SoftFile, ChainsFile}, func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	})
+}
+
+// HasRules reports whether valid Cedar text contains more than comments.
+func HasRules(text string) bool {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "//") {
+			return true
+		}
+	}
+	return false
 }
 
 // WriteDir creates a policy directory, which must not exist.
@@ -70,13 +93,18 @@ func (s *Source) Encode(resolve Resolver) (*kind.PublishBody, error) {
 }
 
 // Body is Encode with the checks that the server makes. Errors in the Cedar text are an
-// authz.PolicyErrors.
+// authz.PolicyErrors, with the name of the file in place of the set.
 func (s *Source) Body(resolve Resolver) (*kind.PublishBody, error) {
 	b, err := s.Encode(resolve)
 	if err != nil {
 		return nil, err
 	}
 	if err := oversight.CheckPolicy(b); err != nil {
+		list, _ := errors.AsType[authz.PolicyErrors](err)
+		files := map[string]string{authz.SetHard: s.HardName, authz.SetSoft: s.SoftName}
+		for _, e := range list {
+			e.Set = cmp.Or(files[e.Set], e.Set)
+		}
 		return nil, fmt.Errorf("check policy: %w", err)
 	}
 	return b, nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -62,7 +61,7 @@ func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 		s, err := policy.ReadDir(p.dir)
 		return s, cmdenv.LocalOr(err)
 	}
-	s := &policy.Source{Hard: authz.DefaultHard, ChainsName: p.chains}
+	s := &policy.Source{Hard: authz.DefaultHard, HardName: p.hard, SoftName: p.soft, ChainsName: p.chains}
 	for _, f := range []struct {
 		what, path string
 		limit      int64
@@ -151,7 +150,7 @@ type oversightChain struct {
 }
 
 func chainView(c policy.Chain) oversightChain {
-	optional := func(d time.Duration) string {
+	optional := func(d policy.Duration) string {
 		if d == 0 {
 			return ""
 		}
@@ -172,14 +171,20 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 	var pub, chk policyFiles
 	publish := &cobra.Command{
 		Use: "publish", Short: "Replace the tenant's policy",
-		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n\n" + policyHelp +
+		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n" +
+			"Without files, this restores the default policy; it refuses to if ./policy contains policy files.\n\n" + policyHelp +
 			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.",
-		Example: `  creto policy publish --hard hard.cedar --soft soft.cedar --chains chains.yaml
+		Example: `  creto policy publish --dir policy
+  creto policy publish --hard hard.cedar --soft soft.cedar --chains chains.yaml
   # soft.cedar: payments above 500 euros wait for the chain "payments"
   @id("payments-over-500") @oversight("payments")
   forbid (principal is Agent, action == Action::"pay", resource) when { context.amount > 50000 };`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if pub == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
+				return cmdenv.UsageError(errors.New("no policy files were named, but ./policy contains some"),
+					"to publish them, pass --dir policy", "to restore the default policy, which requires no approvals, run this in another directory")
+			}
 			b, err := pub.read(env, func(text string) (nhi.ID, error) { return env.ResolveIdentity(c.Context(), text) })
 			if err != nil {
 				return err
@@ -189,9 +194,13 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				warnings := policy.Cluster{Conn: w.Client, Tenant: w.Tenant()}.Warnings(ctx, b)
 				r, err := w.Do(ctx, kind.Publish, body)
 				if err != nil {
 					return err
+				}
+				for _, warning := range warnings {
+					env.Infof("warning: %s", warning)
 				}
 				p, err := kind.DecodePublished(r.Detail)
 				if err != nil {
@@ -205,12 +214,16 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 	check := &cobra.Command{
 		Use: "check", Short: "Validate policy files",
 		Long: `Validate policy files locally and report all errors. The checks are those of "policy publish".
+Without flags, this checks the files in ./policy.
 
 ` + policyHelp,
 		Example:     "  creto policy check --hard hard.cedar --soft soft.cedar --chains chains.yaml",
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
+			if chk == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
+				chk.dir = defaultPolicyDir
+			}
 			if _, err := chk.read(env, func(text string) (nhi.ID, error) {
 				if _, err := nhi.ParseID(text); err != nil {
 					env.Infof("warning: approver %q is not an id; names are checked only by `creto policy publish`", text)
@@ -218,6 +231,9 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				return policy.PlaceholderID(text)
 			}); err != nil {
 				return err
+			}
+			if chk == (policyFiles{}) {
+				env.Infof("warning: checked only the default policy, because ./policy has no policy files; pass --dir, --hard, --soft or --chains")
 			}
 			env.Infof("the policy is valid")
 			return nil

@@ -188,7 +188,7 @@ func approvalText(v approvalView, label labeler) string {
 	}
 	line("chains", "%s", strings.Join(v.Chains, ", "))
 	if v.State == kind.StatePending.String() {
-		line("needs", "%d to approve, %d to deny, of %d eligible", v.ApproveNeeded, v.DenyNeeded, len(v.Eligible))
+		line("progress", "%s", v.progress())
 	}
 	for _, e := range v.Eligible {
 		line("approver", "%s", person(e))
@@ -221,6 +221,27 @@ func approvalText(v approvalView, label labeler) string {
 	line("console", "%s", v.ConsoleURL)
 	line("action digest", "%s", v.ActionDigest)
 	return b.String()
+}
+
+// progress describes how close a pending request is to a decision.
+func (v approvalView) progress() string {
+	approvals := 0
+	for _, w := range v.Votes {
+		if w.Counted && w.Decision == kind.Approve.String() {
+			approvals++
+		}
+	}
+	s := fmt.Sprintf("%d of %d approvals", approvals, v.ApproveNeeded)
+	if v.ApproveNeeded == 1 {
+		s = strings.TrimSuffix(s, "s")
+	}
+	if len(v.Chains) > 1 { // the total alone does not approve the request
+		s += ", and each chain must reach its own quorum"
+	}
+	if v.DenyNeeded == 1 {
+		return s + "; 1 denial ends it"
+	}
+	return fmt.Sprintf("%s; %d denials end it", s, v.DenyNeeded)
 }
 
 // with returns a labeler that prefers the given names of identities.

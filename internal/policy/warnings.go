@@ -1,0 +1,68 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// warningsTimeout limits how long the reads for warnings can delay a publication.
+const warningsTimeout = 3 * time.Second
+
+// Warnings returns the likely mistakes in a policy that is about to be published. It skips the
+// checks whose data it cannot read, such as from an older server.
+func (c Cluster) Warnings(ctx context.Context, b *kind.PublishBody) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
+	defer cancel()
+	if !HasRules(b.Soft) {
+		if current, _, err := c.Published(ctx); err != nil {
+			warnings = append(warnings, "the new policy has no soft rules, so it requires no approvals")
+		} else if HasRules(current.Soft) {
+			warnings = append(warnings, "this publication removes all soft rules, so the policy no longer requires any approvals")
+		}
+	}
+	chains, err := kind.DecodeChains(b.Chains)
+	if err != nil || len(chains) == 0 {
+		return warnings
+	}
+	if d, err := c.directory(ctx); err == nil {
+		for _, chain := range chains {
+			warnings = append(warnings, d.stepWarnings(chain)...)
+		}
+	}
+	r, err := cretov1.NewChannelServiceClient(c.Conn).ListChannels(ctx, &cretov1.ListChannelsRequest{Tenant: c.Tenant[:]})
+	if err != nil {
+		return warnings
+	}
+	for _, chain := range chains {
+		for _, name := range chain.Channels {
+			if !slices.ContainsFunc(r.GetChannels(), func(ch *cretov1.Channel) bool { return ch.GetName() == name }) {
+				warnings = append(warnings, fmt.Sprintf("chain %q: channel %q does not exist; see `creto channel list`", chain.Name, name))
+			}
+		}
+	}
+	return warnings
+}
+
+func (d directory) stepWarnings(chain kind.Chain) (warnings []string) {
+	var voters []nhi.ID // of this step and the earlier ones
+	for i, step := range chain.Steps {
+		where := fmt.Sprintf("chain %q step %d", chain.Name, i+1)
+		for _, group := range step.Groups {
+			if len(d.members(group)) == 0 {
+				warnings = append(warnings, fmt.Sprintf("%s: group %q has no members; see `creto approver list`", where, group))
+			}
+		}
+		asked := Asked{Step: step}
+		d.expand(&asked)
+		if voters = kind.Union(voters, asked.Eligible); len(voters) < int(step.Approve) {
+			warnings = append(warnings, fmt.Sprintf("%s: approve is %d, but %d can vote today", where, step.Approve, len(voters)))
+		}
+	}
+	return warnings
+}
