@@ -14,6 +14,9 @@ func (v Verified) Text() string {
 	var b strings.Builder
 	r := v.Report
 	fmt.Fprintf(&b, "%s  %s  (%s)\n", v.Verdict.Label(), v.File, r.Kind)
+	if r.OK && v.Approval != nil {
+		fmt.Fprintf(&b, "  %s\n", v.Approval.Headline())
+	}
 	if v.Caution != "" {
 		fmt.Fprintf(&b, "  %s\n", v.Caution)
 	}

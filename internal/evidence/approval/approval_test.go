@@ -40,6 +40,24 @@ func TestHasQuorum(t *testing.T) {
 	}
 }
 
+func TestHeadline(t *testing.T) {
+	by := func(name, decision string, counted bool) Vote {
+		return Vote{Act: Act{By: Identity{Name: name}}, Decision: decision, Counted: counted}
+	}
+	votes := []Vote{by("ada", "approve", true), by("bob", "approve", false), by("cy\n", "approve", true), by("di", "deny", true)}
+	for outcome, want := range map[string]string{
+		"executed": `"ada" and "cy\n" approved pay on invoice:7. The agent reported that it ran.`,
+		"approved": `"ada" and "cy\n" approved pay on invoice:7. This file does not show that it ran.`,
+		"denied":   `"di" denied pay on invoice:7.`,
+		"pending":  `The request for pay on invoice:7 is pending in this file.`,
+	} {
+		s := Summary{Outcome: outcome, Action: Action{Operation: "pay", Resource: "invoice:7"}, Votes: votes, Report: &Execution{}}
+		if got := s.Headline(); got != want {
+			t.Errorf("%s: got %s, want %s", outcome, got, want)
+		}
+	}
+}
+
 // FuzzVerify adds the checksum, so that inputs reach the decoder.
 func FuzzVerify(f *testing.F) {
 	leaf, err := (&verify.Leaf{V: verify.LeafVersion, Index: 7, Kind: kind.Granted, Payload: nhi.PayloadDigest([]byte{0xa0})}).AppendTo(nil)

@@ -2,6 +2,7 @@ package approval
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,6 +23,73 @@ func (l *lines) addAction(a *Action) {
 	if a.Run != "" {
 		l.add("run", "%s", a.Run)
 	}
+}
+
+// Headline says who decided which action, and whether it ran.
+func (s *Summary) Headline() string {
+	action := s.Action.Operation + " on " + s.Action.Resource
+	switch s.Outcome {
+	case kind.StatePending.String():
+		return "The request for " + action + " is pending in this file."
+	case kind.StateDenied.String():
+		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + "."
+	case "edited":
+		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + ", with a suggested change."
+	case "responded":
+		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " responded to " + action + " without approving it."
+	case kind.StateExpired.String():
+		return "The request for " + action + " expired without a decision."
+	case kind.StateCancelled.String():
+		return "The request for " + action + " was cancelled."
+	case kind.StateWithdrawn.String():
+		return "The approval of " + action + " was withdrawn before it was used."
+	}
+	if s.BreakGlass {
+		return s.voters(kind.BreakGlass) + " approved " + action + " by break-glass. " + s.executionText()
+	}
+	return s.voters(kind.Approve) + " approved " + action + ". " + s.executionText()
+}
+
+// voters names the people whose counted vote is one of some choices.
+func (s *Summary) voters(choices ...kind.Choice) string {
+	var names []string
+	for _, v := range s.Votes {
+		if choice, _ := kind.ParseChoice(v.Decision); !v.Counted || !slices.Contains(choices, choice) {
+			continue
+		}
+		name := v.By.String()
+		if v.By.Name != "" {
+			name = strconv.Quote(v.By.Name)
+		}
+		if v.Standing != nil {
+			name += " (standing grant)"
+		}
+		names = append(names, name)
+	}
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
+}
+
+// executionText says whether an approved action ran.
+func (s *Summary) executionText() string {
+	switch s.Outcome {
+	case kind.StateExecuted.String():
+		if s.Report == nil {
+			return "The ledger performed it."
+		}
+		return "The agent reported that it ran."
+	case kind.StateFailed.String():
+		return "The agent reported that it failed."
+	case kind.StateLapsed.String():
+		return "The approval lapsed unused."
+	case kind.StateUnknown.String():
+		return "The agent did not report in time; it may have run."
+	case kind.StateClaimed.String():
+		return "The agent claimed the approval; this file has no report."
+	}
+	return "This file does not show that it ran."
 }
 
 // Lines returns the summary as aligned lines of text.

@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -53,6 +54,7 @@ func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Su
 		v.report.Steps = append(v.report.Steps, verify.Step{Name: step.name, OK: true, Detail: passed})
 	}
 	v.conclude()
+	v.labelKeys()
 	return v.report, &v.summary, nil
 }
 
@@ -180,6 +182,19 @@ func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
 		}
 		if !slices.ContainsFunc(v.report.Keys, func(have verify.KeyUse) bool { return have.ID == k.ID }) {
 			v.report.Keys = append(v.report.Keys, k)
+		}
+	}
+}
+
+// labelKeys corrects the role of signers that are not agents. An event proof calls them all agents.
+func (v *verifier) labelKeys() {
+	types := map[string]string{}
+	for _, who := range v.identities {
+		types[who.ID] = who.Type
+	}
+	for i, k := range v.report.Keys {
+		if k.Role == "agent" {
+			v.report.Keys[i].Role = cmp.Or(types[k.Name], "signer")
 		}
 	}
 }
