@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/console/display"
 	evidence "github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -25,7 +26,7 @@ type approvalPage struct {
 
 	Status                 statusBadge
 	Question               bool
-	Parameters, Suggestion []parameter
+	Parameters, Suggestion []display.Parameter
 	Editable               string
 	Ballot                 string
 	Options                options
@@ -33,6 +34,8 @@ type approvalPage struct {
 	Timeline               []timelineEntry
 	Spending               *spending
 	Evidence               bool // the person can download it
+
+	uncounted map[nhi.ID]string // why a person's vote does not count
 
 	PollURL string
 	Revised bool // the agent commented after the page was loaded
@@ -58,6 +61,10 @@ func (c *Console) showApproval(r *request) error {
 			return err
 		}
 		p.Approval, _ = oversight.GetApproval(state.View, id)
+		p.uncounted = make(map[nhi.ID]string)
+		for _, v := range p.Votes {
+			p.uncounted[v.Human] = p.whyUncounted(state, v)
+		}
 		p.Options, p.Timeline = optionsOf(state.View, p.Approval, r.session), timelineOf(state, p)
 		return nil
 	})
@@ -65,9 +72,9 @@ func (c *Console) showApproval(r *request) error {
 		return err
 	}
 	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
-	p.Parameters, p.Editable = parametersOf(p.Action.Parameters), editableJSON(p.Action.Parameters)
+	p.Parameters, p.Editable = display.Parameters(p.Action.Parameters), editableJSON(p.Action.Parameters)
 	if len(p.Suggested) > 0 {
-		p.Suggestion = parametersOf(p.Suggested)
+		p.Suggestion = display.Parameters(p.Suggested)
 	}
 	for i := range p.Chains {
 		p.Progress = append(p.Progress, p.progressOf(&p.Chains[i]))
@@ -106,6 +113,7 @@ type chainProgress struct {
 
 type askedPerson struct {
 	Name, Why string
+	Uncounted string
 	Status    statusBadge
 }
 
@@ -117,7 +125,7 @@ var voteBadges = map[kind.Choice]statusBadge{
 func (p *approvalPage) progressOf(c *oversight.ChainStatus) chainProgress {
 	progress := chainProgress{ChainStatus: c, Number: uint32(c.Step) + 1, Required: c.Steps[c.Step].Approve, Due: min(c.Deadline, p.NotAfter)}
 	for _, id := range c.Asked(c.Step) {
-		progress.People = append(progress.People, askedPerson{p.Name(id.String()), p.basisOf(c.Name, id), p.seatOf(id)})
+		progress.People = append(progress.People, askedPerson{p.Name(id.String()), p.basisOf(c.Name, id), p.uncounted[id], p.seatOf(id)})
 	}
 	slices.SortFunc(progress.People, func(a, b askedPerson) int { return cmp.Compare(a.Name, b.Name) })
 	if next, ok := c.Feasible(c.Step + 1); ok && c.Deadline < p.NotAfter {
@@ -140,13 +148,47 @@ func (p *approvalPage) seatOf(human nhi.ID) statusBadge {
 		case v.Human != human:
 		case v.Withdrawn != 0:
 			return statusBadge{"Withdrew", ""}
-		case v.Counted || v.Choice == kind.Abstain || v.Choice == kind.BreakGlass:
+		case p.uncounted[human] == "":
 			return voteBadges[v.Choice]
 		default:
 			return statusBadge{"Not counted", ""}
 		}
 	}
 	return statusBadge{"No vote", ""}
+}
+
+// whyUncounted explains why a vote does not count. It returns "" for a vote that counts, and for an
+// abstention.
+func (p *approvalPage) whyUncounted(state *approvalapi.State, v oversight.Vote) string {
+	const ineligible = "the person is no longer eligible"
+	// Eligibility is checked again only until the agent claims the approval.
+	open := p.Pending() || p.State == kind.StateApproved
+	answered := slices.ContainsFunc(p.Detail.GetComments(), func(c *cretov1.ApprovalComment) bool {
+		return c.GetFromAgent() && c.GetIndex() > v.Index
+	})
+	inTime := slices.ContainsFunc(p.Chains, func(c oversight.ChainStatus) bool {
+		return v.Time < c.Deadline && kind.HasID(c.Asked(c.Step), v.Human)
+	})
+	switch {
+	case v.Withdrawn != 0:
+		return "it was withdrawn"
+	case v.Choice == kind.Abstain || v.Choice == kind.BreakGlass:
+		return ""
+	case v.Counted:
+		if person, ok := state.Approver(v.Human); open && ok && person.GetStatus() != "active" {
+			return ineligible
+		}
+		return ""
+	case v.Choice == kind.Approve && answered:
+		return "the agent commented afterwards"
+	case v.Standing:
+		if grant, ok := oversight.GetStandingGrant(state.View, v.Index); !ok || grant.Revoked != 0 {
+			return "the standing grant is no longer in force"
+		}
+	case !open || !inTime || !p.Pending() && v.Time >= p.Since:
+		return "it arrived too late"
+	}
+	return ineligible
 }
 
 // basisOf explains why a chain asks a human.

@@ -5,40 +5,18 @@ import (
 	"html/template"
 	"strings"
 	"time"
-	"unicode"
+
+	"github.com/creto-systems/creto/internal/console/display"
 )
 
 var templateFuncs = template.FuncMap{
-	"text":     visibleText,
+	"text":     display.Text,
+	"json":     display.JSON,
 	"time":     func(ns int64) template.HTML { return timeElement(ns, "absolute") },
 	"relative": func(ns int64) template.HTML { return timeElement(ns, "relative") },
 	"duration": formatDuration,
 	"plural":   plural,
 	"list":     func(items ...any) []any { return items },
-}
-
-// visibleText escapes untrusted text and isolates its direction. Characters that are invisible or
-// reorder text are shown as code points.
-func visibleText(s string) template.HTML {
-	var b strings.Builder
-	b.WriteString("<bdi>")
-	s, start := strings.ToValidUTF8(s, "\uFFFD"), 0
-	for i, r := range s {
-		if invisible(r) {
-			fmt.Fprintf(&b, `%s<span class="codepoint">U+%04X</span>`, template.HTMLEscapeString(s[start:i]), r)
-			start = i + len(string(r))
-		}
-	}
-	b.WriteString(template.HTMLEscapeString(s[start:]) + "</bdi>")
-	return template.HTML(b.String())
-}
-
-func invisible(r rune) bool {
-	const blankBraille = 0x2800
-	if r == ' ' || r == '\n' || r == '\t' {
-		return false
-	}
-	return !unicode.IsPrint(r) || r == blankBraille || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
 // timeElement shows a time in UTC. console.js rewrites it in the browser's time zone.

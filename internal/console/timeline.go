@@ -14,6 +14,7 @@ type timelineEntry struct {
 	Who, What  string
 	Class      string // of the marker
 	Notes      []string
+	Uncounted  string // why a vote does not count
 	Text       string
 	Unverified bool // the agent wrote Text
 }
@@ -57,8 +58,8 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 		if v.Standing {
 			e.Notes = append(e.Notes, "Standing grant")
 		}
-		if !v.Counted && v.Choice != kind.Abstain && v.Choice != kind.BreakGlass {
-			e.Notes, e.Class = append(e.Notes, "Not counted"), ""
+		if e.Uncounted = p.uncounted[v.Human]; e.Uncounted != "" {
+			e.Class = ""
 		}
 		entries = append(entries, e)
 		addEvent(v.Withdrawn, e.Who, "withdrew their approval")

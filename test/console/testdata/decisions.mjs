@@ -28,7 +28,7 @@ async function approveAfterQuestion(approver, reviewer, owner) {
 
   await open(approver, id, "Ask the agent");
   const text = await approver.innerText("main");
-  for (const want of [/dev-owner\s+support-agent\s+billing-agent/, /amount_cents > 50000/, /Member of finance/, /1250\.00 USD/, /5000\.00 USD left/, /then escalates/]) {
+  for (const want of [/dev-owner\s+support-agent\s+billing-agent/, /amount_cents\s+125000/, /amount_cents > 50000/, /Member of finance/, /1250\.00 USD/, /5000\.00 USD left/, /then escalates/]) {
     assert.match(text, want);
   }
   await approver.getByLabel("Question").fill("Has the bank already opened a chargeback?");
@@ -93,8 +93,13 @@ async function withdrawAndBreakGlass(approver, reviewer) {
   await open(approver, id);
   await click(approver, "Approve");
   await see(approver, "1 of 2 approvals");
+  await agent(`approvals/${id}/comments`, { text: "This also migrates the database." });
+  await open(approver, id);
+  await approver.locator("#activity").getByText("Not counted: the agent commented afterwards").waitFor();
+  await click(approver, "Approve");
   await click(approver, "Withdraw approval");
   await see(approver, "0 of 2 approvals");
+  await see(approver, "Not counted: it was withdrawn");
 
   const urgent = await request("deploy", "service:checkout", { version: "2.4.2" });
   await open(approver, urgent, "Break glass");
