@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"encoding/base32"
 	"errors"
+	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/channel"
+	"github.com/creto-systems/creto/internal/console/display"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -37,14 +39,16 @@ func normalizeCode(code string) []byte {
 //go:embed emailpage.html
 var emailPageText string
 
-var emailTemplate = template.Must(template.New("").Parse(emailPageText))
+var emailTemplate = template.Must(template.New("").Funcs(template.FuncMap{"text": display.Text}).Parse(emailPageText))
 
 // emailPage asks for the code, shows the action, or shows the result.
 type emailPage struct {
 	Title, Error, Result string
 
-	Code, Revision, Parameters string
-	Facts                      []fact
+	Code, Revision    string
+	Reason            string // the approver's, kept if the decision is refused
+	Parameters        []display.Parameter
+	Facts, AgentTexts []fact
 }
 
 // Layout writes a page with trusted HTML content.
@@ -104,6 +108,8 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 	if !parseDigest(&v.ballot.Revision, form.Get("revision")) {
 		return errUnauthorized
 	}
+	v.reason = strings.TrimSpace(strings.ReplaceAll(form.Get("reason"), "\r\n", "\n"))
+	page.Reason = v.reason
 	switch {
 	case !req.pending():
 		page.Result = req.outcome()
@@ -111,6 +117,9 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 		page.Result = confirmation(req.State)
 	case v.choice == 0:
 		page.show(req, form.Get("code"))
+	case len(v.reason) > maxReason:
+		page.show(req, form.Get("code"))
+		return &httpError{http.StatusBadRequest, fmt.Sprintf("the reason is longer than %d bytes", maxReason)}
 	default:
 		state, err := s.cast(r.Context(), e.tenant, v)
 		if err != nil {
@@ -123,10 +132,10 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 }
 
 func (p *emailPage) show(r *request, code string) {
-	p.Code, p.Revision, p.Parameters, p.Facts = code, revisionText(r), oneLine(string(r.Action.Parameters)), r.facts()
-	for _, f := range []fact{{"Reason", r.detail.GetReason()}, {"Agent's comment", r.agentComment()}} {
+	p.Code, p.Revision, p.Parameters, p.Facts = code, revisionText(r), display.Parameters(r.Action.Parameters), r.facts()
+	for _, f := range []fact{{"Agent's reasoning", r.detail.GetReason()}, {"Agent's comment", r.agentComment()}} {
 		if f.Value != "" {
-			p.Facts = append(p.Facts, fact{f.Label + " (unverified)", oneLine(f.Value)})
+			p.AgentTexts = append(p.AgentTexts, f)
 		}
 	}
 }

@@ -244,10 +244,13 @@ func TestOversight17MailScannerDecidesNothing(t *testing.T) {
 			t.Errorf("the page does not show the action:\n%s", page)
 		}
 	})
-	c.hook("POST", path, nil, "decision=approve&code="+code, 200)
+	c.unchanged(func() {
+		c.hook("POST", path, nil, "decision=approve&code="+code+"&reason="+strings.Repeat("x", 4097), 400)
+	})
+	c.hook("POST", path, nil, "decision=approve&reason=Checked&code="+code, 200)
 	c.unchanged(func() { c.hook("POST", path, nil, "decision=approve&code="+code, 200) })
-	if a := c.request(id); a.State != kind.StateApproved || a.Votes[0].Assurance != kind.AssuranceEmail {
-		t.Errorf("got %v with the votes %+v, want an approval by e-mail", a.State, a.Votes)
+	if a := c.request(id); a.State != kind.StateApproved || a.Votes[0].Assurance != kind.AssuranceEmail || a.Votes[0].Reason == (nhi.Digest{}) {
+		t.Errorf("got %v with the votes %+v, want an approval by e-mail with a reason", a.State, a.Votes)
 	}
 }
 
