@@ -50,7 +50,7 @@ func TestToParameters(t *testing.T) {
 		`[1]`:            "not a JSON object",
 		`{"a":[1,null]}`: "arguments.a[1] is null",
 		`{"a":1e999}`:    "out of range",
-		`{"a b":1}`:      "key",
+		`{"a b":1}`:      "printable ASCII",
 		`{"a":"` + strings.Repeat("x", 4097) + `"}`: "arguments.a has 4097 bytes",
 		`{"a":[[[[[[1]]]]]]}`:                       "nested deeper",
 	} {

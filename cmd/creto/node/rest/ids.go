@@ -26,7 +26,8 @@ var texts = map[string]bool{
 	"outcome": true, "state": true, "type": true, "whilestate": true, "window": true, "zone": true,
 	"bookid": true, "buyer": true, "documents": true, "due": true, "note": true, "period": true, "seller": true, "series": true,
 	"amount": true, "currency": true, "idempotencykey": true, "limit": true, "mode": true, "reason": true,
-	"accounttext": true, "agenttext": true, "customertext": true, "linkidtext": true, "tenanttext": true,
+	"executionid": true, "fencingtoken": true, "memory": true, "operation": true, "parameters": true, "resource": true, "result": true, "run": true, "text": true,
+	"humantext": true, "accounttext": true, "agenttext": true, "customertext": true, "linkidtext": true, "tenanttext": true,
 }
 
 func isText(parameter string) bool {
