@@ -151,9 +151,9 @@ mutation expiry-returns-units ./meter 'TestModel|TestExpiryReturnsNothing' meter
 mutation sequence-numbers-settle-twice ./meter 'TestModel|TestReserveSettleClose|TestLeaseRules' meter/lease.go \
 	'	l.Next = s.to
 ' ''
-mutation self-approval ./oversight 'TestRaft29VoteRules|TestLinkDemandsOversight' oversight/vote.go \
-	'	case kind.HasID(r.Members, ev.Agent):
-' '	case false && kind.HasID(r.Members, ev.Agent):
+mutation self-approval ./oversight 'TestRaft29VoteRules|TestLinkDemandsOversight' oversight/decide.go \
+	'	case kind.HasID(r.Members, human):
+' '	case false && kind.HasID(r.Members, human):
 '
 mutation claimed-twice ./oversight 'TestPath|TestClaimRules' oversight/claim.go \
 	'	r.become(kind.StateClaimed, at.Time)

@@ -372,7 +372,11 @@ func TestAgentRoleReadsRelatedEvents(t *testing.T) {
 		human nhi.ID
 		index uint64
 		want  bool
-	}{{s.approver, s.me.approval, true}, {s.approver, s.me.usage, false}, {s.human, s.me.approval, false}} {
+	}{
+		// The approver role reads the payload of any approval request, as it reads the action itself.
+		{s.approver, s.me.approval, true}, {s.human, s.me.approval, true},
+		{s.approver, s.me.usage, false}, {s.human, s.other.usage, false},
+	} {
 		events := cretov1.NewEventServiceClient(s.dialMember(registry.Human, c.human))
 		r, err := events.GetEvent(t.Context(), &cretov1.GetEventRequest{Tenant: s.Tenant[:], Index: c.index})
 		if got := len(r.GetEvent().GetPayload()) > 0; err != nil || got != c.want {
