@@ -189,9 +189,10 @@ $(MODEL_NPM): $(wildcard test/clients/testdata/package*.json)
 llama:
 	-test/clients/testdata/llama/install.sh '$(CRETO_LLAMA)'
 
-test-system: export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
-test-system: export CRETO_LLAMA := $(CRETO_LLAMA)
-test-system: $(MODEL_NPM) $(MODEL_PYTHON) llama
+test-system test-long: export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
+test-system test-long: $(MODEL_NPM) $(MODEL_PYTHON)
+test-long: export CRETO_LLAMA := $(CRETO_LLAMA)
+test-long: llama
 
 # A real SMTP server for the e-mail channel.
 MAILPIT_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/creto/mailpit

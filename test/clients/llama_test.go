@@ -33,7 +33,7 @@ type llama struct {
 }
 
 func TestLlamaCpp(t *testing.T) {
-	lane.System(t)
+	lane.Long(t)
 	python, typescript := newClient(t, "python"), newClient(t, "typescript")
 	l := startLlama(t)
 	t.Run("python", func(t *testing.T) { l.testCounts(t, python) })
