@@ -160,8 +160,8 @@ $(PY_FRAMEWORKS): bin/clients/%/.ready: test/python/testdata/%.txt | $(UV)
 test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
 test-system clients: export CRETO_PYTHON_CLIENTS = $(CURDIR)/bin/clients/python
-test-system test-long: export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
-test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) $(LITELLM) $(PY_CLIENTS) ## tests that need root or system packages
+test-long: export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
+test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) $(PY_CLIENTS) ## tests that need root or system packages
 	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
 	@$(call lane,system)
 

@@ -27,16 +27,6 @@ type sample struct {
 // with both Creto and LiteLLM. CRETO_LITELLM names the directory into which make installs it.
 func TestAgreesWithLiteLLM(t *testing.T) {
 	lane.Long(t)
-	compareWithLiteLLM(t, 1)
-}
-
-// TestSampleAgreesWithLiteLLM is TestAgreesWithLiteLLM for every fifth entry of the list.
-func TestSampleAgreesWithLiteLLM(t *testing.T) {
-	lane.System(t)
-	compareWithLiteLLM(t, 5)
-}
-
-func compareWithLiteLLM(t *testing.T, stride int) {
 	packages := os.Getenv("CRETO_LITELLM")
 	path := filepath.Join(packages, "litellm", "model_prices_and_context_window_backup.json")
 	text, err := os.ReadFile(path)
@@ -53,7 +43,7 @@ func compareWithLiteLLM(t *testing.T, stride int) {
 		t.Fatal(err)
 	}
 
-	cmd := exec.CommandContext(t.Context(), "python3", "-S", "testdata/costs.py", path, strconv.Itoa(stride))
+	cmd := exec.CommandContext(t.Context(), "python3", "-S", "testdata/costs.py", path)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "PYTHONPATH=" + packages, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1", "LITELLM_LOCAL_MODEL_COST_MAP=True"}
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -90,8 +80,8 @@ func compareWithLiteLLM(t *testing.T, stride int) {
 			t.Errorf("%s, %s call: got %g, want %g for %s", s.Entry, s.Call, got, s.Cost, s.Response)
 		}
 	}
-	if want := 4000 / stride; len(models) < want {
-		t.Errorf("compared %d models, want at least %d", len(models), want)
+	if len(models) < 4000 {
+		t.Errorf("compared %d models, want at least 4000", len(models))
 	}
 	t.Logf("%d models", len(models))
 	for _, call := range slices.Sorted(maps.Keys(priced)) {

@@ -241,7 +241,7 @@ func (h *harness) transferred(slow int, kills int) (total, twice uint64) {
 // Raft 12, with processes: 64 MiB of state, the taking and the giving node killed in the middle of it. What had arrived is not sent
 // again, and the node ends up with what the others have.
 func TestRaft12TransferOfProcesses(t *testing.T) {
-	lane.E2E(t)
+	lane.Long(t)
 	h := newHarness(t, Options{Edit: shortLogs(16 << 20)})
 	tenant := h.tenant()
 	lead, err := h.Leader(t.Context())

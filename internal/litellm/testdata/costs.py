@@ -1,4 +1,4 @@
-"""Print what LiteLLM charges for sample calls of every Nth model of its list, as JSON lines."""
+"""Print what LiteLLM charges for sample calls of every chat and embedding model, as JSON lines."""
 
 import json
 import sys
@@ -53,10 +53,10 @@ def calls(entry: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any], str | No
                                   completion_tokens_details={"reasoning_tokens": 300}), tier
 
 
-def main(path: str, stride: int) -> None:
+def main(path: str) -> None:
     with open(path, encoding="utf-8") as f:
         entries = json.load(f)
-    for name, entry in list(entries.items())[::stride]:
+    for name, entry in entries.items():
         if entry.get("mode") not in ("chat", "embedding"):
             continue
         # Name the provider and the model apart, as a call does.
@@ -83,4 +83,4 @@ def main(path: str, stride: int) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], int(sys.argv[2]))
+    main(sys.argv[1])
