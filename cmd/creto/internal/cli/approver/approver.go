@@ -55,7 +55,7 @@ func newInviteCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "invite NAME", Short: "Print a link with which a person sets up console access",
 		Long: `Print a single-use link that creates the person's passkey and, if the tenant has an identity
-provider, links their account there. Whoever has the link can become this person, so send it over
+provider, links their account there. Anyone with the link can become this person, so send it over
 a private channel. A new invitation replaces an unused one.
 
 An unknown NAME is registered as a human whose signing key is discarded.
