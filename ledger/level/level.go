@@ -59,4 +59,5 @@ const (
 	StripeResend   = V3 // lines that Stripe rejects later become problems and can be resent
 	Oversight      = V3 // passkeys, approver groups, standing grants, the kill switch and approvals with tokens
 	Channels       = V3 // notification channels and their outbox
+	Sessions       = V3 // long-lived sandboxes, their templates, receipts and samples
 )

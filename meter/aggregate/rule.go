@@ -16,7 +16,7 @@ const (
 )
 
 // reports are the kinds of events whose leaves say what was used.
-var reports = []string{kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, "sandbox.usage", kind.CallSettle, kind.CallResolved}
+var reports = []string{kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, "sandbox.usage", "sandbox.sample", kind.CallSettle, kind.CallResolved}
 
 // Rule says which events a meter is made of, and what each adds to it.
 type Rule struct {
@@ -50,6 +50,9 @@ func NewRule(b *kind.MeterBody, external bool) Rule {
 
 // Takes says whether the meter is made of events of a kind.
 func (r *Rule) Takes(name string) bool {
+	if name == "sandbox.sample" && r.Kind == "sandbox.usage" { // a long-lived sandbox reports its usage in parts
+		return true
+	}
 	return name == r.Kind || r.Kind == "" && slices.Contains(reports, name)
 }
 

@@ -27,6 +27,11 @@ func SignStatement(ctx context.Context, s nhi.Signer, r *Run) ([]byte, error) {
 	if _, err := decodeStatement(payload); err != nil {
 		return nil, fmt.Errorf("encode statement: %w", err)
 	}
+	return signPayload(ctx, s, payload)
+}
+
+// signPayload returns the DSSE envelope of an in-toto statement.
+func signPayload(ctx context.Context, s nhi.Signer, payload []byte) ([]byte, error) {
 	signer, err := dsse.NewEnvelopeSigner(attestor{s})
 	if err != nil {
 		return nil, fmt.Errorf("sign statement: %w", err)
@@ -47,6 +52,15 @@ func SignStatement(ctx context.Context, s nhi.Signer, r *Run) ([]byte, error) {
 
 // OpenStatement verifies the envelope of a statement under the node's key and returns what it says. It needs no network.
 func OpenStatement(ctx context.Context, pk *nhi.PublicKey, envelope []byte) (*Run, error) {
+	payload, err := openPayload(ctx, pk, envelope)
+	if err != nil {
+		return nil, err
+	}
+	return decodeStatement(payload)
+}
+
+// openPayload verifies a DSSE envelope and returns its in-toto statement.
+func openPayload(ctx context.Context, pk *nhi.PublicKey, envelope []byte) ([]byte, error) {
 	env, err := parseEnvelope(envelope)
 	if err != nil {
 		return nil, err
@@ -63,7 +77,7 @@ func OpenStatement(ctx context.Context, pk *nhi.PublicKey, envelope []byte) (*Ru
 	if err != nil {
 		return nil, fmt.Errorf("verify statement: %w", nhi.ErrBadSignature)
 	}
-	return decodeStatement(payload)
+	return payload, nil
 }
 
 // parseEnvelope parses the one JSON form that SignStatement writes.

@@ -208,6 +208,42 @@ http:
       get: /v1/tenants/{tenant}/sandboxes/{claim}
     - selector: creto.v1.SandboxService.AwaitSandbox
       get: /v1/tenants/{tenant}/sandboxes/{claim}/await
+    - selector: creto.v1.SandboxSessionService.CreateSandbox
+      post: /v1/tenants/{tenant}/sandboxes
+      body: "*"
+    - selector: creto.v1.SandboxSessionService.ExtendSandbox
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/extend
+      body: "*"
+    - selector: creto.v1.SandboxSessionService.KillSandbox
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/kill
+      body: "*"
+    - selector: creto.v1.SandboxSessionService.ListSandboxSamples
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/samples
+    - selector: creto.v1.SandboxSessionService.SetSandboxTemplate
+      post: /v1/tenants/{tenant}/sandbox-templates
+      body: "*"
+    - selector: creto.v1.SandboxSessionService.DeleteSandboxTemplate
+      delete: /v1/tenants/{tenant}/sandbox-templates/{name}
+    - selector: creto.v1.SandboxSessionService.ListSandboxTemplates
+      get: /v1/tenants/{tenant}/sandbox-templates
+    - selector: creto.v1.SandboxProcessService.StartProcess
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/processes
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.ReadProcess
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/processes/{process_id}/output
+    - selector: creto.v1.SandboxProcessService.WriteProcess
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/processes/{process_id}/input
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.SignalProcess
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/processes/{process_id}/signal
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.ReadSandboxFile
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/file
+    - selector: creto.v1.SandboxProcessService.WriteSandboxFile
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/file
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.ListSandboxFiles
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/files
 
     # Retention
     - selector: creto.v1.RetentionService.GetRetention

@@ -546,7 +546,10 @@ type Sandbox struct {
 	// Leases that reserve quota and budget until the run's usage is recorded or ruled out.
 	Leases []uint64 `protobuf:"varint,17,rep,packed,name=leases,proto3" json:"leases,omitempty"`
 	// Why the run did not finish, as reported by its node. Also included in the statement.
-	Reason        string `protobuf:"bytes,18,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,18,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Set for a long-lived sandbox. It has no command, its statement is the receipt, its usage is the
+	// total so far, and rootfs_digest is the image's digest.
+	Session       *SandboxSession `protobuf:"bytes,19,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -707,6 +710,248 @@ func (x *Sandbox) GetReason() string {
 	return ""
 }
 
+func (x *Sandbox) GetSession() *SandboxSession {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+// SandboxSession is what only a long-lived sandbox has.
+type SandboxSession struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Resources *SandboxResources      `protobuf:"bytes,1,opt,name=resources,proto3" json:"resources,omitempty"`
+	// policy, inference or none.
+	Network   string   `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Secrets   []string `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	CreatedNs int64    `protobuf:"varint,4,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
+	// When the receipt was committed. 0 until then.
+	StartedNs     int64 `protobuf:"varint,5,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
+	ExpiresNs     int64 `protobuf:"varint,6,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
+	EndedNs       int64 `protobuf:"varint,7,opt,name=ended_ns,json=endedNs,proto3" json:"ended_ns,omitempty"`
+	IdleTimeoutNs int64 `protobuf:"varint,8,opt,name=idle_timeout_ns,json=idleTimeoutNs,proto3" json:"idle_timeout_ns,omitempty"`
+	// Indexes of the events that hold the template and the receipt.
+	TemplateIndex uint64 `protobuf:"varint,9,opt,name=template_index,json=templateIndex,proto3" json:"template_index,omitempty"`
+	ReceiptIndex  uint64 `protobuf:"varint,10,opt,name=receipt_index,json=receiptIndex,proto3" json:"receipt_index,omitempty"`
+	// True if the sandbox was taken from the warm pool.
+	Warm bool `protobuf:"varint,11,opt,name=warm,proto3" json:"warm,omitempty"`
+	// Why the sandbox ended or is ending: killed, timeout, idle, revoked, quota_exhausted,
+	// memory_limit, crashed, node_stopped, node_lost, start_failed or no_capacity.
+	EndReason string `protobuf:"bytes,12,opt,name=end_reason,json=endReason,proto3" json:"end_reason,omitempty"`
+	Samples   uint64 `protobuf:"varint,13,opt,name=samples,proto3" json:"samples,omitempty"`
+	// Up to this much run time was not measured because the node failed. It is not charged.
+	UnmeasuredNs int64 `protobuf:"varint,14,opt,name=unmeasured_ns,json=unmeasuredNs,proto3" json:"unmeasured_ns,omitempty"`
+	// Number of the sandbox's egress denials.
+	Denials       uint64 `protobuf:"varint,15,opt,name=denials,proto3" json:"denials,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SandboxSession) Reset() {
+	*x = SandboxSession{}
+	mi := &file_creto_v1_sandbox_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SandboxSession) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SandboxSession) ProtoMessage() {}
+
+func (x *SandboxSession) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SandboxSession.ProtoReflect.Descriptor instead.
+func (*SandboxSession) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SandboxSession) GetResources() *SandboxResources {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *SandboxSession) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *SandboxSession) GetSecrets() []string {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *SandboxSession) GetCreatedNs() int64 {
+	if x != nil {
+		return x.CreatedNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetExpiresNs() int64 {
+	if x != nil {
+		return x.ExpiresNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetEndedNs() int64 {
+	if x != nil {
+		return x.EndedNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetIdleTimeoutNs() int64 {
+	if x != nil {
+		return x.IdleTimeoutNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetTemplateIndex() uint64 {
+	if x != nil {
+		return x.TemplateIndex
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetReceiptIndex() uint64 {
+	if x != nil {
+		return x.ReceiptIndex
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetWarm() bool {
+	if x != nil {
+		return x.Warm
+	}
+	return false
+}
+
+func (x *SandboxSession) GetEndReason() string {
+	if x != nil {
+		return x.EndReason
+	}
+	return ""
+}
+
+func (x *SandboxSession) GetSamples() uint64 {
+	if x != nil {
+		return x.Samples
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetUnmeasuredNs() int64 {
+	if x != nil {
+		return x.UnmeasuredNs
+	}
+	return 0
+}
+
+func (x *SandboxSession) GetDenials() uint64 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
+type SandboxResources struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Thousandths of a core.
+	CpuMillis   uint64 `protobuf:"varint,1,opt,name=cpu_millis,json=cpuMillis,proto3" json:"cpu_millis,omitempty"`
+	MemoryBytes uint64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	Processes   uint64 `protobuf:"varint,3,opt,name=processes,proto3" json:"processes,omitempty"`
+	// Writable space. It is held in memory and counts toward memory_bytes.
+	DiskBytes     uint64 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SandboxResources) Reset() {
+	*x = SandboxResources{}
+	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SandboxResources) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SandboxResources) ProtoMessage() {}
+
+func (x *SandboxResources) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SandboxResources.ProtoReflect.Descriptor instead.
+func (*SandboxResources) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SandboxResources) GetCpuMillis() uint64 {
+	if x != nil {
+		return x.CpuMillis
+	}
+	return 0
+}
+
+func (x *SandboxResources) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *SandboxResources) GetProcesses() uint64 {
+	if x != nil {
+		return x.Processes
+	}
+	return 0
+}
+
+func (x *SandboxResources) GetDiskBytes() uint64 {
+	if x != nil {
+		return x.DiskBytes
+	}
+	return 0
+}
+
 type GetSandboxRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -718,7 +963,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[7]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +975,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[7]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +988,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetSandboxRequest) GetTenant() []byte {
@@ -777,7 +1022,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +1034,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +1047,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -833,7 +1078,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +1090,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +1103,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListSandboxesRequest) GetTenant() []byte {
@@ -907,7 +1152,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1164,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1177,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -1001,7 +1246,7 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\rrootfs_digest\x18\r \x01(\fR\frootfsDigest\"=\n" +
 	"\tReportAck\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\x8d\x04\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xc1\x04\n" +
 	"\aSandbox\x12\x14\n" +
 	"\x05claim\x18\x01 \x01(\x04R\x05claim\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\fR\x05agent\x12\x17\n" +
@@ -1021,7 +1266,36 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\freport_index\x18\x0f \x01(\x04R\vreportIndex\x12#\n" +
 	"\rmeasured_from\x18\x10 \x01(\tR\fmeasuredFrom\x12\x16\n" +
 	"\x06leases\x18\x11 \x03(\x04R\x06leases\x12\x16\n" +
-	"\x06reason\x18\x12 \x01(\tR\x06reason\"t\n" +
+	"\x06reason\x18\x12 \x01(\tR\x06reason\x122\n" +
+	"\asession\x18\x13 \x01(\v2\x18.creto.v1.SandboxSessionR\asession\"\xf6\x03\n" +
+	"\x0eSandboxSession\x128\n" +
+	"\tresources\x18\x01 \x01(\v2\x1a.creto.v1.SandboxResourcesR\tresources\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x18\n" +
+	"\asecrets\x18\x03 \x03(\tR\asecrets\x12\x1d\n" +
+	"\n" +
+	"created_ns\x18\x04 \x01(\x03R\tcreatedNs\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\x05 \x01(\x03R\tstartedNs\x12\x1d\n" +
+	"\n" +
+	"expires_ns\x18\x06 \x01(\x03R\texpiresNs\x12\x19\n" +
+	"\bended_ns\x18\a \x01(\x03R\aendedNs\x12&\n" +
+	"\x0fidle_timeout_ns\x18\b \x01(\x03R\ridleTimeoutNs\x12%\n" +
+	"\x0etemplate_index\x18\t \x01(\x04R\rtemplateIndex\x12#\n" +
+	"\rreceipt_index\x18\n" +
+	" \x01(\x04R\freceiptIndex\x12\x12\n" +
+	"\x04warm\x18\v \x01(\bR\x04warm\x12\x1d\n" +
+	"\n" +
+	"end_reason\x18\f \x01(\tR\tendReason\x12\x18\n" +
+	"\asamples\x18\r \x01(\x04R\asamples\x12#\n" +
+	"\runmeasured_ns\x18\x0e \x01(\x03R\funmeasuredNs\x12\x18\n" +
+	"\adenials\x18\x0f \x01(\x04R\adenials\"\x91\x01\n" +
+	"\x10SandboxResources\x12\x1d\n" +
+	"\n" +
+	"cpu_millis\x18\x01 \x01(\x04R\tcpuMillis\x12!\n" +
+	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1c\n" +
+	"\tprocesses\x18\x03 \x01(\x04R\tprocesses\x12\x1d\n" +
+	"\n" +
+	"disk_bytes\x18\x04 \x01(\x04R\tdiskBytes\"t\n" +
 	"\x11GetSandboxRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12(\n" +
@@ -1060,7 +1334,7 @@ func file_creto_v1_sandbox_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_creto_v1_sandbox_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_creto_v1_sandbox_proto_goTypes = []any{
 	(*NodeMessage)(nil),           // 0: creto.v1.NodeMessage
 	(*NodeHello)(nil),             // 1: creto.v1.NodeHello
@@ -1069,36 +1343,40 @@ var file_creto_v1_sandbox_proto_goTypes = []any{
 	(*Allocation)(nil),            // 4: creto.v1.Allocation
 	(*ReportAck)(nil),             // 5: creto.v1.ReportAck
 	(*Sandbox)(nil),               // 6: creto.v1.Sandbox
-	(*GetSandboxRequest)(nil),     // 7: creto.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),    // 8: creto.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),  // 9: creto.v1.ListSandboxesRequest
-	(*ListSandboxesResponse)(nil), // 10: creto.v1.ListSandboxesResponse
-	(*Quantity)(nil),              // 11: creto.v1.Quantity
-	(*ReadInfo)(nil),              // 12: creto.v1.ReadInfo
+	(*SandboxSession)(nil),        // 7: creto.v1.SandboxSession
+	(*SandboxResources)(nil),      // 8: creto.v1.SandboxResources
+	(*GetSandboxRequest)(nil),     // 9: creto.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),    // 10: creto.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),  // 11: creto.v1.ListSandboxesRequest
+	(*ListSandboxesResponse)(nil), // 12: creto.v1.ListSandboxesResponse
+	(*Quantity)(nil),              // 13: creto.v1.Quantity
+	(*ReadInfo)(nil),              // 14: creto.v1.ReadInfo
 }
 var file_creto_v1_sandbox_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.NodeMessage.hello:type_name -> creto.v1.NodeHello
 	2,  // 1: creto.v1.NodeMessage.report:type_name -> creto.v1.NodeReport
 	4,  // 2: creto.v1.ServerMessage.allocation:type_name -> creto.v1.Allocation
 	5,  // 3: creto.v1.ServerMessage.ack:type_name -> creto.v1.ReportAck
-	11, // 4: creto.v1.Sandbox.usage:type_name -> creto.v1.Quantity
-	6,  // 5: creto.v1.GetSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	12, // 6: creto.v1.GetSandboxResponse.read:type_name -> creto.v1.ReadInfo
-	6,  // 7: creto.v1.ListSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
-	12, // 8: creto.v1.ListSandboxesResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 9: creto.v1.SandboxService.Connect:input_type -> creto.v1.NodeMessage
-	7,  // 10: creto.v1.SandboxService.GetSandbox:input_type -> creto.v1.GetSandboxRequest
-	9,  // 11: creto.v1.SandboxService.ListSandboxes:input_type -> creto.v1.ListSandboxesRequest
-	7,  // 12: creto.v1.SandboxService.AwaitSandbox:input_type -> creto.v1.GetSandboxRequest
-	3,  // 13: creto.v1.SandboxService.Connect:output_type -> creto.v1.ServerMessage
-	8,  // 14: creto.v1.SandboxService.GetSandbox:output_type -> creto.v1.GetSandboxResponse
-	10, // 15: creto.v1.SandboxService.ListSandboxes:output_type -> creto.v1.ListSandboxesResponse
-	8,  // 16: creto.v1.SandboxService.AwaitSandbox:output_type -> creto.v1.GetSandboxResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	13, // 4: creto.v1.Sandbox.usage:type_name -> creto.v1.Quantity
+	7,  // 5: creto.v1.Sandbox.session:type_name -> creto.v1.SandboxSession
+	8,  // 6: creto.v1.SandboxSession.resources:type_name -> creto.v1.SandboxResources
+	6,  // 7: creto.v1.GetSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	14, // 8: creto.v1.GetSandboxResponse.read:type_name -> creto.v1.ReadInfo
+	6,  // 9: creto.v1.ListSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
+	14, // 10: creto.v1.ListSandboxesResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 11: creto.v1.SandboxService.Connect:input_type -> creto.v1.NodeMessage
+	9,  // 12: creto.v1.SandboxService.GetSandbox:input_type -> creto.v1.GetSandboxRequest
+	11, // 13: creto.v1.SandboxService.ListSandboxes:input_type -> creto.v1.ListSandboxesRequest
+	9,  // 14: creto.v1.SandboxService.AwaitSandbox:input_type -> creto.v1.GetSandboxRequest
+	3,  // 15: creto.v1.SandboxService.Connect:output_type -> creto.v1.ServerMessage
+	10, // 16: creto.v1.SandboxService.GetSandbox:output_type -> creto.v1.GetSandboxResponse
+	12, // 17: creto.v1.SandboxService.ListSandboxes:output_type -> creto.v1.ListSandboxesResponse
+	10, // 18: creto.v1.SandboxService.AwaitSandbox:output_type -> creto.v1.GetSandboxResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_sandbox_proto_init() }
@@ -1121,7 +1399,7 @@ func file_creto_v1_sandbox_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_proto_rawDesc), len(file_creto_v1_sandbox_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
