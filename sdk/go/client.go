@@ -93,6 +93,13 @@ var patient = map[string]bool{
 	cretov1.ClusterService_ChangeMember_FullMethodName:    true,
 	cretov1.MaintenanceService_Finalize_FullMethodName:    true,
 	cretov1.LedgerService_GetProof_FullMethodName:         true,
+
+	cretov1.SandboxSessionService_CreateSandbox_FullMethodName: true,
+	cretov1.SandboxSessionService_KillSandbox_FullMethodName:   true,
+	cretov1.SandboxProcessService_StartProcess_FullMethodName:  true,
+	cretov1.SandboxProcessService_ReadProcess_FullMethodName:   true,
+	cretov1.SandboxProcessService_WriteProcess_FullMethodName:  true,
+	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:    true,
 }
 
 // ErrTokenText means that what was given as a token cannot be one.
@@ -366,7 +373,7 @@ func retryable(ctx context.Context, err error) (delay time.Duration, again bool)
 	case codes.DeadlineExceeded: // of the attempt: ctx itself has not ended
 		return delay, true
 	case codes.ResourceExhausted: // push-back; without a delay it is a bound that stays
-		return delay, told
+		return delay, told && reasonOf(st) != ErrNoCapacity // the server has already waited for capacity
 	}
 	return 0, false
 }

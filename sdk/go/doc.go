@@ -9,7 +9,8 @@
 //	result, err := agent.Usage(ctx, creto.Quantity{Meter: "tokens", N: 1200})
 //
 // An agent that has only an API token uses [Client.Approvals]. [Approvals.Run] requests approval for an action, waits, claims
-// the grant, runs the action and reports the result.
+// the grant, runs the action and reports the result. [Client.Sandboxes] creates sandboxes, runs commands in them and
+// transfers files.
 //
 // Invariants:
 //   - An event is serialised and signed once. Every retry sends the same bytes, so that it cannot take effect twice.
