@@ -1,0 +1,92 @@
+package guest
+
+import (
+	"errors"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/hashicorp/yamux"
+)
+
+type server struct {
+	Config
+	children *children
+}
+
+// Serve runs the guest side until the channel closes, and then kills the running commands.
+func Serve(channel io.ReadWriteCloser, config Config) error {
+	defer config.DNS.Close()
+	defer config.DNSListener.Close()
+	srv := &server{Config: config, children: newChildren(config.Init, config.Processes)}
+	defer srv.children.killAll()
+	session, err := yamux.Server(channel, muxConfig(maxStreams))
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	tunnels := newTunnels(session)
+	defer tunnels.close()
+	dns := &dnsServer{lookup: tunnels.lookup}
+	go dns.serveUDP(config.DNS)
+	go dns.serveTCP(config.DNSListener)
+	for {
+		conn, err := session.AcceptStream()
+		if errors.Is(err, io.EOF) || errors.Is(err, yamux.ErrSessionShutdown) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		go srv.serve(&stream{Conn: conn})
+	}
+}
+
+func (srv *server) serve(s *stream) {
+	defer s.Close()
+	var req request
+	if s.receive(&req, maxRequest) != nil {
+		return
+	}
+	var frames []byte
+	var failure *Error
+	switch req.Op {
+	case opHello:
+		frames = appendMessage(nil, reply{Version: protocolVersion})
+	case opStart:
+		frames, failure = srv.run(s, req.Process, req.Command)
+	case opSignal:
+		srv.children.control(req.Process, req.Signal, req.Terminal)
+	case opRead:
+		frames, failure = readFile(srv.resolve(req.Path), req.Offset)
+	case opWrite:
+		data, err := io.ReadAll(s)
+		if err != nil {
+			return
+		}
+		failure = writeFile(srv.resolve(req.Path), req.Offset, data, req.Mode)
+	case opList:
+		frames, failure = listFiles(srv.resolve(req.Path))
+	default:
+		failure = errorf(FileError, "unknown operation %q", req.Op)
+	}
+	if failure != nil {
+		failure = sanitize(failure) // a long path must not exceed the node's limit for messages
+	}
+	if frames == nil {
+		frames = appendMessage(nil, reply{Error: failure})
+	}
+	_ = s.send(frames)
+}
+
+// resolve makes a path absolute. It leaves ".." to the kernel, which knows about symbolic links.
+func (srv *server) resolve(name string) string {
+	if name == "" {
+		name = Home
+	} else if !path.IsAbs(name) {
+		name = Home + "/" + name
+	}
+	if strings.HasPrefix(name+"/", Home+"/") || strings.HasPrefix(name+"/", RunDir+"/") {
+		return srv.Root + name
+	}
+	return name
+}
