@@ -32,6 +32,19 @@ _BY_OUTCOME: dict[str, type[errors.CretoError]] = {
     "invalid": errors.InvalidRequestError,
     "not_found": errors.NotFoundError,
 }
+_SANDBOX_ENDS = (
+    "killed", "timeout", "idle", "revoked", "quota_exhausted", "crashed", "node_stopped",
+    "node_lost", "no_capacity",
+)  # fmt: skip
+_SANDBOX_FAILURES = ("isolation_unavailable", "start_failed", "read_only", "file_error")
+_BY_SANDBOX_REASON: dict[tuple[int, str], type[errors.CretoError]] = {
+    **{(400, reason): errors.SandboxEndedError for reason in _SANDBOX_ENDS},
+    **{(400, reason): errors.SandboxError for reason in _SANDBOX_FAILURES},
+    (400, "memory_limit"): errors.MemoryLimitError,
+    (400, "process_limit"): errors.ProcessLimitError,
+    (400, "disk_limit"): errors.DiskLimitError,
+    (429, "no_capacity"): errors.NoCapacityError,
+}
 
 
 def state(result: JSON) -> str:
@@ -97,8 +110,11 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
         )
         error.kind = "unauthenticated"
     if error is None:
-        error = _BY_STATUS.get(status, errors.CretoError)(problem.get("detail") or f"HTTP {status}")
-        error.kind = problem.get("kind", "")
+        kind = problem.get("kind", "")
+        default = _BY_STATUS.get(status, errors.CretoError)
+        error_type = _BY_SANDBOX_REASON.get((status, kind), default)
+        error = error_type(problem.get("detail") or f"HTTP {status}")
+        error.kind = kind
     error.status, error.hint = status, error.hint or problem.get("hint", "")
     if isinstance(error, errors.LimitExceededError):
         error.hint = _limit_hint(error, error.hint)

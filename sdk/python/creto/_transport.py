@@ -112,10 +112,12 @@ class Nodes:
             )
             if isinstance(reply, httpx.Response):
                 status, answer = reply.status_code, self._json(reply)
-                wait = _retry_after(reply, answer or {})
                 failures[url] = f"HTTP {status} {(answer or {}).get('detail', '')}".strip()
-                if status == 429:  # all nodes forward to one leader, so stay with this one
-                    delay = max(wait, backoff) * random.uniform(1, 1.25)
+                # All nodes forward to one leader, so stay with this one. A request for a sandbox
+                # has already waited for capacity.
+                if status == 429 and (answer or {}).get("kind") != "no_capacity":
+                    delay = max(_retry_after(reply, answer or {}), backoff)
+                    delay *= random.uniform(1, 1.25)
                     if delay >= deadline - time.monotonic():
                         break
                     yield delay

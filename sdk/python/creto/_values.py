@@ -37,6 +37,37 @@ def text(name: str, value: object, min_bytes: int, max_bytes: int) -> str:
     raise InvalidRequestError(f"{name} must be a string of {min_bytes} to {max_bytes} UTF-8 bytes")
 
 
+def texts(name: str, value: object) -> list[str]:
+    if isinstance(value, str | bytes) or not isinstance(value, Sequence):
+        raise InvalidRequestError(f"{name} must be a list of strings")
+    return [text(f"each item of {name}", item, 0, 1 << 20) for item in value]
+
+
+def data(name: str, value: object) -> bytes:
+    """Return bytes as they are, and text as UTF-8."""
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    try:
+        if isinstance(value, str):
+            return value.encode()
+    except UnicodeEncodeError:
+        pass
+    raise InvalidRequestError(f"{name} must be bytes or valid Unicode text")
+
+
+def integer(name: str, value: object, low: int, high: int) -> int:
+    if not isinstance(value, int) or isinstance(value, bool) or not low <= value <= high:
+        raise InvalidRequestError(f"{name} must be an integer from {low} to {high}")
+    return value
+
+
+def thousandths(name: str, value: object) -> int:
+    """Convert seconds or cores. The result is never 0, which the API reads as no limit."""
+    if not isinstance(value, int | float) or isinstance(value, bool) or not 0 < value <= 4_000_000:
+        raise InvalidRequestError(f"{name} must be a number above 0, at most 4000000")
+    return max(1, round(value * 1000))
+
+
 def mapping(name: str, value: object) -> Mapping[Any, Any]:
     if value is None:
         return {}

@@ -1,4 +1,4 @@
-"""The blocking and asynchronous clients. Both run the operations in _operations and _approvals."""
+"""The blocking and asynchronous clients. Both run the same operations."""
 
 from __future__ import annotations
 
@@ -13,12 +13,18 @@ from ._config import StrPath, load
 from ._execution import Execution
 from ._hold import Amount, Hold
 from ._operations import Operations
+from ._sandboxes import Sandboxes, Session
 from ._transport import Steps, http_options, run, run_async
 from .claim import AsyncClaim, Claim
 from .reservation import AsyncReservation, Reservation
+from .sandbox import Sandbox, SandboxRequest
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+class _Operations(Approvals, Sandboxes):
+    pass
 
 
 def _blocking(
@@ -45,6 +51,15 @@ def _blocking_claim(
 ) -> Callable[Concatenate[Client, P], Claim]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Claim:
         return Claim(self._http, run(self._http, operation(self._operations, *args, **kwargs)))
+
+    return functools.wraps(operation)(method)
+
+
+def _blocking_sandbox(
+    operation: Callable[Concatenate[Sandboxes, P], Steps[Session]],
+) -> Callable[Concatenate[Client, P], Sandbox]:
+    def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Sandbox:
+        return Sandbox(self._http, run(self._http, operation(self._operations, *args, **kwargs)))
 
     return functools.wraps(operation)(method)
 
@@ -76,6 +91,15 @@ def _awaitable_claim(
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> AsyncClaim:
         steps = operation(self._operations, *args, **kwargs)
         return AsyncClaim(self._http, await run_async(self._http, steps))
+
+    return functools.wraps(operation)(method)
+
+
+def _awaitable_sandbox(
+    operation: Callable[Concatenate[Sandboxes, P], Steps[Session]],
+) -> Callable[Concatenate[AsyncClient, P], SandboxRequest]:
+    def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> SandboxRequest:
+        return SandboxRequest(self._http, operation(self._operations, *args, **kwargs))
 
     return functools.wraps(operation)(method)
 
@@ -112,7 +136,7 @@ class _Base:
         self._config = load(
             urls, token, agent, sign, tenant, account, ca_file, key_dir, timeout, attempt_timeout
         )
-        self._operations = Approvals(self._config)
+        self._operations = _Operations(self._config)
         self._open()
 
     def _open(self) -> None:
@@ -140,6 +164,8 @@ class Client(_Base):
     comment_on_approval = _blocking(Approvals.comment_on_approval)
     ask_human = _blocking(Approvals.ask_human)
     claim_approval = _blocking_claim(Approvals.claim_approval)
+    sandbox = _blocking_sandbox(Sandboxes.sandbox)
+    attach_sandbox = _blocking_sandbox(Sandboxes.attach_sandbox)
 
     def _open(self) -> None:
         self._http = httpx.Client(**http_options(self._config))
@@ -173,6 +199,8 @@ class AsyncClient(_Base):
     comment_on_approval = _awaitable(Approvals.comment_on_approval)
     ask_human = _awaitable(Approvals.ask_human)
     claim_approval = _awaitable_claim(Approvals.claim_approval)
+    sandbox = _awaitable_sandbox(Sandboxes.sandbox)
+    attach_sandbox = _awaitable_sandbox(Sandboxes.attach_sandbox)
 
     def _open(self) -> None:
         self._http = httpx.AsyncClient(**http_options(self._config))

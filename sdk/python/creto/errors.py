@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from .approval import Approval
+    from .models import CommandResult
 
 
 class CretoError(Exception):
@@ -39,7 +40,7 @@ class DeniedError(CretoError):
 
 
 class NotFoundError(CretoError):
-    """The account, reservation or route does not exist."""
+    """The account, reservation, route, sandbox, template, program or file does not exist."""
 
 
 class ConflictError(CretoError):
@@ -119,3 +120,42 @@ class AlreadyClaimedError(ApprovalError):
 
 class ActionMismatchError(ApprovalError):
     """The parameters differ from the approved ones."""
+
+
+class SandboxError(CretoError):
+    """A sandbox cannot do what was asked. `kind` gives the reason."""
+
+
+class NoCapacityError(SandboxError):
+    """No node had room for the sandbox in time. Retry later with a new idempotency key."""
+
+
+class SandboxEndedError(SandboxError):
+    """The sandbox has ended. `kind` says why, such as "timeout", "idle" or "killed"."""
+
+
+class MemoryLimitError(SandboxEndedError):
+    """The sandbox exceeded its memory limit, which ended it."""
+
+
+class ProcessLimitError(SandboxError):
+    """The sandbox has too many processes to start another."""
+
+
+class DiskLimitError(SandboxError):
+    """The sandbox has no space left for the file."""
+
+
+class CommandError(SandboxError):
+    """A command failed."""
+
+    result: CommandResult
+    """The output so far. The exit code is -1 if the command had not ended."""
+
+
+class CommandTimeoutError(CommandError):
+    """The command was killed because of its timeout."""
+
+
+class OutputLimitError(CommandError):
+    """The command wrote more than `max_output` bytes."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 from typing import Literal
@@ -95,3 +95,57 @@ class Cost:
     ceiling_meters: list[str]
     """Meters with usage, such as an unlisted model's, that `amount` counts at a ceiling price."""
     groups: list[CostGroup]
+
+
+@dataclass(frozen=True)
+class SandboxInfo:
+    """The state of a sandbox."""
+
+    id: int
+    state: str
+    end_reason: str
+    """Why the sandbox ended or is ending, such as "killed" or "timeout". Empty while it runs."""
+    template: str
+    image_digest: str
+    isolation: str
+    warm: bool
+    """True if the sandbox was taken from the warm pool."""
+    expires_at: datetime | None
+    usage: dict[str, int]
+    """The usage recorded so far, by meter."""
+    denials: int
+    """The number of egress denials recorded so far."""
+    receipt_index: int
+    """The position of the sandbox's signed receipt in the log."""
+
+
+@dataclass(frozen=True)
+class CommandResult:
+    """A command's output and exit code. Text is UTF-8, with U+FFFD for invalid bytes."""
+
+    stdout: str
+    stderr: str
+    exit_code: int
+    """128 plus the signal's number if a signal ended the command."""
+    stdout_bytes: bytes = field(repr=False)
+    stderr_bytes: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class CommandOutput:
+    """A piece of a command's output."""
+
+    stream: Literal["stdout", "stderr"]
+    text: str
+    """A character that is split between two pieces is in the second one's text."""
+    data: bytes
+
+
+@dataclass(frozen=True)
+class FileInfo:
+    """An entry of a directory in a sandbox."""
+
+    name: str
+    type: Literal["file", "directory", "symlink", "other"]
+    size: int
+    mode: int
