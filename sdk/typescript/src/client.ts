@@ -12,6 +12,8 @@ import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIO
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
 import { Reservation } from "./reservation.js";
 import { accepted, type EventResult, readResult } from "./results.js";
+import type { SandboxOptions } from "./sandbox-types.js";
+import { Sandbox } from "./sandbox.js";
 import { SigningWriter } from "./signing-writer.js";
 import { TokenWriter } from "./token-writer.js";
 import { type Call, Transport } from "./transport.js";
@@ -215,19 +217,42 @@ export class Client {
     return requireApproval(this, fn, options);
   }
 
+  /** Creates a sandbox from a template. End it with close, or declare it with `await using`. */
+  async sandbox(template = "python", options: SandboxOptions = {}): Promise<Sandbox> {
+    checkOptions(options, {
+      timeoutSeconds: "number", idleTimeoutSeconds: "number", network: "string", secrets: "strings", isolation: "string",
+      cpu: "number", memoryBytes: "number", processes: "number", diskBytes: "number", waitSeconds: "number",
+      ...WRITE_OPTIONS,
+    });
+    this.#refuseSigning("sandbox requests");
+    return this.#write(options, (_call, key) => Sandbox.create(this.#api, template, key, options));
+  }
+
+  /** Returns a sandbox that this agent created. */
+  async attachSandbox(id: bigint | number, options: CallOptions = {}): Promise<Sandbox> {
+    this.#refuseSigning("sandbox requests");
+    const sandbox = new Sandbox(this.#api, toQuantity(id, "id"));
+    await sandbox.info(options);
+    return sandbox;
+  }
+
   /** Closes open connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
     this.#api.close();
   }
 
-  /** Refuses a signing client, whose owner expects that no node signs for the agent. */
   #tokenApprovals(): Approvals {
+    this.#refuseSigning("approvals", ", or use `creto approval` or the Go SDK");
+    return this.#approvals;
+  }
+
+  /** Refuses a signing client, whose owner expects that no node signs for the agent. */
+  #refuseSigning(requests: string, alternative = ""): void {
     if (this.#writer instanceof SigningWriter) {
-      throw new ConfigurationError("this SDK cannot sign approvals with the agent's own key", {
-        hint: "use a client without sign to have a node sign them, or use `creto approval` or the Go SDK",
+      throw new ConfigurationError(`this SDK cannot sign ${requests} with the agent's own key`, {
+        hint: `use a client without sign to have a node sign them${alternative}`,
       });
     }
-    return this.#approvals;
   }
 
   async #findScope(call: Call): Promise<Scope> {

@@ -22,7 +22,7 @@ export class CretoError extends Error {
   readonly hint: string;
   /** HTTP status, if the error came from one. */
   readonly status: number | undefined;
-  /** The key of a failed record or reserve call. */
+  /** The key of a failed write. */
   idempotencyKey: string | undefined;
 
   constructor(message: string, { kind, hint, status, cause }: ErrorDetails = {}) {

@@ -5,5 +5,12 @@ export {
 export type * from "./approval-types.js";
 export { Client } from "./client.js";
 export * from "./errors.js";
+export type { Process } from "./process.js";
 export type { Reservation } from "./reservation.js";
+export {
+  CommandError, CommandTimeoutError, DiskLimitError, MemoryLimitError, NoCapacityError, OutputLimitError,
+  ProcessLimitError, SandboxEndedError, SandboxError,
+} from "./sandbox-errors.js";
+export type * from "./sandbox-types.js";
+export type { Sandbox } from "./sandbox.js";
 export type * from "./types.js";

@@ -6,6 +6,7 @@ import {
 } from "./errors.js";
 import { Fields } from "./fields.js";
 import { formatId } from "./ids.js";
+import { sandboxErrorType } from "./sandbox-errors.js";
 import type { Level } from "./types.js";
 import { currencyOf, formatMoney, toDate, toResetTime } from "./values.js";
 
@@ -157,7 +158,7 @@ export function errorOfProblem(status: number, problem: Fields): CretoError {
   const details = { kind: problem.text("kind") || undefined, hint: problem.text("hint"), status };
   if (problem.has("refusal")) return errorOfJsonRefusal(problem.object("refusal"), details);
   if (problem.has("results")) return errorOfResult(readResult(problem), status);
-  const type = ERRORS_BY_STATUS.get(status) ?? CretoError;
+  const type = sandboxErrorType(status, problem.text("kind")) ?? ERRORS_BY_STATUS.get(status) ?? CretoError;
   return new type(problem.text("detail") || `HTTP ${status}`, details);
 }
 

@@ -114,7 +114,8 @@ export class Transport {
     } catch {
       if (ok) return { reason: "the response is not a JSON object" };
     }
-    if (RETRYABLE_STATUSES.has(status)) {
+    // A request for a sandbox has already waited for capacity.
+    if (RETRYABLE_STATUSES.has(status) && body.raw("kind") !== "no_capacity") {
       const reason = `HTTP ${status} ${body.text("detail")}`.trim();
       return { reason, status, retryAfterMs: Number(body.integer("retry_after_ms")) || retryAfterMs };
     }

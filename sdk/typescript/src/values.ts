@@ -92,6 +92,18 @@ export function toText(value: unknown, name: string, minBytes: number, maxBytes:
   throw new InvalidRequestError(`${name} must be valid Unicode text of ${minBytes} to ${maxBytes} bytes`);
 }
 
+/** Returns a copy of bytes, or text as UTF-8. */
+export function toBytes(value: unknown, name: string): Buffer {
+  if (value instanceof Uint8Array) return Buffer.from(value);
+  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) return Buffer.from(value);
+  throw new InvalidRequestError(`${name} must be a Uint8Array or valid Unicode text`);
+}
+
+export function toInteger(value: unknown, name: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new InvalidRequestError(`${name} must be an integer from ${min} to ${max}`);
+}
+
 /** Returns the entries of a plain object. Object.entries would read a Map as empty. */
 export function toEntries(value: unknown, name: string, max: number): [string, unknown][] {
   if (Object.prototype.toString.call(value) !== "[object Object]") {
