@@ -27,11 +27,11 @@ func SignStatement(ctx context.Context, s nhi.Signer, r *Run) ([]byte, error) {
 	if _, err := decodeStatement(payload); err != nil {
 		return nil, fmt.Errorf("encode statement: %w", err)
 	}
-	return signPayload(ctx, s, payload)
+	return signPayload(ctx, s, payload, MaxStatement)
 }
 
 // signPayload returns the DSSE envelope of an in-toto statement.
-func signPayload(ctx context.Context, s nhi.Signer, payload []byte) ([]byte, error) {
+func signPayload(ctx context.Context, s nhi.Signer, payload []byte, limit int) ([]byte, error) {
 	signer, err := dsse.NewEnvelopeSigner(attestor{s})
 	if err != nil {
 		return nil, fmt.Errorf("sign statement: %w", err)
@@ -44,15 +44,15 @@ func signPayload(ctx context.Context, s nhi.Signer, payload []byte) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("encode envelope: %w", err)
 	}
-	if len(out) > MaxStatement {
-		return nil, invalid("statement", fmt.Sprintf("is longer than %d bytes", MaxStatement))
+	if len(out) > limit {
+		return nil, invalid("statement", fmt.Sprintf("is longer than %d bytes", limit))
 	}
 	return out, nil
 }
 
 // OpenStatement verifies the envelope of a statement under the node's key and returns what it says. It needs no network.
 func OpenStatement(ctx context.Context, pk *nhi.PublicKey, envelope []byte) (*Run, error) {
-	payload, err := openPayload(ctx, pk, envelope)
+	payload, err := openPayload(ctx, pk, envelope, MaxStatement)
 	if err != nil {
 		return nil, err
 	}
@@ -60,8 +60,8 @@ func OpenStatement(ctx context.Context, pk *nhi.PublicKey, envelope []byte) (*Ru
 }
 
 // openPayload verifies a DSSE envelope and returns its in-toto statement.
-func openPayload(ctx context.Context, pk *nhi.PublicKey, envelope []byte) ([]byte, error) {
-	env, err := parseEnvelope(envelope)
+func openPayload(ctx context.Context, pk *nhi.PublicKey, envelope []byte, limit int) ([]byte, error) {
+	env, err := parseEnvelope(envelope, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -81,9 +81,9 @@ func openPayload(ctx context.Context, pk *nhi.PublicKey, envelope []byte) ([]byt
 }
 
 // parseEnvelope parses the one JSON form that SignStatement writes.
-func parseEnvelope(b []byte) (*dsse.Envelope, error) {
-	if len(b) > MaxStatement {
-		return nil, invalid("statement", fmt.Sprintf("is longer than %d bytes", MaxStatement))
+func parseEnvelope(b []byte, limit int) (*dsse.Envelope, error) {
+	if len(b) > limit {
+		return nil, invalid("statement", fmt.Sprintf("is longer than %d bytes", limit))
 	}
 	var env dsse.Envelope
 	if err := json.Unmarshal(b, &env); err != nil {
@@ -101,7 +101,7 @@ func parseEnvelope(b []byte) (*dsse.Envelope, error) {
 
 // CheckReport holds a report against its statement without verifying the signature, which needs the node's key.
 func CheckReport(b *ReportBody) (*Run, error) {
-	env, err := parseEnvelope(b.Statement)
+	env, err := parseEnvelope(b.Statement, MaxStatement)
 	if err != nil {
 		return nil, err
 	}

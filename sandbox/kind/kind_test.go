@@ -414,6 +414,6 @@ func FuzzStatement(f *testing.F) {
 				t.Fatalf("got %s, %v, want the same bytes back", again, err)
 			}
 		}
-		_, _ = parseEnvelope(b)
+		_, _ = parseEnvelope(b, MaxStatement)
 	})
 }

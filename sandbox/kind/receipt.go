@@ -17,6 +17,9 @@ import (
 // ReceiptType is the in-toto predicate type of a receipt.
 const ReceiptType = "https://creto.dev/attestation/sandbox-binding/v1"
 
+// MaxReceipt is the size limit of a receipt's envelope, which must fit in an event.
+const MaxReceipt = 56 << 10
+
 // Kinds of evidence.
 const (
 	EvidenceSoftware = "software" // only the node's signature
@@ -117,7 +120,7 @@ func (r *Receipt) Sign(ctx context.Context, s nhi.Signer) (*BindBody, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Statement, err = signPayload(ctx, s, payload)
+	b.Statement, err = signPayload(ctx, s, payload, MaxReceipt)
 	return b, err
 }
 
@@ -132,8 +135,8 @@ type BindBody struct {
 
 // Check validates the body. It does not parse the statement.
 func (b *BindBody) Check() error {
-	if len(b.Statement) == 0 || len(b.Statement) > MaxStatement {
-		return invalid("statement", fmt.Sprintf("must have 1 to %d bytes", MaxStatement))
+	if len(b.Statement) == 0 || len(b.Statement) > MaxReceipt {
+		return invalid("statement", fmt.Sprintf("must have 1 to %d bytes", MaxReceipt))
 	}
 	return nil
 }
@@ -146,7 +149,7 @@ func DecodeBindBody(body []byte) (*BindBody, error) { return decode[BindBody]("b
 
 // Open verifies the receipt with the node's key and checks it against the body. It needs no network.
 func (b *BindBody) Open(ctx context.Context, pk *nhi.PublicKey) (*Receipt, error) {
-	payload, err := openPayload(ctx, pk, b.Statement)
+	payload, err := openPayload(ctx, pk, b.Statement, MaxReceipt)
 	if err != nil {
 		return nil, err
 	}
@@ -172,11 +175,9 @@ func (b *BindBody) Open(ctx context.Context, pk *nhi.PublicKey) (*Receipt, error
 
 // Satisfies checks that a receipt has the provenance and the evidence that its template requires.
 func (r *Receipt) Satisfies(t *TemplateBody) error {
-	switch {
-	case t.Builder != "" && r.Provenance == "":
+	if t.Builder != "" && r.Provenance == "" {
 		return mismatch("provenance")
-	case len(t.VerifierKey) > 0 || r.Evidence != Evidence{Kind: EvidenceSoftware}:
-		return mismatch("evidence")
 	}
-	return nil
+	_, err := r.Attestation(t)
+	return err
 }
