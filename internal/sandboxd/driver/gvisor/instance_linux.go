@@ -1,0 +1,179 @@
+package gvisor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/creto-systems/creto/internal/sandboxd/driver"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+const (
+	channelFD = 3
+	// containerID is short to fit the path of runsc's socket. Each instance has its own state.
+	containerID = "c"
+	// exitGrace is how long runsc may take to reap the killed sandbox before it is killed too.
+	exitGrace = 2 * time.Second
+)
+
+type instance struct {
+	bundle  *driver.Bundle
+	channel *os.File
+	runtime kind.Runtime
+	runsc   *exec.Cmd
+
+	done   chan struct{}
+	end    kind.End // set before done is closed
+	detail string
+
+	mu        sync.Mutex
+	destroyed bool
+}
+
+// Start returns while the instance is still booting.
+func (d *gvisor) Start(ctx context.Context, spec driver.Spec) (driver.Instance, error) {
+	p, err := d.programs()
+	if err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	bundle, err := driver.NewBundle(d.owner, spec)
+	if err != nil {
+		return nil, err
+	}
+	options := driver.OCIOptions{Rootfs: bundle.Rootfs, Init: p.init, Cgroup: bundle.Cgroup.Path(), ChannelFD: channelFD}
+	i := &instance{
+		bundle: bundle, done: make(chan struct{}),
+		runtime: kind.Runtime{Name: "runsc", Version: p.version, Config: driver.ConfigDigest(spec, options, p.identity...)},
+	}
+	config, err := json.Marshal(driver.OCISpec(spec, options))
+	if err == nil {
+		err = os.WriteFile(filepath.Join(bundle.Dir, "config.json"), config, 0o600)
+	}
+	if err == nil {
+		err = i.start(p.runsc)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("start runsc: %w", err), bundle.Destroy(context.WithoutCancel(ctx)))
+	}
+	return i, nil
+}
+
+func (i *instance) start(runsc string) error {
+	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	i.channel = os.NewFile(uintptr(pair[0]), "channel")
+	far := os.NewFile(uintptr(pair[1]), "channel")
+	defer far.Close()
+
+	i.runsc = exec.Command(runsc, slices.Concat(flags, []string{
+		"--root=" + i.bundle.Dir, "run", "--bundle=" + i.bundle.Dir, fmt.Sprintf("--pass-fd=3:%d", channelFD), containerID,
+	})...)
+	stderr := &head{}
+	i.runsc.Stderr, i.runsc.ExtraFiles = stderr, []*os.File{far}
+	i.runsc.Env, i.runsc.Dir = []string{}, "/" // the node's environment can hold credentials
+	i.runsc.WaitDelay = exitGrace
+	// runsc stays attached and passes the death signal on to the sandbox. The session keeps a
+	// Ctrl-C for the node from ending sandboxes before their final sample.
+	i.runsc.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+
+	started := make(chan error)
+	go func() {
+		// The death signal is sent when the thread that started runsc exits.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := i.runsc.Start()
+		if started <- err; err != nil {
+			return
+		}
+		_ = i.runsc.Wait() // ProcessState has the result
+		i.bundle.Cgroup.Kill()
+		i.end, i.detail = kind.EndMemory, "the sandbox exceeded its memory limit"
+		if !i.bundle.Cgroup.OOMKilled() {
+			i.end, i.detail = kind.EndCrashed, describeExit(i.runsc.ProcessState, stderr.text)
+		}
+		close(i.done)
+	}()
+	if err := <-started; err != nil {
+		i.channel.Close()
+		return err
+	}
+	return nil
+}
+
+func describeExit(state *os.ProcessState, stderr []byte) string {
+	detail := fmt.Sprintf("runsc ended with %v", state)
+	if code := state.ExitCode(); code > 128 && code <= 128+64 {
+		detail = fmt.Sprintf("the sandbox was ended by signal %d", code-128)
+	}
+	if words := strings.Fields(strings.ToValidUTF8(string(stderr), "")); len(words) > 0 {
+		detail += fmt.Sprintf(": %q", strings.Join(words, " "))
+	}
+	return detail
+}
+
+// head keeps the beginning of what runsc and the first process print.
+type head struct{ text []byte }
+
+func (h *head) Write(p []byte) (int, error) {
+	h.text = append(h.text, p[:min(len(p), 512-len(h.text))]...)
+	return len(p), nil
+}
+
+func (i *instance) Channel() io.ReadWriteCloser { return i.channel }
+func (i *instance) Runtime() kind.Runtime       { return i.runtime }
+func (i *instance) Usage() driver.Usage         { return i.bundle.Cgroup.Usage() }
+func (i *instance) Done() <-chan struct{}       { return i.done }
+
+func (i *instance) Cause() (end kind.End, detail string) {
+	select {
+	case <-i.done:
+		return i.end, i.detail
+	default:
+		return end, ""
+	}
+}
+
+func (i *instance) Destroy(ctx context.Context) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.destroyed {
+		return nil // another instance may have the name by now
+	}
+	i.channel.Close()
+	// A booting runsc can still add processes to the cgroup.
+	deadline := time.Now().Add(exitGrace)
+	for running := true; running; {
+		i.bundle.Cgroup.Kill()
+		if time.Now().After(deadline) {
+			_ = i.runsc.Process.Kill()
+		}
+		select {
+		case <-i.done:
+			running = false
+		case <-ctx.Done():
+			_ = i.runsc.Process.Kill()
+			return fmt.Errorf("wait for runsc to exit: %w", ctx.Err())
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	err := i.bundle.Destroy(ctx)
+	i.destroyed = err == nil
+	return err
+}

@@ -1,0 +1,69 @@
+package driver
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+func (b *Bundle) mount(rootfs Rootfs) error {
+	if err := unix.Mount("creto-sandbox", b.Dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700,size=4m"); err != nil {
+		return fmt.Errorf("mount a tmpfs at %s: %w; a node in a container needs a privileged one", b.Dir, err)
+	}
+	skeleton, empty := filepath.Join(b.Dir, "skeleton"), filepath.Join(b.Dir, "empty")
+	for _, dir := range []string{b.Rootfs, skeleton, empty} {
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			return err
+		}
+	}
+	if err := writeSkeleton(skeleton, rootfs); err != nil {
+		return err
+	}
+	// A descriptor spares escaping the commas and colons of a path.
+	image, err := os.Open(cmp.Or(rootfs.Dir, empty))
+	if err != nil {
+		return fmt.Errorf("open the image: %w", err)
+	}
+	defer image.Close()
+	options := fmt.Sprintf("lowerdir=%s:/proc/self/fd/%d", skeleton, image.Fd())
+	if err := unix.Mount("creto-sandbox", b.Rootfs, "overlay", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+		return fmt.Errorf("mount an overlay of %s: %w; sandboxes need overlayfs (`modprobe overlay`)", image.Name(), err)
+	}
+	return nil
+}
+
+// detach unmounts dir and everything below it. A failure shows when dir is removed.
+func detach(dir string) { _ = unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) }
+
+// watchOOM does for cgroup v1 what memory.oom.group does for v2. The kernel kills only one process.
+func (g *Cgroup) watchOOM() error {
+	control, err := os.Open(g.file("memory.oom_control"))
+	if err != nil {
+		return err
+	}
+	defer control.Close()
+	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err != nil {
+		return err
+	}
+	events := os.NewFile(uintptr(fd), "eventfd")
+	if err := writeControl(filepath.Join(g.dir("memory"), "cgroup.event_control"), fmt.Sprint(fd, control.Fd())); err != nil {
+		events.Close()
+		return err
+	}
+	g.oomEvents = events
+	go func() {
+		if _, err := events.Read(make([]byte, 8)); err != nil {
+			return
+		}
+		// The event also fires when a runtime removes the group.
+		if _, err := os.Stat(g.file("memory.oom_control")); err == nil {
+			g.oomKilled.Store(true)
+			g.Kill()
+		}
+	}()
+	return nil
+}

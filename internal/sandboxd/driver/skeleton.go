@@ -1,0 +1,72 @@
+package driver
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+)
+
+// writeSkeleton fills the layer that lies over every image. Runtimes would otherwise create missing
+// mount points in the shared image, and follow the image's symbolic links to them.
+func writeSkeleton(dir string, rootfs Rootfs) error {
+	for _, name := range append([]string{"/proc", "/dev", "/sys", "/tmp", "/etc", guest.Home, guest.RunDir}, rootfs.HostDirs...) {
+		if !filepath.IsAbs(name) || filepath.Clean(name) != name {
+			return fmt.Errorf("host directory %q is not a clean absolute path", name)
+		}
+		if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
+			return err
+		}
+	}
+	for name, content := range map[string]string{
+		initPath:           "",
+		"/etc/hostname":    hostname + "\n",
+		"/etc/hosts":       "127.0.0.1 localhost " + hostname + "\n::1 localhost\n",
+		"/etc/resolv.conf": "nameserver " + guest.Nameserver + "\noptions timeout:30 attempts:1\n",
+		"/etc/passwd": otherAccounts(rootfs.Dir, "etc/passwd", "root:x:0:0:root:/root:/bin/sh\n") +
+			fmt.Sprintf("sandbox:x:%d:%[1]d:sandbox:%s:/bin/sh\n", guest.UID, guest.Home),
+		"/etc/group": otherAccounts(rootfs.Dir, "etc/group", "root:x:0:\n") + fmt.Sprintf("sandbox:x:%d:\n", guest.UID),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
+			return err
+		}
+	}
+	// The node's umask must not hide these from the sandbox's user.
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			return os.Chmod(path, 0o755)
+		}
+		return os.Chmod(path, 0o644)
+	})
+}
+
+// otherAccounts returns an image's users or groups without those that conflict with the sandbox's.
+// It returns fallback unless name is a small regular file within the image.
+func otherAccounts(image, name, fallback string) string {
+	root, err := os.OpenRoot(image)
+	if err != nil {
+		return fallback
+	}
+	defer root.Close()
+	if info, err := root.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > 256<<10 {
+		return fallback
+	}
+	raw, err := root.ReadFile(name)
+	if err != nil {
+		return fallback
+	}
+	var kept strings.Builder
+	for line := range strings.SplitSeq(string(raw), "\n") {
+		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[0] != "sandbox" && fields[2] != strconv.Itoa(guest.UID) {
+			kept.WriteString(line + "\n")
+		}
+	}
+	return kept.String()
+}
