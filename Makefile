@@ -28,15 +28,29 @@ build wasm vet staticcheck generate-check: export GOGC := 400
 
 # Building
 
-build: ## build bin/creto, static and reproducible (default)
+build: ## build bin/creto and bin/creto-sandbox-init, static and reproducible (default)
 	$(GO) build -ldflags=-w -o bin/creto ./cmd/creto
+	$(GO) build -ldflags='-s -w' -o bin/creto-sandbox-init ./cmd/creto-sandbox-init
+
+# Later versions of runsc need helper programs that `go install` does not build.
+RUNSC_VERSION := v0.0.0-20260905035102-160fafc42237
+
+.PHONY: tools check-version
+tools: bin/tools/runsc ## install gVisor's runsc in bin/tools, for sandboxes (Linux)
+test-system: tools
+
+bin/tools/runsc: check-version
+	@[[ $$($(GO) version -m $@ 2>/dev/null) == *$(RUNSC_VERSION)* ]] || { \
+		[[ $$($(GO) env GOOS) == linux ]] || { echo "gVisor runs only on Linux" >&2; exit 1; }; \
+		echo "building runsc $(RUNSC_VERSION), which takes a few minutes"; \
+		rm -f $@; GOBIN='$(CURDIR)/$(@D)' $(GO) install -ldflags='-s -w' gvisor.dev/gvisor/runsc@$(RUNSC_VERSION); }
 
 wasm: ## build bin/verify.html, the offline browser verifier
 	@mkdir -p bin
 	$(GO) run ./cmd/verifypage -o bin/verify.html
 
 cross: ## compile for every supported platform; run before a release
-	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -o /dev/null ./cmd/creto; done
+	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build ./cmd/creto ./cmd/creto-sandbox-init; done
 
 demo: build ## run the demo on a local three-node cluster
 	@bin/creto demo
