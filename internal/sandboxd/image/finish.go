@@ -2,10 +2,13 @@ package image
 
 import (
 	"errors"
+	"fmt"
+
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
 )
 
 // mountPoints must exist in an image, because a runtime cannot create them in a read-only root.
-var mountPoints = []string{"/proc", "/dev", "/sys", "/tmp", "/home/sandbox", "/run/creto", "/.creto"}
+var mountPoints = []string{"/proc", "/dev", "/sys", "/tmp", guest.Home, guest.RunDir, "/.creto"}
 
 // finish adds what every sandbox needs: mount points, the resolver on loopback and a name for the user.
 func (u *unpacker) finish() error {
@@ -15,10 +18,10 @@ func (u *unpacker) finish() error {
 		errs = append(errs, u.putDirectory(dir))
 	}
 	return errors.Join(append(errs,
-		u.put("/etc/resolv.conf", []byte("nameserver 127.0.0.1\n")),
+		u.put("/etc/resolv.conf", []byte("nameserver "+guest.Nameserver+"\n")),
 		u.put("/etc/hosts", []byte("127.0.0.1 localhost sandbox\n::1 localhost\n")),
-		u.addAccount("etc/passwd", "sandbox:x:65532:65532:sandbox:/home/sandbox:/bin/sh"),
-		u.addAccount("etc/group", "sandbox:x:65532:"),
+		u.addAccount("etc/passwd", fmt.Sprintf("sandbox:x:%d:%[1]d::%s:/bin/sh", guest.UID, guest.Home)),
+		u.addAccount("etc/group", fmt.Sprintf("sandbox:x:%d:", guest.UID)),
 	)...)
 }
 
