@@ -2,6 +2,6 @@
 // verification reports.
 //
 // Package ledger/verify checks the ledger's own proof formats. This package adds the formats that
-// need a domain package (backups, cost proofs, model calls, approvals and sandbox statements) and
+// need a domain package (backups, cost proofs, model calls, approvals and sandboxes) and
 // the file handling.
 package evidence

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -54,6 +55,7 @@ type Verified struct {
 	*verify.Report
 	Call     *modelcall.Summary `json:"call,omitempty"`
 	Approval *approval.Summary  `json:"approval,omitempty"`
+	Sandbox  *sandbox.Summary   `json:"sandbox,omitempty"`
 	Event    *approval.Event    `json:"approval_event,omitempty"`
 }
 
@@ -69,7 +71,7 @@ func NewReport(program string, t *Trust, caution string, o verify.Options) *Repo
 
 // Add records the result for one file. The report fails if any of its files does.
 func (r *Report) Add(file string, res Result) {
-	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Event: res.Event}
+	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Event: res.Event}
 	for _, earlier := range r.Files {
 		if v.Event != nil && earlier.Event != nil {
 			v.Event.Complete(earlier.Event)

@@ -5,22 +5,32 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/evidence/sandbox"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	sandbox "github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// checkStatement verifies the in-toto statement in a sandbox report. It ignores other events.
+// checkStatement verifies the in-toto statement in a sandbox report or binding. It ignores other events.
 func checkStatement(ctx context.Context, e *nhi.Event, key *nhi.PublicKey) (string, error) {
-	if e.Kind != sandbox.Report {
+	if e.Kind == kind.Bind {
+		r, err := sandbox.OpenReceipt(ctx, e, key)
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("the receipt is signed with the same key and matches the event: sandbox %d of agent %.26q, image %.8q, isolation %.20q; `creto sandbox evidence` also checks it against the template",
+			r.Claim, r.Agent, r.Image, r.Isolation), nil
+	}
+	if e.Kind != kind.Report {
 		return "", nil
 	}
-	b, err := sandbox.DecodeReportBody(e.Body)
+	b, err := kind.DecodeReportBody(e.Body)
 	if err != nil {
 		return "", err
 	}
-	run, err := sandbox.VerifyReport(ctx, key, b)
+	run, err := kind.VerifyReport(ctx, key, b)
 	if err != nil {
 		return "", err
 	}
@@ -33,8 +43,8 @@ func checkStatement(ctx context.Context, e *nhi.Event, key *nhi.PublicKey) (stri
 
 // CheckRun verifies the statement about a run under the key that the ledger has for its node, and holds it against the signed
 // claim. It returns what the statement says, and under which key.
-func CheckRun(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.Sandbox) (*sandbox.Run, nhi.KeyID, error) {
-	fail := func(err error) (*sandbox.Run, nhi.KeyID, error) {
+func CheckRun(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.Sandbox) (*kind.Run, nhi.KeyID, error) {
+	fail := func(err error) (*kind.Run, nhi.KeyID, error) {
 		return nil, nhi.KeyID{}, fmt.Errorf("verify the statement for claim %d: %w", s.GetClaim(), err)
 	}
 	events := cretov1.NewEventServiceClient(cl)
@@ -54,7 +64,7 @@ func CheckRun(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.S
 	if err != nil {
 		return fail(err)
 	}
-	run, err := sandbox.OpenStatement(ctx, pk, s.GetStatement())
+	run, err := kind.OpenStatement(ctx, pk, s.GetStatement())
 	if err != nil {
 		return fail(err)
 	}
@@ -62,6 +72,53 @@ func CheckRun(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.S
 		return fail(errors.New("the report is not signed with the node's key"))
 	}
 	return run, pk.ID(), run.Answers(asked, s.GetClaim(), owner)
+}
+
+// CheckReceipt verifies the receipt of a long-lived sandbox with the key that the ledger has for its
+// node, and checks it against the template and the creation. It returns a description of the
+// receipt's evidence, and the key.
+func CheckReceipt(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.Sandbox) (string, nhi.KeyID, error) {
+	fail := func(err error) (string, nhi.KeyID, error) {
+		return "", nhi.KeyID{}, fmt.Errorf("verify the receipt of sandbox %d: %w", s.GetClaim(), err)
+	}
+	var views [3]*cretov1.EventView
+	var events [3]*nhi.Event
+	for i, index := range []uint64{s.GetSession().GetTemplateIndex(), s.GetClaim(), s.GetSession().GetReceiptIndex()} {
+		r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index})
+		if err != nil {
+			return fail(err)
+		}
+		views[i] = r.GetEvent()
+		if events[i], err = nhi.DecodeEvent(views[i].GetPayload()); err != nil {
+			return fail(err)
+		}
+	}
+	key, node, err := systemKey(ctx, cl, views[2].GetKeyId())
+	if err != nil {
+		return fail(err)
+	}
+	// The caller shows the statement from s, so that is the one to verify.
+	bind := events[2]
+	body, err := kind.DecodeBindBody(bind.Body)
+	if err == nil && (string(body.Statement) != string(s.GetStatement()) || string(node[:]) != string(s.GetNode())) {
+		err = errors.New("the server returned a receipt or node that differs from the log's")
+	}
+	if err != nil {
+		return fail(err)
+	}
+	receipt, err := sandbox.OpenReceipt(ctx, bind, key)
+	if err != nil {
+		return fail(err)
+	}
+	leaf, err := verify.DecodeLeaf(views[1].GetLeaf())
+	if err != nil {
+		return fail(err)
+	}
+	attestation, err := sandbox.Request{Template: events[0], Create: events[1], Leaf: leaf}.Check(receipt, node)
+	if err != nil {
+		return fail(err)
+	}
+	return sandbox.EvidenceText(attestation), key.ID(), nil
 }
 
 // systemKey fetches a key of the system log, whose id says whether it is the right one.

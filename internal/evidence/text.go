@@ -17,6 +17,9 @@ func (v Verified) Text() string {
 	if r.OK && v.Approval != nil {
 		fmt.Fprintf(&b, "  %s\n", v.Approval.Headline())
 	}
+	if r.OK && v.Sandbox != nil {
+		fmt.Fprintf(&b, "  %s\n", v.Sandbox.Headline())
+	}
 	if v.Caution != "" {
 		fmt.Fprintf(&b, "  %s\n", v.Caution)
 	}
@@ -45,6 +48,9 @@ func (v Verified) Text() string {
 		}
 		if v.Approval != nil {
 			section("approval:", v.Approval.Lines())
+		}
+		if v.Sandbox != nil {
+			section("sandbox:", v.Sandbox.Lines())
 		}
 		if v.Event != nil {
 			section("approval:", v.Event.Lines())

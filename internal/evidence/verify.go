@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -42,6 +43,7 @@ type Result struct {
 	Report   *verify.Report
 	Call     *modelcall.Summary // set for the valid evidence of a model call
 	Approval *approval.Summary  // set for the valid evidence of an approval
+	Sandbox  *sandbox.Summary   // set for the valid evidence of a sandbox
 	Event    *approval.Event    // set for the valid proof of a request, vote, claim or report
 	Bytes    int64              // number of bytes read
 	SHA256   string             // empty unless the whole input was read
@@ -99,6 +101,7 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	check := verify.VerifyAny
 	var call *modelcall.Summary
 	var summary *approval.Summary
+	var session *sandbox.Summary
 	switch {
 	case bytes.HasPrefix(first, []byte(modelcall.Magic)), o.Bodies != modelcall.Bodies{}:
 		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
@@ -108,6 +111,11 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	case bytes.HasPrefix(first, []byte(approval.Magic)):
 		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
 			report, summary, err = approval.Verify(r, t, options)
+			return report, err
+		}
+	case bytes.HasPrefix(first, []byte(sandbox.Magic)):
+		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
+			report, session, err = sandbox.Verify(ctx, r, t, options)
 			return report, err
 		}
 	case bytes.HasPrefix(first, []byte(backup.Magic)):
@@ -125,7 +133,7 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	if ctx.Err() != nil { // an interrupted read says nothing about the file
 		return Result{}, ctx.Err()
 	}
-	res := Result{Report: report, Call: call, Approval: summary, Bytes: in.read, SHA256: in.sum()}
+	res := Result{Report: report, Call: call, Approval: summary, Sandbox: session, Bytes: in.read, SHA256: in.sum()}
 	if report.OK && report.Kind == verify.KindEvent && event != nil {
 		res.Event = approval.Describe(event, report.Subject)
 	}

@@ -51,8 +51,12 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 		Use:   "verify FILE…",
 		Short: "Verify proofs offline against a trust file",
 		Long: `Verify event proofs, receipts, checkpoints, tlog-proofs, consistency proofs, completeness files,
-cost proofs, the evidence of model calls and approvals, fork evidence, audit statements and backups.
-The file type is detected automatically, and no network is used. For invoices, use creto invoice verify.
+cost proofs, the evidence of model calls, approvals and sandboxes, fork evidence, audit statements and
+backups. The file type is detected automatically, and no network is used. For invoices, use
+creto invoice verify.
+
+For a sandbox (creto sandbox evidence), the command checks the receipt against the template and the
+request, and adds up the usage, egress decisions and cost of all samples.
 
 For an approval (creto approval evidence), the command verifies passkeys, recomputes the quorum and
 shows who decided what. The plain proof of a vote or claim cites its action by digest; pass the

@@ -1,0 +1,130 @@
+// Package sandbox builds and verifies the evidence file of one long-lived sandbox.
+//
+// The file is a list of proven leaves. Verify derives every fact from them, and refuses a leaf that
+// it does not use. docs/formats.md specifies the format and the checks.
+package sandbox
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+)
+
+// Magic starts an evidence file. The CBOR of Evidence follows, then the SHA-256 of both.
+const Magic = "creto-sandbox/v1\n"
+
+// Extension is the file name extension of evidence files.
+const Extension = ".creto-sandbox"
+
+const maxFile = 256 << 20
+
+var (
+	errChecksum = errors.New("the file's checksum does not match its content")
+	errTooLarge = fmt.Errorf("the evidence is larger than the limit of %d MiB", maxFile>>20)
+)
+
+// Evidence is the content of an evidence file.
+type Evidence struct {
+	Template Entry   `cbor:"1,keyasint"`
+	Create   Entry   `cbor:"2,keyasint"`
+	Bind     Entry   `cbor:"3,keyasint"`
+	Samples  []Entry `cbor:"4,keyasint,omitempty"` // in the log's order
+	Gap      *Entry  `cbor:"5,keyasint,omitempty"`
+	// Root registers the identity that the delegation chain starts with. An agent cannot read it.
+	Root *Entry `cbor:"6,keyasint,omitempty"`
+}
+
+// Entry is one leaf, with the data that the leaf commits to and its proof omits.
+type Entry struct {
+	Proof  []byte `cbor:"1,keyasint"`           // an event proof file
+	Body   []byte `cbor:"2,keyasint,omitempty"` // of a system leaf
+	Detail []byte `cbor:"3,keyasint,omitempty"` // of the leaf's outcome
+}
+
+// Encode returns the evidence file.
+func (e *Evidence) Encode() ([]byte, error) {
+	body, err := canon.Marshal(e)
+	if err != nil {
+		return nil, fmt.Errorf("encode sandbox evidence: %w", err)
+	}
+	if len(Magic)+len(body)+sha256.Size > maxFile {
+		return nil, errTooLarge
+	}
+	file := append([]byte(Magic), body...)
+	sum := sha256.Sum256(file)
+	return append(file, sum[:]...), nil
+}
+
+// Decode parses an evidence file. It verifies only the checksum.
+func Decode(file []byte) (*Evidence, error) {
+	end := len(file) - sha256.Size
+	switch {
+	case !bytes.HasPrefix(file, []byte(Magic)):
+		return nil, errors.New("the file is not the evidence of a sandbox")
+	case len(file) > maxFile:
+		return nil, errTooLarge
+	case end < len(Magic) || sha256.Sum256(file[:end]) != [sha256.Size]byte(file[end:]):
+		return nil, errChecksum
+	}
+	e := new(Evidence)
+	if err := canon.UnmarshalMax(file[len(Magic):end], e, maxFile); err != nil {
+		return nil, fmt.Errorf("decode sandbox evidence: %w", err)
+	}
+	return e, nil
+}
+
+// record is a decoded Entry.
+type record struct {
+	*verify.Leaf
+	proof *verify.EventProof
+	event *nhi.Event // nil for a system leaf
+	body  []byte
+}
+
+func (r *record) String() string { return fmt.Sprintf("leaf %d (%s)", r.Index, r.Kind) }
+
+func decodeProof(file []byte) (r *record, err error) {
+	r = new(record)
+	if r.proof, err = verify.DecodeEventProof(file); err == nil {
+		r.Leaf, err = verify.DecodeLeaf(r.proof.Leaf)
+	}
+	return r, err
+}
+
+// decodeEntry checks an entry's kind, body and detail against its leaf. It does not verify the proof.
+func decodeEntry(e *Entry, kindName string) (*record, error) {
+	r, err := decodeProof(e.Proof)
+	if err != nil {
+		return nil, err
+	}
+	var detail nhi.Digest
+	if len(e.Detail) > 0 {
+		detail = ledger.DetailDigest(e.Detail)
+	}
+	switch system := r.Assurance == verify.AssuranceSystem; {
+	case r.Kind != kindName:
+		return nil, fmt.Errorf("%s is not of kind %s", r, kindName)
+	case !r.Outcome.Code.Accepted():
+		return nil, fmt.Errorf("%s was refused (%s)", r, r.Outcome.Code)
+	case detail != r.Outcome.Detail:
+		return nil, fmt.Errorf("the result of %s does not match its digest", r)
+	case system && nhi.PayloadDigest(e.Body) != r.Payload, !system && e.Body != nil:
+		return nil, fmt.Errorf("the body of %s does not match its digest", r)
+	case system:
+		r.body = e.Body
+		return r, nil
+	case r.proof.Payload == nil || r.proof.Evidence == nil || r.proof.Key == nil:
+		return nil, fmt.Errorf("the proof of %s lacks the event or its signature", r)
+	}
+	if r.event, err = nhi.DecodeEvent(r.proof.Payload); err != nil {
+		return nil, err
+	}
+	r.body = r.event.Body
+	return r, nil
+}

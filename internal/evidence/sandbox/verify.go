@@ -1,0 +1,305 @@
+package sandbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// Kind is the kind of file in the report of Verify.
+const Kind verify.FileKind = "sandbox"
+
+// The steps of Verify that follow verify.StepFile.
+const (
+	StepRequest = "request"
+	StepReceipt = "receipt"
+	StepSamples = "samples"
+	StepEnd     = "end"
+)
+
+// Verify verifies an evidence file offline. The report is never nil. The error is a
+// *verify.Failure, and the summary is then nil.
+func Verify(ctx context.Context, r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Summary, error) {
+	v := &verifier{input: r, trust: t, options: o, report: &verify.Report{
+		Kind: Kind, AsOf: "unknown", Steps: []verify.Step{}, Statement: []string{}, NotProved: []string{}, Keys: []verify.KeyUse{},
+	}}
+	for _, step := range []struct {
+		name  string
+		check func(context.Context) (passed string, err error)
+	}{
+		{verify.StepFile, v.readFile}, {StepRequest, v.checkRequest}, {StepReceipt, v.checkReceipt}, {StepSamples, v.checkSamples}, {StepEnd, v.checkEnd},
+	} {
+		passed, err := step.check(ctx)
+		if err != nil {
+			f := failureOf(step.name, err)
+			v.report.Steps, v.report.Failure = append(v.report.Steps, verify.Step{Name: f.Step, Detail: f.Detail}), f
+			return v.report, nil, f
+		}
+		v.report.Steps = append(v.report.Steps, verify.Step{Name: step.name, OK: true, Detail: passed})
+	}
+	v.totals.fill(&v.summary)
+	v.conclude()
+	return v.report, &v.summary, nil
+}
+
+// failureOf keeps the class and exit code of an event proof's failure.
+func failureOf(step string, err error) *verify.Failure {
+	f := &verify.Failure{Class: verify.ClassTampering, ExitCode: verify.ExitMalformed, Detail: err.Error(), Err: err}
+	f.Advice = "keep the file, download the evidence again, and tell the operator if that fails too"
+	if inner, ok := errors.AsType[*verify.Failure](err); ok {
+		f = inner
+	} else if errors.Is(err, errChecksum) {
+		f.Class, f.Advice = verify.ClassDamaged, "download it again with `creto sandbox evidence`"
+	} else if step == verify.StepFile {
+		f.Class, f.Advice = verify.ClassMalformed, "pass a complete file from `creto sandbox evidence`; a newer format needs a newer verifier"
+	}
+	f.Step = step
+	return f
+}
+
+// verifier holds what the steps have established so far.
+type verifier struct {
+	input   io.Reader
+	trust   *verify.Trust
+	options verify.Options
+	report  *verify.Report
+	summary Summary
+	totals  totals
+
+	file                   *Evidence
+	newest                 *Entry // its checkpoint gives the age of the file
+	template, create, bind *record
+	last                   *record          // the last sample, or else the binding
+	final                  *kind.SampleBody // nil unless the node reported the end
+}
+
+func (v *verifier) readFile(context.Context) (string, error) {
+	raw, err := io.ReadAll(io.LimitReader(v.input, maxFile+1))
+	if err == nil {
+		v.file, err = Decode(raw)
+	}
+	if err != nil {
+		return "", err
+	}
+	v.newest = &v.file.Bind
+	if n := len(v.file.Samples); n > 0 {
+		v.newest = &v.file.Samples[n-1]
+	}
+	v.newest = cmp.Or(v.file.Gap, v.newest)
+	return fmt.Sprintf("the evidence of a sandbox, %d bytes; the checksum matches", len(raw)), nil
+}
+
+// prove verifies an entry. The first one is the creation, and all others must be in its log.
+func (v *verifier) prove(e *Entry, kindName string) (*record, error) {
+	r, err := decodeEntry(e, kindName)
+	if err != nil {
+		return nil, err
+	}
+	o := verify.Options{Now: v.options.Now, Expect: v.options.Expect}
+	if v.create != nil {
+		o.Expect = verify.Expect{Tenant: &v.create.proof.Tenant}
+	}
+	if e == v.newest {
+		o.MaxAge = v.options.MaxAge
+	}
+	report, err := verify.VerifyEventProof(e.Proof, v.trust, o)
+	if err != nil {
+		report.Failure.Detail = fmt.Sprintf("%s: %s: %s", r, report.Failure.Step, report.Failure.Detail)
+		return nil, report.Failure
+	}
+	v.report.Subject, v.report.Test = cmp.Or(v.report.Subject, report.Subject), v.report.Test || report.Test
+	if e == v.newest {
+		v.report.AsOf, v.report.Epoch = report.AsOf, report.Epoch
+	}
+	for _, k := range report.Keys {
+		// An event proof calls every signer an agent.
+		switch k.Time = ""; {
+		case k.Role != "agent":
+		case r.Assurance == verify.AssuranceGateway:
+			k.Role, k.Name = "node", ""
+		case r.Kind == kind.Bind || r.Kind == kind.Sample:
+			k.Role = "sandbox node"
+		case r.Kind != kind.Create:
+			k.Role = "signer"
+		}
+		if !slices.ContainsFunc(v.report.Keys, func(have verify.KeyUse) bool { return have.ID == k.ID }) {
+			v.report.Keys = append(v.report.Keys, k)
+		}
+	}
+	return r, nil
+}
+
+func (v *verifier) checkRequest(context.Context) (_ string, err error) {
+	if v.create, err = v.prove(&v.file.Create, kind.Create); err != nil {
+		return "", err
+	}
+	if v.template, err = v.prove(&v.file.Template, kind.SetTemplate); err != nil {
+		return "", err
+	}
+	s := &v.summary
+	s.ID, s.Agent, s.Chain = v.create.Index, v.create.Agent.String(), v.report.Subject.Chain
+	switch {
+	case v.template.Index > v.create.Index:
+		return "", fmt.Errorf("%s was set after the sandbox was created", v.template)
+	case v.create.Link.IsZero():
+		s.Chain = []string{s.Agent}
+	case len(s.Chain) == 0:
+		return "", fmt.Errorf("the proof of %s lacks the delegation chain", v.create)
+	}
+	if v.file.Root != nil {
+		r, err := v.prove(v.file.Root, registry.KindRegister)
+		if err != nil {
+			return "", err
+		}
+		var body registry.RegisterBody
+		if canon.Unmarshal(r.body, &body) != nil || body.ID.String() != s.Chain[0] {
+			return "", fmt.Errorf("%s does not register the root of the delegation chain", r)
+		}
+		s.RootType = body.Type.String()
+	}
+	return fmt.Sprintf("the template (leaf %d), the creation (leaf %d) and its delegation chain are in the log", v.template.Index, s.ID), nil
+}
+
+func (v *verifier) checkReceipt(ctx context.Context) (_ string, err error) {
+	if v.bind, err = v.prove(&v.file.Bind, kind.Bind); err != nil {
+		return "", err
+	}
+	key, err := nhi.ParsePublicKey(nhi.Suite(v.bind.proof.Key.Suite), v.bind.proof.Key.Public)
+	if err != nil {
+		return "", err
+	}
+	s := &v.summary
+	if s.Receipt, err = OpenReceipt(ctx, v.bind.event, key); err != nil {
+		return "", err
+	}
+	request := Request{Template: v.template.event, Create: v.create.event, Leaf: v.create.Leaf}
+	if s.Attestation, err = request.Check(s.Receipt, v.bind.Agent); err != nil {
+		return "", err
+	}
+	v.last, s.Started = v.bind, formatTime(v.bind.Time)
+	return fmt.Sprintf("leaf %d: both signatures of the node are valid, and the receipt matches the template and the creation", v.bind.Index), nil
+}
+
+func (v *verifier) checkSamples(ctx context.Context) (string, error) {
+	s := &v.summary
+	for i := range v.file.Samples {
+		entry := &v.file.Samples[i]
+		r, err := v.prove(entry, kind.Sample)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return "", err
+		}
+		b, err := kind.DecodeSampleBody(r.body)
+		switch {
+		case err != nil:
+			return "", err
+		case b.Claim != s.ID:
+			return "", fmt.Errorf("%s belongs to sandbox %d", r, b.Claim)
+		case r.Agent != v.bind.Agent || r.Account != v.bind.Account:
+			return "", fmt.Errorf("%s has another node or account than the receipt", r)
+		case r.Index <= v.last.Index || v.final != nil:
+			return "", fmt.Errorf("%s is repeated or out of order", r)
+		case b.Sequence != 0 && b.Sequence != s.Samples+1:
+			return "", fmt.Errorf("sample %d is missing", s.Samples+1)
+		case !slices.Equal(r.Quantities, b.Used.Quantities()):
+			return "", fmt.Errorf("the ledger counted other usage than %s reports", r)
+		}
+		v.totals.add(b, meterkind.ReadUsageDetail(r.Kind, entry.Detail))
+		v.last, s.Samples = r, max(s.Samples, b.Sequence)
+		if b.End != "" {
+			v.final = b
+		}
+	}
+	return fmt.Sprintf("%d signed by the node, with no sequence number missing", len(v.file.Samples)), nil
+}
+
+func (v *verifier) checkEnd(context.Context) (string, error) {
+	s := &v.summary
+	s.State, s.LastIndex = Running, v.last.Index
+	if v.final != nil {
+		s.State, s.End, s.Message, s.Ended = Ended, v.final.End, v.final.Message, formatTime(v.last.Time)
+	}
+	switch unnumbered := v.final != nil && v.final.Sequence == 0; {
+	case v.file.Gap == nil && unnumbered:
+		return "", errors.New("the file lacks the gap that follows an end without usage")
+	case v.file.Gap != nil:
+		if err := v.checkGap(); err != nil {
+			return "", err
+		}
+	}
+	return s.stateText(), nil
+}
+
+// checkGap verifies the ledger's statement that a sandbox ended without its last usage. Its count
+// shows that no sample is missing at the end.
+func (v *verifier) checkGap() error {
+	r, err := v.prove(v.file.Gap, kind.Gap)
+	if err != nil {
+		return err
+	}
+	var gap kind.GapBody
+	s := &v.summary
+	switch err := canon.Unmarshal(r.body, &gap); {
+	case err != nil:
+		return err
+	case gap.Claim != s.ID || gap.Node != v.bind.Agent:
+		return fmt.Errorf("%s is the gap of sandbox %d", r, gap.Claim)
+	case gap.Samples != s.Samples:
+		return fmt.Errorf("the ledger counted %d samples, but the file has %d", gap.Samples, s.Samples)
+	}
+	s.State, s.End, s.LastIndex, s.Ended = Ended, cmp.Or(s.End, EndUnreported), r.Index, formatTime(r.Time)
+	s.Gap = &Gap{From: formatTime(gap.From), Until: formatTime(gap.Until)}
+	return nil
+}
+
+// conclude states what the evidence does and does not prove.
+func (v *verifier) conclude() {
+	r, s := v.report, &v.summary
+	r.OK = true
+	proves := func(text string) { r.Statement = append(r.Statement, text) }
+	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
+	proves(fmt.Sprintf("the node signed this receipt, usage and egress record, and they are in the log of tenant %s", r.Subject.Tenant))
+	proves("the signers of the checkpoints vouch for the times, that the key belongs to a sandbox node, and that the template and the delegation chain were in force")
+	if len(s.Cost) > 0 {
+		proves("the ledger drew this cost from the budgets")
+		doesNotProve("the price book behind the cost, or the invoiced amount, which tiers and free units can lower (use `creto usage cost --proof`)")
+	} else {
+		doesNotProve("a price: no money budget counted this usage (use `creto usage cost --proof`)")
+	}
+	if a := s.Attestation; a != nil {
+		proves("the template's verifier affirmed " + a.TEE + " evidence that covers this receipt")
+	}
+	if a := s.Attestation; a == nil || !a.Confidential {
+		doesNotProve("that the node told the truth: whoever controls its machine could sign another image, isolation, usage or egress record")
+	} else {
+		doesNotProve("what software the node ran, beyond what the verifier's policy checks")
+	}
+	if s.Receipt.Provenance != "" {
+		doesNotProve("the image's provenance: the node verified it, and the receipt has only its digest")
+	}
+	if v.create.Assurance == verify.AssuranceGateway {
+		doesNotProve("that the agent itself signed: it presented a token, and only the server that signed for it vouches for that")
+	}
+	if s.RootType == "" {
+		doesNotProve("whether the chain starts with a human or a service: an auditor's download includes that registration")
+	}
+	switch {
+	case s.State == Running:
+		doesNotProve(fmt.Sprintf("anything after leaf %d: the sandbox may have used more or ended since", s.LastIndex))
+	case s.Gap != nil:
+		doesNotProve("usage, commands and egress during the gap, which were not recorded or charged")
+	}
+	doesNotProve("the content of commands, files or traffic, or that no later leaf reverses usage")
+	if r.Test {
+		doesNotProve("real time: this is a test ledger whose clock can be moved")
+	}
+}
