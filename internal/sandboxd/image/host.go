@@ -128,9 +128,6 @@ func (h *hostImage) env() []string {
 
 func (h *hostImage) build(u *unpacker) error {
 	var errs []error
-	for _, dir := range h.dirs {
-		errs = append(errs, u.putDirectory(dir))
-	}
 	for name, target := range h.links {
 		errs = append(errs, u.apply(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target}, nil))
 	}

@@ -30,7 +30,7 @@ func TestHostImage(t *testing.T) {
 	if want := []string{home + "/3.12.1/bin", home + "/3.12.1/lib", home + "/bin", home + "/lib"}; !slices.Equal(got, want) || !slices.Contains(root.HostDirs, "/usr") {
 		t.Errorf("got mounts %q, want /usr and %q", root.HostDirs, want)
 	}
-	if got, want := listing(root.Dir+home), []string{"3.12->3.12.1", "3.12.1/", "3.12.1/bin/", "3.12.1/lib/", "bin/", "lib/", "pyvenv.cfg=home"}; !slices.Equal(got, want) {
+	if got, want := listing(root.Dir+home), []string{"3.12->3.12.1", "pyvenv.cfg=home"}; !slices.Equal(got, want) {
 		t.Errorf("got files %q, want %q", got, want)
 	}
 	if !strings.HasPrefix(root.Env[0], "PATH="+home+"/bin:") {

@@ -251,7 +251,7 @@ func (s *Store) prepareHost(ctx context.Context, t *kind.TemplateBody) (*Prepare
 	}
 	dir := filepath.Join(s.temp, "host-"+hashOf(t.Digest).Hex)
 	if _, err := os.Stat(dir); err != nil {
-		if err := s.build(dir, func(u *unpacker, _ string) error { return errors.Join(host.build(u), u.finish()) }); err != nil {
+		if err := s.build(dir, func(u *unpacker, _ string) error { return host.build(u) }); err != nil {
 			return nil, err
 		}
 	}
@@ -301,7 +301,7 @@ func (s *Store) unpack(ctx context.Context, src source, h v1.Hash, u *unpacker, 
 		}
 	}
 	env, err := json.Marshal(c.Config.Env)
-	if err := errors.Join(err, u.finish(), os.WriteFile(filepath.Join(temp, "env.json"), env, 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(filepath.Join(temp, "env.json"), env, 0o600)); err != nil {
 		return err
 	}
 	return syncTree(temp)

@@ -62,7 +62,7 @@ func TestSources(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := prepare(t, openStore(t, Limits{}), templateOf(t, ref))
-			if files := listing(p.Rootfs.Dir); !slices.Contains(files, "hello=world") || !slices.Contains(files, "home/sandbox/") || !slices.Equal(p.Rootfs.Env, []string{"A=b"}) {
+			if files := listing(p.Rootfs.Dir); !slices.Equal(files, []string{"hello=world"}) || !slices.Equal(p.Rootfs.Env, []string{"A=b"}) {
 				t.Errorf("got %q and %q, want the image's file and environment", files, p.Rootfs.Env)
 			}
 		})
@@ -228,16 +228,6 @@ func TestAllowedSources(t *testing.T) {
 	}
 	if _, err := must(NewStore(Config{Dir: config.Dir})).Prepare(t.Context(), templateOf(t, inside)); !errors.Is(err, ErrNotAllowed) {
 		t.Errorf("got %v for a stored image whose source is no longer allowed, want %v", err, ErrNotAllowed)
-	}
-}
-
-func TestMountPointsReplaceLinks(t *testing.T) {
-	img := imageFor("", tarOf("home->/var/home", "tmp=file", "etc/resolv.conf->/run/resolv.conf", "etc/group=root:x:0:\n"))
-	got := listing(prepare(t, openStore(t, Limits{}), templateOf(t, layoutOf(t, img))).Rootfs.Dir)
-	for _, want := range []string{"home/sandbox/", "tmp/", "etc/resolv.conf=nameserver 127.0.0.53\n", "etc/group=sandbox:x:65532:\nroot:x:0:\n"} {
-		if !slices.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
 	}
 }
 

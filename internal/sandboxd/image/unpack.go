@@ -278,14 +278,3 @@ func (u *unpacker) hideChildren(dir *node) error {
 func (u *unpacker) put(name string, content []byte) error {
 	return u.apply(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content))}, strings.NewReader(string(content)))
 }
-
-// putDirectory makes name and its parents real directories, whatever the image has there.
-func (u *unpacker) putDirectory(name string) error {
-	if name == "/" {
-		return nil
-	}
-	if err := u.putDirectory(path.Dir(name)); err != nil {
-		return err
-	}
-	return u.apply(&tar.Header{Typeflag: tar.TypeDir, Name: name}, nil)
-}
