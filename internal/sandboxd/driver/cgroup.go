@@ -167,7 +167,12 @@ func (g *Cgroup) Kill() {
 		return
 	}
 	_ = writeControl(g.file("pids.max"), 0)
-	raw, _ := os.ReadFile(filepath.Join(g.dir("pids"), "cgroup.procs"))
+	lists, _ := filepath.Glob(filepath.Join(g.dir("pids"), "*", "cgroup.procs")) // of a runtime's subgroups
+	var raw []byte
+	for _, list := range append(lists, filepath.Join(g.dir("pids"), "cgroup.procs")) {
+		pids, _ := os.ReadFile(list)
+		raw = append(raw, pids...)
+	}
 	for field := range strings.FieldsSeq(string(raw)) {
 		if pid, err := strconv.Atoi(field); err == nil && pid > 1 {
 			if p, err := os.FindProcess(pid); err == nil {
@@ -193,6 +198,12 @@ func (g *Cgroup) remove(ctx context.Context) error {
 		dirs, _ := filepath.Glob(g.dir("*"))
 		var errs []error
 		for _, dir := range dirs {
+			entries, _ := os.ReadDir(dir)
+			for _, e := range entries {
+				if e.IsDir() {
+					_ = os.Remove(filepath.Join(dir, e.Name())) // a failure shows when dir is removed
+				}
+			}
 			if err := os.Remove(dir); !errors.Is(err, fs.ErrNotExist) {
 				errs = append(errs, err)
 			}

@@ -1,13 +1,16 @@
 package driver
 
 import (
+	"crypto/sha256"
 	"debug/elf"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // InitName is the name of the program that is the first process of every instance.
@@ -50,4 +53,36 @@ func FindStatic(path, name string) (string, error) {
 		return "", fmt.Errorf("%s is dynamically linked, but must be built with CGO_ENABLED=0", path)
 	}
 	return filepath.Abs(path)
+}
+
+// FileDigest returns the SHA-256 of a file in hexadecimal.
+func FileDigest(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, f)
+	return fmt.Sprintf("%x", hash.Sum(nil)), err
+}
+
+// Stderr keeps the beginning of what a runtime and the first process print.
+type Stderr struct{ text []byte }
+
+func (s *Stderr) Write(p []byte) (int, error) {
+	s.text = append(s.text, p[:min(len(p), 512-len(s.text))]...)
+	return len(p), nil
+}
+
+// DescribeExit says how a program that passes on the sandbox's exit code ended.
+func (s *Stderr) DescribeExit(program string, state *os.ProcessState) string {
+	detail := fmt.Sprintf("%s ended with %v", program, state)
+	if code := state.ExitCode(); code > 128 && code <= 128+64 {
+		detail = fmt.Sprintf("the sandbox was ended by signal %d", code-128)
+	}
+	if words := strings.Fields(strings.ToValidUTF8(string(s.text), "")); len(words) > 0 {
+		detail += fmt.Sprintf(": %q", strings.Join(words, " "))
+	}
+	return detail
 }

@@ -3,12 +3,9 @@ package gvisor
 
 import (
 	"context"
-	"crypto/sha256"
 	"debug/buildinfo"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -72,7 +69,7 @@ func (c Config) inspect() (*programs, error) {
 	}
 	p := &programs{runsc: runsc, init: init, version: version(runsc)}
 	for _, path := range []string{runsc, init} {
-		sum, err := fileDigest(path)
+		sum, err := driver.FileDigest(path)
 		if err != nil {
 			return nil, err
 		}
@@ -93,15 +90,4 @@ func version(runsc string) string {
 		return version
 	}
 	return "unknown"
-}
-
-func fileDigest(path string) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	hash := sha256.New()
-	_, err = io.Copy(hash, f)
-	return fmt.Sprintf("%x", hash.Sum(nil)), err
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -85,7 +84,7 @@ func (i *instance) start(runsc string) error {
 	i.runsc = exec.Command(runsc, slices.Concat(flags, []string{
 		"--root=" + i.bundle.Dir, "run", "--bundle=" + i.bundle.Dir, fmt.Sprintf("--pass-fd=3:%d", channelFD), containerID,
 	})...)
-	stderr := &head{}
+	stderr := &driver.Stderr{}
 	i.runsc.Stderr, i.runsc.ExtraFiles = stderr, []*os.File{far}
 	i.runsc.Env, i.runsc.Dir = []string{}, "/" // the node's environment can hold credentials
 	i.runsc.WaitDelay = exitGrace
@@ -106,7 +105,7 @@ func (i *instance) start(runsc string) error {
 		i.bundle.Cgroup.Kill()
 		i.end, i.detail = kind.EndMemory, "the sandbox exceeded its memory limit"
 		if !i.bundle.Cgroup.OOMKilled() {
-			i.end, i.detail = kind.EndCrashed, describeExit(i.runsc.ProcessState, stderr.text)
+			i.end, i.detail = kind.EndCrashed, stderr.DescribeExit("runsc", i.runsc.ProcessState)
 		}
 		close(i.done)
 	}()
@@ -115,25 +114,6 @@ func (i *instance) start(runsc string) error {
 		return err
 	}
 	return nil
-}
-
-func describeExit(state *os.ProcessState, stderr []byte) string {
-	detail := fmt.Sprintf("runsc ended with %v", state)
-	if code := state.ExitCode(); code > 128 && code <= 128+64 {
-		detail = fmt.Sprintf("the sandbox was ended by signal %d", code-128)
-	}
-	if words := strings.Fields(strings.ToValidUTF8(string(stderr), "")); len(words) > 0 {
-		detail += fmt.Sprintf(": %q", strings.Join(words, " "))
-	}
-	return detail
-}
-
-// head keeps the beginning of what runsc and the first process print.
-type head struct{ text []byte }
-
-func (h *head) Write(p []byte) (int, error) {
-	h.text = append(h.text, p[:min(len(p), 512-len(h.text))]...)
-	return len(p), nil
 }
 
 func (i *instance) Channel() io.ReadWriteCloser { return i.channel }
