@@ -75,6 +75,9 @@ func (e *Engine) Decide(req *Request, satisfied []string, guards []*Guard, epoch
 }
 
 func (e *Engine) decide(req *Request, satisfied []string, guards []*Guard) Decision {
+	if req.ofSandbox() {
+		return e.decideSandbox(req, satisfied, guards)
+	}
 	ents, creq, sc := req.build()
 
 	// Pass 1: permits, plain forbids and every guard. Cedar drops the permits
@@ -106,6 +109,11 @@ func (e *Engine) decide(req *Request, satisfied []string, guards []*Guard) Decis
 	if len(soft.errors) > 0 {
 		return Decision{Outcome: Deny, Policies: sorted(soft.reasons), Errors: sorted(soft.errors)}
 	}
+	return e.oversee(req, hard.reasons, soft.reasons, satisfied)
+}
+
+// oversee decides a permitted request, given the soft policies that match it.
+func (e *Engine) oversee(req *Request, permits, soft, satisfied []string) Decision {
 	var left, met, chains []string
 	hold := func(id, chain string) {
 		if slices.Contains(satisfied, id) {
@@ -115,7 +123,7 @@ func (e *Engine) decide(req *Request, satisfied []string, guards []*Guard) Decis
 		left = append(left, id)
 		chains = append(chains, chain)
 	}
-	for _, id := range soft.reasons {
+	for _, id := range soft {
 		hold(id, e.chains[id])
 	}
 	for _, chain := range req.Chain.Oversight {
@@ -124,7 +132,7 @@ func (e *Engine) decide(req *Request, satisfied []string, guards []*Guard) Decis
 	if len(left) > 0 {
 		return Decision{Outcome: NeedsOversight, Chains: sorted(chains), Policies: sorted(left), Satisfied: sorted(met)}
 	}
-	return Decision{Outcome: Allow, Policies: sorted(hard.reasons), Satisfied: sorted(met)}
+	return Decision{Outcome: Allow, Policies: sorted(permits), Satisfied: sorted(met)}
 }
 
 // verdict is what one set says. reasons are the matching forbids if there are

@@ -19,6 +19,7 @@
 //   - Entities are built here from the verified request; no caller supplies
 //     attributes, and the facts of the delegation chain cannot be passed in
 //     the context.
+//   - A permit for every action allows nothing that a sandbox does; see [ActionResolve].
 //   - Whatever Decide returns is sorted, so equal inputs have equal digests.
 //   - Text is bounded in size and nesting before Cedar's parser sees it.
 //

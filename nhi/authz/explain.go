@@ -18,6 +18,9 @@ func (e *Engine) Explain(req *Request, guards []*Guard) []Rule {
 	if req.Validate() != nil {
 		return nil
 	}
+	if req.ofSandbox() {
+		return e.sandboxRules(req, guards)
+	}
 	ents, creq, sc := req.build()
 	var rules []Rule
 	explain := func(name string, set *policySet) {
