@@ -9,8 +9,9 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"slices"
 	"time"
+
+	"github.com/creto-systems/creto/internal/publicaddr"
 )
 
 // maxResponse bounds what is read from a provider, whose address a tenant has chosen.
@@ -23,13 +24,6 @@ var errForbiddenAddress = errors.New("is not a public address; an operator can a
 
 // Loopback returns the loopback networks.
 func Loopback() []netip.Prefix { return prefixes("127.0.0.0/8", "::1/128") }
-
-// reserved are the non-public ranges that netip classifies as global and not private.
-var reserved = prefixes(
-	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "fec0::/10",
-	"168.63.129.16/32",                                                                     // Azure's host agent
-	"::/96", "::ffff:0:0:0/96", "64:ff9b::/96", "64:ff9b:1::/48", "2001::/32", "2002::/16", // these embed IPv4 addresses
-)
 
 func prefixes(texts ...string) (out []netip.Prefix) {
 	for _, text := range texts {
@@ -49,11 +43,6 @@ type Dialer struct {
 // NewDialer returns a Dialer that uses the system's resolver and network.
 func NewDialer(allow []netip.Prefix) *Dialer {
 	return &Dialer{Allow: allow, Resolve: net.DefaultResolver.LookupNetIP, Dial: (&net.Dialer{Timeout: connectTimeout}).DialContext}
-}
-
-func (d *Dialer) allows(ip netip.Addr) bool {
-	contains := func(p netip.Prefix) bool { return p.Contains(ip) }
-	return slices.ContainsFunc(d.Allow, contains) || ip.IsGlobalUnicast() && !ip.IsPrivate() && !slices.ContainsFunc(reserved, contains)
 }
 
 func (d *Dialer) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -82,7 +71,7 @@ func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, 
 	}
 	err = fmt.Errorf("%s %w", host, errForbiddenAddress)
 	for _, ip := range ips {
-		if ip = ip.Unmap().WithZone(""); !d.allows(ip) {
+		if ip = ip.Unmap().WithZone(""); !publicaddr.Allowed(ip, d.Allow) {
 			continue
 		}
 		var conn net.Conn
