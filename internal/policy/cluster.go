@@ -104,7 +104,10 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 		return nil, err
 	}
 	members := []nhi.ID{by.ID}
-	if chain := who.Chain; chain != nil && !by.ID.IsZero() {
+	// A node checks the delegation's guards, but its scopes matter only for an approval.
+	if chain := who.Chain; chain != nil && !by.ID.IsZero() && authz.IsSandboxAction(a.Operation) && e.Outcome != Approval {
+		members = chain.Members()
+	} else if chain != nil && !by.ID.IsZero() {
 		members, e.Covered = chain.Members(), new(true)
 		last := chain.Links[len(chain.Links)-1]
 		for _, r := range []registry.Request{

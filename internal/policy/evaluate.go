@@ -66,8 +66,15 @@ func Compile(b *kind.PublishBody) (*Policy, error) {
 	return &Policy{engine, chains}, err
 }
 
-// Evaluate decides an action as the server decides an approval request.
+// Evaluate decides an action as the server decides an approval request, or as a sandbox node decides
+// egress and secrets.
 func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
+	if authz.IsSandboxAction(a.Operation) {
+		var err error
+		if a, err = sandboxAction(a); err != nil {
+			return nil, err
+		}
+	}
 	action, err := kind.NewAction(who.ID, a.Operation, a.Resource, "", a.Parameters)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,50 @@
+package policy
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+
+	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
+	"github.com/creto-systems/creto/nhi/authz"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
+)
+
+// sandboxAction returns the action of a sandbox as a node would ask about it: with the host and
+// path in their normal forms, and with defaults for the rest of the context.
+func sandboxAction(a Action) (Action, error) {
+	var given map[string]json.RawMessage
+	raw, err := json.Marshal(a.Parameters)
+	if err == nil {
+		err = json.Unmarshal(raw, &given)
+	}
+	if err != nil {
+		return a, fmt.Errorf("the parameters of %s must be a JSON object", a.Operation)
+	}
+	context := map[string]any{authz.KeySandbox: 0, "template": "", "isolation": sandbox.UserspaceKernel.String()}
+	switch a.Operation {
+	case authz.ActionSecret:
+		context["delivery"] = "proxy"
+	case authz.ActionRequest:
+		maps.Copy(context, map[string]any{"scheme": "https", "method": "GET", "path": "/", "websocket": false})
+		fallthrough
+	case authz.ActionConnect:
+		context["port"] = 443
+	}
+	for key, value := range given {
+		context[key] = value
+	}
+	if a.Operation != authz.ActionSecret {
+		if a.Resource, err = target.Host(a.Resource); err != nil {
+			return a, fmt.Errorf("the resource of %s: %w", a.Operation, err)
+		}
+		context["host"] = a.Resource
+	}
+	if path := ""; json.Unmarshal(given["path"], &path) == nil {
+		if context["path"], err = target.Path(path); err != nil {
+			return a, err
+		}
+	}
+	a.Parameters = context
+	return a, nil
+}
