@@ -271,9 +271,9 @@ func (v *verifier) conclude() {
 	proves("the signers of the checkpoints vouch for the times, that the key belongs to a sandbox node, and that the template and the delegation chain were in force")
 	if len(s.Cost) > 0 {
 		proves("the ledger drew this cost from the budgets")
-		doesNotProve("the price book behind the cost, or the invoiced amount, which tiers and free units can lower (use `creto usage cost --proof`)")
+		doesNotProve("the price book behind the cost, or the invoiced amount, which tiers and free units can lower (use `creto usage prove`)")
 	} else {
-		doesNotProve("a price: no money budget counted this usage (use `creto usage cost --proof`)")
+		doesNotProve("a price: no money budget counted this usage (use `creto usage prove`)")
 	}
 	if a := s.Attestation; a != nil {
 		proves("the template's verifier affirmed " + a.TEE + " evidence that covers this receipt")
