@@ -12,6 +12,7 @@ need make make
 need gcc gcc
 need bwrap bubblewrap
 need runc runc
+need containerd containerd
 file=$(command -v busybox) && ! ldd "$file" >/dev/null 2>&1 || missing+=(busybox-static)
 need ip iproute2
 need nft nftables

@@ -37,8 +37,9 @@ func CheckHost(init string) (string, error) {
 	return init, errors.Join(errs...)
 }
 
-// Boot starts an instance of an empty image, waits for its first process and destroys it.
-func Boot(ctx context.Context, d Driver) (err error) {
+// Boot starts an instance of an empty image, waits for its first process, runs the checks and
+// destroys it.
+func Boot(ctx context.Context, d Driver, checks ...func(context.Context, Instance, *guest.Client) error) (err error) {
 	instance, err := d.Start(ctx, Spec{Name: "probe-" + strings.ToLower(rand.Text()), Resources: kind.DefaultResources()})
 	if err != nil {
 		return err
@@ -48,7 +49,10 @@ func Boot(ctx context.Context, d Driver) (err error) {
 	defer cancel()
 	client, err := guest.Connect(ctx, instance.Channel())
 	if err == nil {
-		return client.Close()
+		for _, check := range checks {
+			err = errors.Join(err, check(ctx, instance, client))
+		}
+		return errors.Join(err, client.Close())
 	}
 	select {
 	case <-instance.Done():

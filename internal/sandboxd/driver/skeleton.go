@@ -40,6 +40,9 @@ func writeSkeleton(dir string, rootfs Rootfs) error {
 		if err != nil {
 			return err
 		}
+		if path == filepath.Join(dir, "tmp") { // runc gives a tmpfs the mode of its mount point
+			return os.Chmod(path, 0o777|fs.ModeSticky)
+		}
 		if entry.IsDir() {
 			return os.Chmod(path, 0o755)
 		}
