@@ -28,6 +28,7 @@ func muxConfig(backlog int) *yamux.Config {
 	c.MaxStreamWindowSize = streamWindow
 	c.EnableKeepAlive = false // an idle sandbox must use no CPU
 	c.StreamOpenTimeout = 0
+	c.StreamCloseTimeout = 0                   // it would discard data that a slow reader has yet to read
 	c.ConnectionWriteTimeout = 5 * time.Minute // a busy guest with a small CPU quota is slow
 	c.LogOutput = io.Discard
 	return c

@@ -107,7 +107,8 @@ func (c *children) start(id uint64, program string, args []string, attr *syscall
 
 // forkExec gives the child a lower RLIMIT_NPROC than this process has, so that the Go runtime can
 // still create threads when commands have reached their limit. The child inherits the soft limit;
-// the runtime retries if it needs a thread in that moment.
+// the runtime retries if it needs a thread in that moment. A command that raises its soft limit
+// gains only this process's reserve, and risks ending its own sandbox.
 func (c *children) forkExec(program string, args []string, attr *syscall.ProcAttr) (int, error) {
 	if c.limit == 0 {
 		return syscall.ForkExec(program, args, attr)

@@ -218,7 +218,7 @@ func (c *Client) accept(ctx context.Context) {
 			go func() {
 				s := &stream{Conn: conn}
 				c.serve(ctx, s)
-				s.closed.Store(true)
+				s.interrupt()
 				conn.Close() // before the slot is free, so that goroutines stay bounded
 				<-slots
 			}()

@@ -32,6 +32,7 @@ func (srv *server) run(s *stream, id uint64, cmd *Command) ([]byte, *Error) {
 		copyInput(s, files)
 		// The node closes the stream before the command's end only if it has abandoned the command.
 		srv.children.control(id, int(unix.SIGKILL), nil)
+		s.Close()
 	}()
 	var copying sync.WaitGroup
 	for i, f := range files.out {

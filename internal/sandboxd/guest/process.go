@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -62,6 +63,18 @@ func (c *Client) Start(ctx context.Context, cmd Command) (*Process, error) {
 		return nil, err
 	}
 	return p, nil
+}
+
+// Warm runs a shell that does nothing, if the image has one. Under gVisor the first command is
+// several times slower than later ones, so a pool calls Warm before it offers an instance.
+func (c *Client) Warm(ctx context.Context) error {
+	p, err := c.Start(ctx, Command{Args: []string{"sh", "-c", ": | :"}})
+	if _, ok := errors.AsType[*Error](err); ok {
+		return nil
+	} else if err == nil {
+		_, err = p.Wait(ctx)
+	}
+	return err
 }
 
 // copyOutput delivers output until the exit code arrives.

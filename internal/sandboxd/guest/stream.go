@@ -204,9 +204,15 @@ func (s *stream) CloseWrite() error { return s.send(appendFrame(nil, frameEOF, n
 
 // Close interrupts reads and writes. It does not wait for the other side.
 func (s *stream) Close() error {
-	if !s.closed.Swap(true) {
-		_ = s.Conn.SetDeadline(time.Unix(1, 0))
+	if s.interrupt() {
 		go s.Conn.Close()
 	}
 	return nil
+}
+
+// interrupt fails all reads and writes from now on, and reports whether it was the first to.
+func (s *stream) interrupt() bool {
+	first := !s.closed.Swap(true)
+	_ = s.Conn.SetDeadline(time.Unix(1, 0))
+	return first
 }
