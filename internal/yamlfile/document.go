@@ -128,25 +128,32 @@ func (d *Document) ErrorAt(path, problem string) error {
 // DecodeConfig stores a YAML document in v by its yaml tags. It refuses unknown keys. Unlike Parse,
 // it accepts aliases and an empty file.
 func DecodeConfig(data []byte, v any) error {
+	_, err := ParseConfig(data, v)
+	return err
+}
+
+// ParseConfig is DecodeConfig that also returns the document, for Document.ErrorAt.
+func ParseConfig(data []byte, v any) (*Document, error) {
 	text, err := textfile.Decode("", data)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	root, err := parseYAML(text)
 	if err != nil || root == nil {
-		return err
+		return &Document{}, err
 	}
-	if err := newChecker("yaml").check(root, reflect.TypeOf(v), ""); err != nil {
-		return err
+	c := newChecker("yaml")
+	if err := c.check(root, reflect.TypeOf(v), ""); err != nil {
+		return nil, err
 	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(v); err != nil {
 		// Only values behind an alias get here.
 		line, _ := splitMessage(err)
-		return syntaxError(text, line, "invalid value", "it does not fit where an alias uses it")
+		return nil, syntaxError(text, line, "invalid value", "it does not fit where an alias uses it")
 	}
-	return nil
+	return &Document{root: root, nodes: c.nodes}, nil
 }
 
 func errEmpty() error { return errorAt(0, "the file is empty") }

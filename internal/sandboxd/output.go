@@ -1,0 +1,168 @@
+package sandboxd
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const (
+	// maxTransfer is the most data in one response.
+	maxTransfer = 256 << 10
+	// maxUnread is how much output the node holds before a command blocks.
+	maxUnread = 1 << 20
+	// maxRuns bounds the bookkeeping for a command that alternates between its streams.
+	maxRuns = 1 << 15
+)
+
+// An output holds the unread part of a command's standard output and standard error. One offset
+// counts the bytes of both.
+type output struct {
+	mu        sync.Mutex
+	changed   notifier
+	base      uint64 // offset of data[0]
+	data      []byte
+	runs      []run
+	closed    bool  // no more data follows
+	exit      *exit // nil if the sandbox ended first
+	delivered bool  // a response has carried the exit
+}
+
+// A run is consecutive bytes of one stream.
+type run struct {
+	size   int32
+	stderr bool
+}
+
+type exit struct {
+	code     int32
+	timedOut bool
+}
+
+// write appends p, and blocks while the buffer is full.
+func (o *output) write(ctx context.Context, stderr bool, p []byte) error {
+	for len(p) > 0 {
+		o.mu.Lock()
+		n := min(len(p), maxUnread-len(o.data))
+		if n == 0 || len(o.runs) == maxRuns {
+			changed := o.changed.next()
+			o.mu.Unlock()
+			select {
+			case <-changed:
+				continue
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+		if last := len(o.runs) - 1; last >= 0 && o.runs[last].stderr == stderr {
+			o.runs[last].size += int32(n)
+		} else {
+			o.runs = append(o.runs, run{int32(n), stderr})
+		}
+		o.data, p = append(o.data, p[:n]...), p[n:]
+		o.changed.notify()
+		o.mu.Unlock()
+	}
+	return nil
+}
+
+// close ends the output. e is nil if the command's result is unknown.
+func (o *output) close(e *exit) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closed, o.exit = true, e
+	o.changed.notify()
+}
+
+// read discards the output before offset and returns what follows, waiting up to wait for some. It
+// returns io.ErrUnexpectedEOF at the end of an output that has no exit.
+func (o *output) read(ctx context.Context, offset uint64, wait time.Duration) (*cretov1.ProcessOutput, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for {
+		if end := o.base + uint64(len(o.data)); offset < o.base || offset > end {
+			return nil, status.Errorf(codes.InvalidArgument, "offset %d is outside the unread output, which is from %d to %d", offset, o.base, end)
+		}
+		o.discard(int(offset - o.base))
+		if len(o.data) > 0 || o.closed || ctx.Err() != nil {
+			break
+		}
+		changed := o.changed.next()
+		o.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		o.mu.Lock()
+	}
+	if o.closed && o.exit == nil && len(o.data) == 0 {
+		return nil, io.ErrUnexpectedEOF
+	}
+	data := o.data[:min(len(o.data), maxTransfer)]
+	out := &cretov1.ProcessOutput{NextOffset: offset + uint64(len(data))}
+	if o.exit != nil && len(data) == len(o.data) {
+		out.Exited, out.ExitCode, out.TimedOut, o.delivered = true, o.exit.code, o.exit.timedOut, true
+	}
+	for i := 0; len(data) > 0; i++ {
+		stream, n := &out.Stdout, min(int(o.runs[i].size), len(data))
+		if o.runs[i].stderr {
+			stream = &out.Stderr
+		}
+		*stream, data = append(*stream, data[:n]...), data[n:]
+	}
+	if out.Exited {
+		// The last response is kept for a retry, but not the larger array around it.
+		o.data = slices.Clone(o.data)
+	}
+	return out, nil
+}
+
+func (o *output) discard(n int) {
+	if n == 0 {
+		return
+	}
+	o.base, o.data = o.base+uint64(n), o.data[n:]
+	for n > 0 {
+		part := min(n, int(o.runs[0].size))
+		n -= part
+		if o.runs[0].size -= int32(part); o.runs[0].size == 0 {
+			o.runs = o.runs[1:]
+		}
+	}
+	if len(o.data) == 0 {
+		o.data, o.runs = nil, nil
+	}
+	o.changed.notify()
+}
+
+// progress returns the offset of the first byte that is held, whether the command has ended, and
+// whether a response has said so.
+func (o *output) progress() (base uint64, closed, delivered bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.base, o.closed, o.delivered
+}
+
+// An outputStream is the writer for one of a command's streams.
+type outputStream func(p []byte) error
+
+func (write outputStream) Write(p []byte) (int, error) {
+	if err := write(p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// stream returns a writer that fails once ctx has ended and the buffer is full.
+func (o *output) stream(ctx context.Context, stderr bool) io.Writer {
+	return outputStream(func(p []byte) error { return o.write(ctx, stderr, p) })
+}

@@ -1,0 +1,189 @@
+package sandboxd
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+const (
+	// maxProcesses is how many commands of a sandbox the node holds, running or ended.
+	maxProcesses = guest.MaxCommands
+	// maxForgotten is how many more process IDs it remembers, so that a late retry starts nothing.
+	maxForgotten = 1024
+
+	sigkill = 9
+)
+
+// A process is one command of a sandbox.
+type process struct {
+	id      string
+	command nhi.Digest
+	in      input
+	out     output
+
+	started chan struct{} // closed when guest or err is set
+	guest   *guest.Process
+	err     error
+}
+
+// A processTable holds a sandbox's commands.
+type processTable struct {
+	mu        sync.Mutex
+	list      []*process // oldest first
+	forgotten []string
+}
+
+func noProcess(id string) error {
+	return reasonError(codes.NotFound, "no_process", "process %q does not exist, or ended and was dropped for newer ones", id)
+}
+
+func (t *processTable) find(id string) *process {
+	if i := slices.IndexFunc(t.list, func(p *process) bool { return p.id == id }); i >= 0 {
+		return t.list[i]
+	}
+	return nil
+}
+
+// get returns a process once it has started.
+func (t *processTable) get(ctx context.Context, id string) (*process, error) {
+	t.mu.Lock()
+	p := t.find(id)
+	t.mu.Unlock()
+	if p == nil {
+		return nil, noProcess(id)
+	}
+	select {
+	case <-p.started:
+		return p, p.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// add returns a new process, or nil if the same command already has the ID.
+func (t *processTable) add(id string, command nhi.Digest) (*process, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch p := t.find(id); {
+	case p != nil && p.command != command:
+		return nil, status.Errorf(codes.AlreadyExists, "process ID %q belongs to another command; choose a new ID", id)
+	case p != nil:
+		return nil, nil
+	case slices.Contains(t.forgotten, id):
+		return nil, noProcess(id)
+	case len(t.list) >= maxProcesses && !t.evict():
+		return nil, reasonError(codes.FailedPrecondition, guest.ProcessLimit, "%d commands are already running; wait for one to end", maxProcesses)
+	}
+	p := &process{id: id, command: command, started: make(chan struct{})}
+	t.list = append(t.list, p)
+	return p, nil
+}
+
+// evict drops the oldest command whose output was read to its end, or else the oldest that has ended.
+func (t *processTable) evict() bool {
+	victim := -1
+	for i, p := range t.list {
+		_, ended, delivered := p.out.progress()
+		if delivered {
+			victim = i
+			break
+		}
+		if ended && victim < 0 {
+			victim = i
+		}
+	}
+	if victim < 0 {
+		return false
+	}
+	t.forgotten = append(t.forgotten[max(0, len(t.forgotten)+1-maxForgotten):], t.list[victim].id)
+	t.list = slices.Delete(t.list, victim, victim+1)
+	return true
+}
+
+func (t *processTable) remove(p *process) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.list = slices.DeleteFunc(t.list, func(q *process) bool { return q == p })
+}
+
+// startProcess starts a command unless its ID is known.
+func (s *session) startProcess(ctx context.Context, r *cretov1.StartProcessRequest) (*process, error) {
+	command, err := s.command(r)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.processes.add(r.GetProcessId(), kind.CommandDigest(command.Args))
+	if err != nil {
+		return nil, err
+	}
+	if p == nil {
+		return s.processes.get(ctx, r.GetProcessId())
+	}
+	defer close(p.started)
+	command.Stdout, command.Stderr = p.out.stream(s.alive, false), p.out.stream(s.alive, true)
+	// The command must not depend on this call, whose stream may break.
+	if p.guest, p.err = s.instance.guest.Start(s.alive, command); p.err != nil {
+		s.processes.remove(p)
+		return nil, p.err
+	}
+	s.recordCommand(command.Args)
+	p.in.pending, p.in.accepted, p.in.closed = r.GetStdin(), uint64(len(r.GetStdin())), !r.GetKeepStdin()
+	go p.in.copyTo(p.guest.Stdin)
+	go p.wait(s.alive, milliseconds(r.GetTimeoutMs()))
+	return p, nil
+}
+
+// command checks a request. Its errors quote no argument or value, which may be secret.
+func (s *session) command(r *cretov1.StartProcessRequest) (guest.Command, error) {
+	c := guest.Command{Args: r.GetCommand(), Env: slices.Clone(s.env), Dir: r.GetDirectory(), Terminal: terminal(r.GetTerminal())}
+	for _, name := range slices.Sorted(maps.Keys(r.GetEnv())) {
+		if name == "" || strings.Contains(name, "=") {
+			return c, status.Error(codes.InvalidArgument, `the name of an environment variable must not be empty or contain "="`)
+		}
+		c.Env = append(c.Env, name+"="+r.GetEnv()[name])
+	}
+	hasNUL := func(s string) bool { return strings.Contains(s, "\x00") }
+	if slices.ContainsFunc(c.Args, hasNUL) || slices.ContainsFunc(c.Env, hasNUL) {
+		return c, status.Error(codes.InvalidArgument, "arguments and environment variables must not contain a NUL byte")
+	}
+	return c, nil
+}
+
+func terminal(size *cretov1.TerminalSize) *guest.Terminal {
+	if size == nil {
+		return nil
+	}
+	return &guest.Terminal{Rows: uint16(size.GetRows()), Columns: uint16(size.GetColumns())}
+}
+
+// wait enforces the command's timeout, and closes its streams when it or its sandbox has ended.
+func (p *process) wait(ctx context.Context, timeout time.Duration) {
+	var killed atomic.Bool
+	if timeout > 0 {
+		defer time.AfterFunc(timeout, func() {
+			killed.Store(true)
+			_ = p.guest.Signal(ctx, sigkill) // fails only if the sandbox has ended
+		}).Stop()
+	}
+	code, err := p.guest.Wait(ctx)
+	p.in.abort()
+	if err != nil {
+		p.out.close(nil)
+		return
+	}
+	// A command may have exited in time while its output was waiting to be read.
+	p.out.close(&exit{code: int32(code), timedOut: killed.Load() && code == 128+sigkill})
+}

@@ -1,0 +1,139 @@
+package sandboxd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// callTimeout bounds a call whose sandbox does not answer. It is above the longest wait_ms.
+const callTimeout = 30 * time.Second
+
+// processService serves SandboxProcessService. The relaying server has validated and authorized
+// each request.
+type processService struct {
+	cretov1.UnsafeSandboxProcessServiceServer
+	node *Node
+}
+
+// inSandbox runs a call on a sandbox that may have ended, and converts its error.
+func inSandbox[T any](ctx context.Context, n *Node, claim uint64, call func(context.Context, *session) (T, error)) (response T, err error) {
+	n.mu.Lock()
+	s := n.sessions[claim]
+	n.mu.Unlock()
+	if s == nil {
+		return response, (&ending{kind.EndNodeStopped, "its node no longer has it"}).status(claim)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	leave, err := s.enter(ctx)
+	if err == nil {
+		defer leave()
+		if response, err = call(ctx, s); err == nil {
+			return response, nil
+		}
+	}
+	if s.alive.Err() != nil || errors.Is(err, guest.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = s.endError(ctx)
+	}
+	if e, ok := errors.AsType[*guest.Error](err); ok {
+		code := codes.FailedPrecondition
+		if e.Reason == guest.NoProgram || e.Reason == guest.NoFile {
+			code = codes.NotFound
+		}
+		return response, reasonError(code, e.Reason, "%s", e.Message)
+	}
+	if _, ok := status.FromError(err); !ok {
+		err = status.FromContextError(err).Err()
+	}
+	return response, err
+}
+
+// inRunningSandbox is inSandbox for calls that need the instance.
+func inRunningSandbox[T any](ctx context.Context, n *Node, claim uint64, call func(context.Context, *session) (T, error)) (T, error) {
+	return inSandbox(ctx, n, claim, func(ctx context.Context, s *session) (none T, _ error) {
+		if err := s.alive.Err(); err != nil {
+			return none, err
+		}
+		return call(ctx, s)
+	})
+}
+
+func milliseconds(ms uint32) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func (ps *processService) StartProcess(ctx context.Context, r *cretov1.StartProcessRequest) (*cretov1.ProcessOutput, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ProcessOutput, error) {
+		p, err := s.startProcess(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		offset, _, _ := p.out.progress()
+		return p.out.read(ctx, offset, milliseconds(r.GetWaitMs()))
+	})
+}
+
+func (ps *processService) ReadProcess(ctx context.Context, r *cretov1.ReadProcessRequest) (*cretov1.ProcessOutput, error) {
+	return inSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ProcessOutput, error) {
+		p, err := s.processes.get(ctx, r.GetProcessId())
+		if err != nil {
+			return nil, err
+		}
+		return p.out.read(ctx, r.GetOffset(), milliseconds(r.GetWaitMs()))
+	})
+}
+
+func (ps *processService) WriteProcess(ctx context.Context, r *cretov1.WriteProcessRequest) (*cretov1.WriteProcessResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteProcessResponse, error) {
+		p, err := s.processes.get(ctx, r.GetProcessId())
+		if err != nil {
+			return nil, err
+		}
+		return p.in.write(ctx, r.GetOffset(), r.GetData(), r.GetClose())
+	})
+}
+
+func (ps *processService) SignalProcess(ctx context.Context, r *cretov1.SignalProcessRequest) (*cretov1.SignalProcessResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.SignalProcessResponse, error) {
+		p, err := s.processes.get(ctx, r.GetProcessId())
+		if size := terminal(r.GetTerminal()); err == nil && size != nil {
+			err = p.guest.Resize(ctx, *size)
+		}
+		if err == nil && r.GetSignal() != 0 {
+			err = p.guest.Signal(ctx, int(r.GetSignal()))
+		}
+		return &cretov1.SignalProcessResponse{}, err
+	})
+}
+
+func (ps *processService) ReadSandboxFile(ctx context.Context, r *cretov1.ReadSandboxFileRequest) (*cretov1.ReadSandboxFileResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ReadSandboxFileResponse, error) {
+		data, eof, err := s.instance.guest.ReadFile(ctx, r.GetPath(), r.GetOffset())
+		return &cretov1.ReadSandboxFileResponse{Data: data, Eof: eof}, err
+	})
+}
+
+func (ps *processService) WriteSandboxFile(ctx context.Context, r *cretov1.WriteSandboxFileRequest) (*cretov1.WriteSandboxFileResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteSandboxFileResponse, error) {
+		return &cretov1.WriteSandboxFileResponse{}, s.instance.guest.WriteFile(ctx, r.GetPath(), r.GetOffset(), r.GetData(), r.GetMode())
+	})
+}
+
+func (ps *processService) ListSandboxFiles(ctx context.Context, r *cretov1.ListSandboxFilesRequest) (*cretov1.ListSandboxFilesResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ListSandboxFilesResponse, error) {
+		files, err := s.instance.guest.ListFiles(ctx, r.GetPath())
+		response := &cretov1.ListSandboxFilesResponse{}
+		for _, f := range files {
+			response.Files = append(response.Files, &cretov1.SandboxFile{Name: strings.ToValidUTF8(f.Name, "\uFFFD"), Type: f.Type, Size: f.Size, Mode: f.Mode})
+		}
+		return response, err
+	})
+}
