@@ -49,6 +49,8 @@ type ReadyFile struct {
 	APIURLs []string `json:"api_urls,omitempty"` // HTTP API of each node, in the order of GRPC
 
 	ConsoleURL string `json:"console_url,omitempty"` // of the first node, ending in /console/
+
+	SandboxNode string `json:"sandbox_node,omitempty"` // ID; set by "creto dev --sandbox"
 }
 
 // WriteReady writes the file whole or not at all, readable by its owner only: it holds a token.

@@ -378,7 +378,7 @@ If the command is interrupted, run it again. It reuses the keys saved in --dir.`
 				env.Infof("next: an admin runs `creto cluster add %s %s`, then start `creto server --dir %s`, then `creto cluster promote %s`",
 					r.NodeID, o.cfg.Listen.Peer, r.Dir, r.NodeID)
 			} else {
-				env.Infof("next: creto sandbox-node --dir %s --tenant TENANT --template NAME=DIR", r.Dir)
+				env.Infof("next: creto sandbox-node --dir %s --tenant TENANT", r.Dir)
 			}
 			return nil
 		},

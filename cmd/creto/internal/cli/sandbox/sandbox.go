@@ -68,7 +68,7 @@ func sandboxOf(p *cretov1.Sandbox) sandboxView {
 
 // NewSandboxCmd returns the "creto sandbox" command group.
 func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("sandbox", "Run commands in attested sandboxes", "", newSandboxRunCmd(env), newSandboxListCmd(env), env.CompleteFirst(newSandboxShowCmd(env), cmdenv.CompleteSandboxes))
+	return cmdenv.Group("sandbox", "Run commands in attested sandboxes", "", newSandboxRunCmd(env), newSandboxListCmd(env), newDoctorCmd(env), env.CompleteFirst(newSandboxShowCmd(env), cmdenv.CompleteSandboxes))
 }
 
 // parseSize parses 64MiB, 1GiB, 100MB or a plain number of bytes.

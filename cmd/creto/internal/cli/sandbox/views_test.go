@@ -8,6 +8,6 @@ import (
 
 func TestJSONFields(t *testing.T) {
 	clitest.CheckJSONFields(t,
-		sandboxView{},
+		diagnosisView{}, sandboxView{},
 	)
 }

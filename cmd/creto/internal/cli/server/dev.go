@@ -27,6 +27,7 @@ type devOptions struct {
 	logLevel string
 	prices   string
 	upstream upstreamOptions
+	sandbox  sandboxOptions
 }
 
 func NewDevCmd(env *cmdenv.Env) *cobra.Command {
@@ -36,12 +37,15 @@ func NewDevCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Run a three-node cluster in this process, on loopback, with one tenant and two humans:
 dev-owner and dev-approver. The web console signs them in without a password; dev-owner becomes a
 tenant admin at that point. With --upstream, the command also runs an inference gateway that passes
-every model in --prices to that server.
+every model in --prices to that server. With --sandbox, it also runs a gVisor sandbox node with the
+template "python", which uses this machine's Python read-only. That needs Linux, root and runsc;
+"creto sandbox doctor" checks them.
 
 For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
 clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
 written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C or SIGTERM.`,
 		Example: `  creto dev
+  creto dev --sandbox
   creto dev --dir ./data --port 0 --ready dev.json
   creto dev --upstream https://api.openai.com/v1 --upstream-key-env OPENAI_API_KEY --prices prices.json
   eval "$(creto env --ready dev.json)"`,
@@ -59,6 +63,8 @@ written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C 
 	c.Flags().StringVar(&o.upstream.keyFile, "upstream-key-file", "", "file with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.keyEnv, "upstream-key-env", "", "`NAME` of the environment variable with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
+	c.Flags().BoolVar(&o.sandbox.enabled, "sandbox", false, "also run a sandbox node")
+	c.Flags().StringVar(&o.sandbox.config, "sandbox-config", "", "the sandbox node's configuration `FILE`")
 	c.AddCommand(newDevClockCmd(env))
 	return c
 }
@@ -79,12 +85,21 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 			return err
 		}
 	}
+	sandbox, err := o.sandbox.check(ctx)
+	if err != nil {
+		return err
+	}
 	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
 	if logLevel != "" {
 		cfg.Logger = (&datadir.Config{Log: datadir.LogConfig{Level: logLevel}}).NewLogger(env.Err)
 	}
 	begun := time.Now()
-	d, err := node.StartDev(ctx, cfg)
+	// Once started, the servers outlive ctx, so that a sandbox node can commit its final samples.
+	servers, stopServers := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServers()
+	started := context.AfterFunc(ctx, stopServers)
+	d, err := node.StartDev(servers, cfg)
+	started()
 	if err != nil {
 		if p, ok := errors.AsType[*node.PortError](err); ok {
 			return cmdenv.LocalError(err, p.Hint())
@@ -97,7 +112,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 	if r, err := node.ReadReady(env.Settings.ReadyFile); err == nil && running(r.PID) {
 		env.Infof("warning: overwriting %s, the ready file of a cluster running as process %d", env.Settings.ReadyFile, r.PID)
 	}
-	stopped := make(chan error, 1)
+	stopped := make(chan error, 2)
 	err = func() (err error) {
 		r, err := d.Ready()
 		if err != nil {
@@ -112,8 +127,8 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 				return fmt.Errorf("activate %s: %w", prices, err)
 			}
 		}
+		log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
 		if upstream != nil {
-			log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
 			upstream.ContextWindows = windows
 			config := &inference.Config{PriceBook: book.ID, Deployments: []inference.DeploymentConfig{*upstream}}
 			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
@@ -121,6 +136,13 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 				return fmt.Errorf("start the inference gateway: %w", startErr)
 			}
 			defer func() { err = errors.Join(err, stopDevGateway(ctx, gateway)) }()
+		}
+		if sandbox != nil {
+			stop, err := sandbox.start(ctx, d, r, log, stopped)
+			if err != nil {
+				return fmt.Errorf("start the sandbox node: %w", err)
+			}
+			defer stop()
 		}
 		ready := env.Settings.ReadyFile
 		if ready == "" {
@@ -180,16 +202,23 @@ func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took t
 	if !kept {
 		data += "  (deleted on exit; --dir keeps it)"
 	}
-	gateway, try := "", `  creto agent create bot --quota tokens=1000/day
+	services, try := "", `  creto agent create bot --quota tokens=1000/day
   creto usage add tokens=900 --agent bot
   creto usage add tokens=200 --agent bot   # refused
   creto event list
   creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
   creto load --ready `+cmdenv.ShellQuote(ready)+" --events 2000"
 	if r.InferenceURL != "" {
-		gateway, try = "\n  inference  "+r.InferenceURL, `  creto agent create bot --budget 5USD/day
+		services, try = "\n  inference  "+r.InferenceURL, `  creto agent create bot --budget 5USD/day
   eval "$(creto agent env bot)"   # then run a program that uses an OpenAI or Anthropic client
   creto usage cost --agent bot --group-by model`
+	}
+	if r.SandboxNode != "" {
+		services += "\n  sandboxes  one node; template " + devTemplate
+		if r.InferenceURL == "" {
+			try = "  creto agent create bot"
+		}
+		try += "\n  echo hello | creto sandbox run --agent bot --template " + devTemplate + " -- python3 -c 'print(input())'"
 	}
 	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
 For development only: the clock can be moved, keys have no passphrase.
@@ -213,7 +242,7 @@ Try, in another shell:
 %s
 
 Press Ctrl-C to stop.
-`, took.Seconds(), r.ConsoleURL, strings.Join(r.GRPC, " "), r.API, gateway, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
+`, took.Seconds(), r.ConsoleURL, strings.Join(r.GRPC, " "), r.API, services, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
 		data, ready, cmdenv.ShellQuote(ready), try)
 	return err
 }
