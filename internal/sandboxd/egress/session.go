@@ -184,9 +184,9 @@ func (s *Session) watch(decided *rules, w *watch) (stop func()) {
 
 func (s *Session) cutIf(r *rules, w *watch, no *refusal) {
 	if no != nil {
-		w.cut()
-		delete(s.watches, w)
 		s.meter.refuse(r.flow(w.question, kind.FlowCut, no.rules))
+		delete(s.watches, w)
+		w.cut()
 	}
 }
 
