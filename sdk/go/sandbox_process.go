@@ -107,12 +107,12 @@ func (s *Sandbox) start(ctx context.Context, c *Command, waitMs uint32) (*Proces
 		if ctx.Err() != nil || Unavailable(err) { // the command may have started
 			p.kill(ctx)
 		}
-		return nil, cmp.Or(context.Cause(ctx), sandboxError(err))
+		return nil, cmp.Or(ctx.Err(), sandboxError(err))
 	}
-	ctx, stop := context.WithCancelCause(ctx)
+	streams, stop := context.WithCancelCause(ctx)
 	if c.Stdin != nil && !first.GetExited() {
 		go func() {
-			if err := p.copyInput(ctx, c.Stdin); err != nil {
+			if err := p.copyInput(streams, c.Stdin); err != nil {
 				stop(err)
 			}
 		}()
@@ -120,9 +120,9 @@ func (s *Sandbox) start(ctx context.Context, c *Command, waitMs uint32) (*Proces
 	go func() {
 		defer close(p.done)
 		defer stop(nil)
-		last, err := p.copyOutput(ctx, c, first)
+		last, err := p.copyOutput(streams, c, first)
 		if err != nil {
-			p.code, p.err = -1, cmp.Or(context.Cause(ctx), err)
+			p.code, p.err = -1, cmp.Or(ctx.Err(), context.Cause(streams), err)
 			p.kill(ctx)
 			return
 		}

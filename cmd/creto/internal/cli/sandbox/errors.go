@@ -1,0 +1,61 @@
+package sandbox
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	hintNewSandbox = "create a new sandbox; the files of this one are lost"
+	hintNodeLog    = "`creto sandbox template list` shows the nodes' problems; on a node, run `creto sandbox doctor`"
+)
+
+// reasonHints say what to do about each error.
+var reasonHints = map[creto.SandboxReason]string{
+	creto.ErrNoTemplate:           "`creto sandbox template list` shows the templates, and `creto sandbox template set` adds one",
+	creto.ErrNoCapacity:           "kill other sandboxes or try again; `creto sandbox template list` shows whether a node serves the template",
+	creto.ErrIsolationUnavailable: "add a node with that isolation, or ask for less with --isolation (--class for run) and in the template",
+	creto.ErrStartFailed:          hintNodeLog,
+	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show` and `creto policy explain`",
+	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; `creto budget raise` or `creto quota raise` lifts one",
+	creto.ErrSandboxKilled:        hintNewSandbox,
+	creto.ErrSandboxTimeout:       "create the sandbox with a longer --timeout (--wall for run), or use `creto sandbox extend` before it ends",
+	creto.ErrSandboxIdle:          "create the sandbox with a longer --idle-timeout",
+	creto.ErrSandboxRevoked:       "the agent was revoked, its delegation ended or a kill switch is set; see `creto agent show` and `creto kill-switch list`",
+	creto.ErrSandboxCrashed:       hintNewSandbox + "; the node's log has the cause",
+	creto.ErrMemoryLimit:          "raise --memory, here or with `creto sandbox template set`; files count toward the limit",
+	creto.ErrNodeStopped:          hintNewSandbox,
+	creto.ErrNodeLost:             hintNewSandbox,
+	creto.ErrCommandTimeout:       "raise --timeout",
+	creto.ErrOutputLimit:          "omit -o to stream the output, or write it to a file and download that",
+	creto.ErrProcessLimit:         "end other commands, or raise --processes with `creto sandbox template set`",
+	creto.ErrDiskLimit:            "delete files, or raise --disk with `creto sandbox template set`",
+	creto.ErrNoProgram:            "the program must be in the image's PATH; for shell syntax, run sh -c '...'",
+	creto.ErrNoProcess:            "the command has ended; run it again",
+	creto.ErrNoFile:               "paths are relative to /home/sandbox; `creto sandbox ls` lists a directory",
+	creto.ErrReadOnly:             "only /home/sandbox, /tmp and /dev/shm are writable",
+	creto.ErrFile:                 "check the path with `creto sandbox ls`; to copy a directory, pass --recursive",
+}
+
+// explain adds the exit code and the hint to an error that has a reason.
+func explain(err error) error {
+	e, ok := errors.AsType[*creto.SandboxError](err)
+	if !ok || reasonHints[e.Reason] == "" {
+		return err
+	}
+	code := cmdenv.ExitRefused
+	switch e.Reason {
+	case creto.ErrNoTemplate, creto.ErrNoProgram, creto.ErrNoProcess, creto.ErrNoFile:
+		code = cmdenv.ExitNotFound
+	case creto.ErrSandboxQuota:
+		code = cmdenv.ExitQuota
+	case creto.ErrNoCapacity:
+		code = cmdenv.ExitUnavailable
+	}
+	// The message can come from the sandbox, which must not add lines that look like creto's.
+	text := strings.Join(strings.Fields(err.Error()), " ")
+	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{reasonHints[e.Reason]}}
+}

@@ -1,0 +1,177 @@
+package sandbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// The exit codes that a shell reports for these signals.
+const (
+	exitInterrupted = 130
+	exitBrokenPipe  = 141
+)
+
+// commandOptions are the flags that run and exec share.
+type commandOptions struct {
+	env []string
+	dir string
+	tty bool
+}
+
+func (o *commandOptions) flags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringArrayVarP(&o.env, "env", "e", nil, "environment variable of the command, as NAME=VALUE; repeatable")
+	f.StringVarP(&o.dir, "workdir", "w", "", "working directory of the command (default: the sandbox's home directory)")
+	f.BoolVarP(&o.tty, "tty", "t", false, "run the command on a terminal")
+}
+
+func (o *commandOptions) parse(env *cmdenv.Env, args []string) (creto.Command, error) {
+	c := creto.Command{Args: args, Dir: o.dir, Env: make(map[string]string), Stdin: env.In, Stdout: env.Out, Stderr: env.Err}
+	if !utf8.ValidString(strings.Join(args, " ") + " " + strings.Join(o.env, " ") + " " + o.dir) {
+		return c, cmdenv.UsageError(errors.New("the command, --env and --workdir must be valid UTF-8"), "pass binary data on standard input or in a file")
+	}
+	if o.tty {
+		if env.Settings.Output != "table" {
+			return c, cmdenv.UsageError(fmt.Errorf("a terminal cannot be combined with -o %s", env.Settings.Output))
+		}
+		c.Terminal, c.Env["TERM"] = terminalSize(env), cmp.Or(env.Getenv("TERM"), "xterm")
+	}
+	for _, pair := range o.env {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok || name == "" {
+			return c, cmdenv.UsageError(fmt.Errorf("--env %q is not NAME=VALUE", pair))
+		}
+		c.Env[name] = value
+	}
+	return c, nil
+}
+
+func newExecCmd(env *cmdenv.Env) *cobra.Command {
+	var o commandOptions
+	var timeout time.Duration
+	c := &cobra.Command{
+		Use: "exec ID -- PROGRAM [ARG…]", Short: "Run a command in an existing sandbox",
+		Long: `Run a command in an existing sandbox. No shell interprets the arguments. Standard input and output
+are streamed, and creto exits with the command's exit code. With -o json, it prints one object with
+the captured output instead. Ctrl-C kills the command and leaves the sandbox running.`,
+		Example: "  creto sandbox exec 120 --agent bot -- python3 main.py",
+		Args:    argsBetween(math.MaxInt32-2, "ID", "PROGRAM"),
+		RunE: func(c *cobra.Command, args []string) error {
+			command, err := o.parse(env, args[1:])
+			if err != nil {
+				return err
+			}
+			command.Timeout = timeout
+			return withSandbox(c.Context(), env, args[0], func(a *agentClient, s *creto.Sandbox) error {
+				started := time.Now()
+				err := execute(c.Context(), env, s, command)
+				if err != nil && !creto.Unavailable(err) {
+					ctx, cancel := context.WithTimeout(c.Context(), denialsTimeout)
+					defer cancel()
+					info, _ := s.Info(ctx) // only for a hint
+					a.reportDenials(ctx, env, info, started)
+				}
+				return err
+			})
+		},
+	}
+	o.flags(c)
+	c.Flags().DurationVar(&timeout, "timeout", 0, "kill the command after this long (default: no limit)")
+	return c
+}
+
+func newShellCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "shell ID", Short: "Open a shell in a sandbox",
+		Long:    "Open bash in a sandbox, or sh if the image has no bash. The sandbox keeps running when the shell exits.",
+		Example: "  creto sandbox shell 120 --agent bot",
+		Args:    cmdenv.ExactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			o := commandOptions{tty: cmdenv.IsTerminal(env.In)}
+			command, err := o.parse(env, []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"})
+			if err != nil {
+				return err
+			}
+			return withSandbox(c.Context(), env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
+				return execute(c.Context(), env, s, command)
+			})
+		},
+	}
+}
+
+// resultView is a command's captured output. Output that is not UTF-8 is in the base64 fields.
+type resultView struct {
+	Claim        cmdenv.Count `json:"claim"`
+	ExitCode     int          `json:"exit_code"` // -1 if it is unknown
+	Stdout       string       `json:"stdout"`
+	Stderr       string       `json:"stderr"`
+	StdoutBase64 []byte       `json:"stdout_base64,omitempty"`
+	StderrBase64 []byte       `json:"stderr_base64,omitempty"`
+	Reason       string       `json:"reason,omitempty"` // why the command did not run to its end
+}
+
+func (r resultView) QuietID() string { return r.Claim.String() }
+
+func splitBinary(output []byte) (text string, binary []byte) {
+	if utf8.Valid(output) {
+		return string(output), nil
+	}
+	return "", output
+}
+
+// execute runs a command, and returns an error that makes creto exit with the command's code.
+func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) error {
+	// Without a handler, a closed pipe would end creto and leave the command running.
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE)
+	defer signal.Stop(pipe)
+
+	var code int
+	var err error
+	switch {
+	case c.Terminal != nil:
+		code, err = execOnTerminal(ctx, env, s, c)
+	case env.Settings.Output == "table":
+		code, err = s.Exec(ctx, c)
+	default:
+		code, err = execCaptured(ctx, env, s, c)
+	}
+	switch {
+	case cmdenv.Interrupted(ctx, err):
+		return &cmdenv.Failure{Code: exitInterrupted, Err: errors.New("interrupted")}
+	case errors.Is(err, syscall.EPIPE):
+		return &cmdenv.Failure{Code: exitBrokenPipe, Err: err, Silent: true}
+	case err != nil || code == 0:
+		return err
+	case code < 0 || code > 255: // the sandbox chooses it, and 256 would look like success
+		return fmt.Errorf("the sandbox reported the invalid exit code %d", code)
+	}
+	return &cmdenv.Failure{Code: code, Err: fmt.Errorf("the command exited with %d", code), Silent: true}
+}
+
+func execCaptured(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) (int, error) {
+	r, err := s.Run(ctx, c)
+	v := resultView{Claim: cmdenv.Count(s.ID()), ExitCode: r.ExitCode}
+	if e, ok := errors.AsType[*creto.SandboxError](err); ok {
+		v.Reason = string(e.Reason)
+	} else if err != nil {
+		return r.ExitCode, err
+	}
+	v.Stdout, v.StdoutBase64 = splitBinary(r.Stdout)
+	v.Stderr, v.StderrBase64 = splitBinary(r.Stderr)
+	return r.ExitCode, cmp.Or(err, env.PrintObject(v))
+}

@@ -1,0 +1,137 @@
+package sandbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/sandboxspec"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type runOptions struct {
+	sandbox       creto.SandboxOptions
+	command       commandOptions
+	class, memory string
+	wall, ttl     time.Duration
+	detach        bool
+}
+
+func newSandboxRunCmd(env *cmdenv.Env) *cobra.Command {
+	var o runOptions
+	c := &cobra.Command{
+		Use: "run --template NAME -- PROGRAM [ARG…]", Short: "Run a command in a new sandbox",
+		Long: `Create a sandbox, run one command in it and kill the sandbox. Standard input and output are streamed,
+and creto exits with the command's exit code. With -o json, it prints one object with the captured
+output instead. The run is charged to the agent's account.
+
+If "creto sandbox template list" does not show the template, the command is a batch run on a node
+that was started with a template of that name. A batch run has no input and no network. creto prints
+the node's signed report, and exits with 0 whenever the command runs to completion; the command's
+own code is in the exit_code field. The output is stored outside the log so that it can be erased.
+Read it again with "creto sandbox show CLAIM --addenda".`,
+		Example: "  echo hello | creto sandbox run --agent bot --template python -- python3 -c 'print(input())'",
+		Args:    cmdenv.MinOneArg("PROGRAM"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if o.sandbox.Template == "" {
+				return errNoTemplateFlag
+			}
+			// A batch run would ignore these flags.
+			if slices.ContainsFunc([]string{"secret", "network", "env", "workdir", "tty"}, c.Flags().Changed) {
+				return o.runSandbox(c, env, args)
+			}
+			listed, listErr := hasTemplate(c.Context(), env, o.sandbox.Template)
+			if listed {
+				return o.runSandbox(c, env, args)
+			}
+			body, err := o.batchClaim(args)
+			if err := cmp.Or(err, listErr); err != nil {
+				return err
+			}
+			return runBatch(c.Context(), env, body, o.detach)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.sandbox.Template, "template", "", "name of the template")
+	f.StringVar(&o.class, "class", "process", "minimum isolation: process, container, userspace-kernel or vm; a template's own applies if it is stronger")
+	cmdenv.OneOf(c, "class", "process", "container", "userspace-kernel", "vm")
+	f.DurationVar(&o.wall, "wall", 30*time.Second, "wall-clock time limit; the default is for batch runs, and sandboxes get 10m")
+	f.StringVar(&o.memory, "memory", "256MiB", "memory limit; the default is for batch runs, and sandboxes get the template's")
+	f.DurationVar(&o.ttl, "ttl", 0, "batch runs: time limit for the report, including time in the queue (default: --wall plus 1m)")
+	f.BoolVar(&o.detach, "detach", false, "batch runs: do not wait for the report")
+	accessFlags(c, &o.sandbox)
+	o.command.flags(c)
+	return c
+}
+
+// hasTemplate reports whether the ledger has the template. It returns false if the server or the
+// caller cannot list templates, but an outage is an error: a batch run has weaker isolation.
+func hasTemplate(ctx context.Context, env *cmdenv.Env, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+	defer cancel()
+	conn, err := env.DialNodes(ctx, env.Settings.Addrs, creto.DefaultAttempts)
+	if err != nil {
+		return false, nil // the batch run reports the settings
+	}
+	defer conn.Close()
+	tenant := env.Settings.Tenant
+	if api, err := conn.Sandboxes(); err == nil && tenant.IsZero() {
+		tenant = api.Tenant()
+	}
+	if tenant.IsZero() {
+		return false, nil
+	}
+	pool, err := findPool(ctx, conn, tenant[:], name)
+	switch status.Code(err) {
+	case codes.Unimplemented, codes.FailedPrecondition, codes.PermissionDenied, codes.Unauthenticated, codes.NotFound:
+		return false, nil
+	}
+	return pool != nil, err
+}
+
+// runSandbox runs the command in a sandbox of its own.
+func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string) error {
+	ctx, given := c.Context(), c.Flags().Changed
+	if given("detach") || given("ttl") {
+		return cmdenv.UsageError(errors.New("--detach and --ttl apply only to batch runs"), "use `creto sandbox create` for a sandbox that outlives the command")
+	}
+	var limits sandboxspec.Template
+	if given("class") && o.class != "process" {
+		limits.Isolation = o.class
+	}
+	if given("memory") {
+		limits.Memory = o.memory
+	}
+	if given("wall") {
+		if err := checkLifetime("--wall", o.wall); err != nil {
+			return err
+		}
+		o.sandbox.Timeout = o.wall
+	}
+	command, err := o.command.parse(env, args)
+	if err := cmp.Or(err, setLimits(&o.sandbox, &limits)); err != nil {
+		return err
+	}
+	return asAgent(ctx, env, func(a *agentClient) error {
+		s, err := a.create(ctx, o.sandbox)
+		if err != nil {
+			return err
+		}
+		runErr := execute(ctx, env, s, command)
+		info, err := killDetached(ctx, s)
+		if err != nil {
+			env.Infof("warning: %s", cmdenv.Explain(err).Text())
+		}
+		if runErr != nil {
+			a.reportDenials(ctx, env, info, time.Time{})
+		}
+		return runErr
+	})
+}

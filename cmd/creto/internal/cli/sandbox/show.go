@@ -1,0 +1,79 @@
+package sandbox
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/evidence"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+func newSandboxShowCmd(env *cmdenv.Env) *cobra.Command {
+	var output bool
+	c := &cobra.Command{
+		Use: "show CLAIM", Short: "Show a sandbox or a batch run",
+		Long: `Show a sandbox or a batch run. The command verifies the sandbox's receipt, or the run's report, with
+the node's registered key and checks it against the agent's signed request.`,
+		Example: "  creto sandbox show 120 --addenda\n  creto sandbox show 120 -o json | jq -r .statement > statement.json",
+		Args:    cmdenv.ExactArgs("CLAIM"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := cmdenv.ParseIndex("claim", args[0])
+			if err != nil {
+				return err
+			}
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				r, err := cretov1.NewSandboxServiceClient(cl).GetSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: tenant, Claim: id})
+				if err != nil {
+					return err
+				}
+				v := sandboxOf(r.GetSandbox())
+				v.Read = cmdenv.ReadOf(r.GetRead())
+				if output {
+					addOutput(ctx, env, cl, tenant, &v)
+				}
+				if err := printSandbox(env, v); err != nil || len(r.GetSandbox().GetStatement()) == 0 {
+					return err
+				}
+				if v.Session != nil {
+					return nil
+				}
+				_, key, err := evidence.CheckRun(ctx, cl, tenant, r.GetSandbox())
+				if err != nil {
+					return err
+				}
+				env.Infof("attestation verified: it is signed with key %s… and matches the claim's agent, delegation, template and command", key.String()[:16])
+				return nil
+			})
+		},
+	}
+	c.Flags().BoolVar(&output, "addenda", false, "also show the output of a batch run")
+	return c
+}
+
+func newSandboxListCmd(env *cmdenv.Env) *cobra.Command {
+	var state string
+	var limit uint32
+	c := &cobra.Command{
+		Use: "list", Short: "List sandboxes and batch runs, newest first", Args: cmdenv.NoArgs,
+		Example: "  creto sandbox list --state finished",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewSandboxServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]sandboxView, string, error) {
+					r, err := rpc.ListSandboxes(ctx, &cretov1.ListSandboxesRequest{Tenant: tenant, State: state, PageSize: size, Cursor: cursor})
+					if err != nil {
+						return nil, "", err
+					}
+					return cmdenv.Map(r.GetSandboxes(), sandboxOf), r.GetNextCursor(), nil
+				})
+			})
+		},
+	}
+	c.Flags().StringVar(&state, "state", "", "only this state: claimed, running, finished, killed, failed, expired")
+	cmdenv.OneOf(c, "state", "claimed", "running", "finished", "killed", "failed", "expired")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
+	return c
+}
