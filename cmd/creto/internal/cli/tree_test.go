@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -131,6 +132,13 @@ func TestStoppedCluster(t *testing.T) {
 	if err := os.WriteFile("history.csv", []byte("id,time,type,subject,value\n1,2026-01-01,tokens,acme,1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	agentToken, err := registry.NewToken(bytes.NewReader(seed), nhi.ID{1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile("agent-token", []byte(agentToken), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	asks := []string{
 		"approver invite ada", "approver set ada --group x", "approver list", "approver show ada", "approver away ada --clear", "approver passkey revoke ada 1",
 		"channel add email m --smtp 127.0.0.1:1 --from a@example.com", "channel add webhook w --url http://127.0.0.1:1", "channel list", "channel test w", "channel remove w",
@@ -154,6 +162,7 @@ func TestStoppedCluster(t *testing.T) {
 		"approval edit 1 --params {}", "approval respond 1 x", "approval comment 1 x", "approval break-glass 1 --reason x", "approval review 1 x",
 		"approval standing create " + id + " pay x", "approval standing list", "approval standing revoke 1", "kill-switch set --all", "kill-switch clear --all", "kill-switch list",
 		"policy explain pay x",
+		"sandbox template set x --image host", "sandbox template list", "sandbox template delete x", "sandbox kill 1", "sandbox log 1",
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
 		"price show a", "invoice run --period 2026-01 --out invoices", "invoice download INV-1 --out invoices", "usage import history.csv", "tenant add-zone Europe/Berlin",
@@ -168,6 +177,9 @@ func TestStoppedCluster(t *testing.T) {
 		"quota share " + id + "/tokens/month " + id + " 1", "quota grant " + id + "/tokens/month +1 --expires 2100-01-01 --reason x", "quota raise " + id + "/tokens/month +1 --for 4h --reason x",
 		"quota request " + id + "/tokens/month +1 --for 4h --reason x", "event forward --kafka 127.0.0.1:1 --topic x --cursor c",
 		"usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,
+	}
+	for _, line := range []string{"create --template x", "exec 1 true", "shell 1", "ls 1", "upload 1 token", "download 1 x", "extend 1 1m"} {
+		asks = append(asks, "sandbox "+line+" --token-file agent-token")
 	}
 	offline := []string{
 		"agent env", "agent renew", "channel manifest", "completion", "config check", "config print", "debug bundle", "demo", "dev", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "sandbox doctor", "sandbox-node", "verify", "version",

@@ -198,6 +198,11 @@ func templateBody(name string, current *cretov1.SandboxPool, given *sandboxspec.
 	if err != nil {
 		return nil, err
 	}
+	if len(body.BuilderKey) > 0 {
+		if err := image.CheckBuilderKey(body.BuilderKey); err != nil {
+			return nil, fmt.Errorf("--provenance-key: %w", err)
+		}
+	}
 	return body.Encode()
 }
 
