@@ -90,6 +90,7 @@ var sections = []struct {
 	{"spend", "Spend", roles.MeterSplit},
 	{"budgets", "Budgets", roles.MeterRead},
 	{"invoices", "Invoices", roles.InvoiceRead},
+	{"sandboxes", "Sandboxes", roles.SandboxRead},
 	{"events", "Events", roles.EventRead},
 	{"cluster", "Cluster", roles.Public},
 	{"account", "Account", roles.Public},

@@ -24,6 +24,8 @@ func (c *Console) reportRoutes() {
 	c.private("GET /invoices", needs(roles.InvoiceRead, "invoices", "billing", c.invoicesPage))
 	c.private("GET /invoices/{number}", needs(roles.InvoiceRead, "invoices", "billing", c.invoicePage))
 	c.private("GET /invoices/{number}/pdf", needs(roles.InvoiceRead, "invoices", "billing", c.invoicePDF))
+	c.private("GET /sandboxes", needs(roles.SandboxRead, "sandboxes", "developer", c.sandboxesPage))
+	c.private("GET /sandboxes/{id}", needs(roles.SandboxRead, "sandboxes", "developer", c.sandboxPage))
 	c.private("GET /events", needs(roles.EventRead, "events", "auditor", c.eventsPage))
 	c.private("GET /events/{index}", needs(roles.EventRead, "events", "auditor", c.eventPage))
 	c.private("GET /events/{index}/proof", needs(roles.LedgerProof, "proofs", "auditor", c.eventProof))
@@ -126,6 +128,23 @@ func (c *Console) invoicePDF(r *request) error {
 		c.cfg.Logger.Warn("invoice has characters that no installed font can draw", "invoice", number)
 	}
 	return download(r, number+".pdf", "application/pdf", file.Bytes())
+}
+
+func (c *Console) sandboxesPage(r *request) error {
+	return renderReport(c, r, "sandboxes", page{Title: "Sandboxes", Section: "sandboxes"}, func(reader *report.Reader) (*report.Sandboxes, error) {
+		return reader.Sandboxes(r.Context(), r.Form)
+	})
+}
+
+func (c *Console) sandboxPage(r *request) error {
+	id, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
+	if err != nil {
+		return errNotFound
+	}
+	p := page{Title: fmt.Sprintf("Sandbox %d", id), Section: "sandboxes"}
+	return renderReport(c, r, "sandbox", p, func(reader *report.Reader) (*report.Sandbox, error) {
+		return reader.Sandbox(r.Context(), id)
+	})
 }
 
 func (c *Console) eventsPage(r *request) error {

@@ -1,0 +1,214 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/meter/invoice"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// Limits of a sandbox's page.
+const (
+	maxSamplePages = 20
+	maxEgressRows  = 200
+)
+
+// Sandboxes is a page of sandboxes and batch runs, newest first, and all templates.
+type Sandboxes struct {
+	Rows      []Sandbox
+	Next      string // cursor
+	Templates []SandboxTemplate
+}
+
+// SandboxTemplate is a template and its warm pool.
+type SandboxTemplate struct {
+	*cretov1.SandboxPool
+	Limits string
+}
+
+// Sandbox is a long-lived sandbox or, without a Session, a batch run.
+type Sandbox struct {
+	*cretov1.Sandbox
+	AgentName, AgentID string
+	End                string // why it ended, in words
+	Used               []SandboxUsage
+
+	// Only Reader.Sandbox sets these.
+	AccountName, Delegation, Limits string
+	Receipt                         *kind.Receipt // not verified; nil if there is none or the viewer cannot read it
+	Egress                          []*EgressRow
+	EgressTruncated                 bool
+}
+
+// SandboxUsage is one meter of a sandbox.
+type SandboxUsage struct{ Label, Value string }
+
+// EgressRow sums a sandbox's equal egress decisions.
+type EgressRow struct {
+	Action, Destination, Detail, Outcome, Policies string
+	Count                                          uint64
+	Sent, Received                                 Bytes
+}
+
+// Bytes is a size that is displayed rounded.
+type Bytes uint64
+
+func (b Bytes) String() string {
+	for i, unit := range []string{"GiB", "MiB", "KiB"} {
+		if size := Bytes(1) << (30 - 10*i); b >= size {
+			return fmt.Sprintf("%.1f %s", float64(b)/float64(size), unit)
+		}
+	}
+	return fmt.Sprintf("%d B", uint64(b))
+}
+
+// States returns the states to filter by.
+func (*Sandboxes) States() []string {
+	return []string{"claimed", "running", "finished", "killed", "failed", "expired"}
+}
+
+// Sandboxes lists sandboxes. The query can have state, agent and cursor.
+func (r *Reader) Sandboxes(ctx context.Context, q url.Values) (*Sandboxes, error) {
+	page := new(Sandboxes)
+	req := &cretov1.ListSandboxesRequest{Tenant: r.tenant[:], State: q.Get("state"), PageSize: pageSize, Cursor: q.Get("cursor")}
+	if req.State != "" && !slices.Contains(page.States(), req.State) {
+		return page, inputErrorf("The state %q is unknown.", req.State)
+	}
+	if text := strings.TrimSpace(q.Get("agent")); text != "" {
+		id, err := r.resolve(ctx, names.Identity, text)
+		if err != nil {
+			return page, err
+		}
+		req.Agent = id[:]
+	}
+	list, err := cretov1.NewSandboxServiceClient(r.conn).ListSandboxes(ctx, req)
+	if err != nil {
+		return page, err
+	}
+	page.Next = list.GetNextCursor()
+	for _, s := range list.GetSandboxes() {
+		page.Rows = append(page.Rows, r.sandboxOf(ctx, s))
+	}
+	templates, err := cretov1.NewSandboxSessionServiceClient(r.conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: r.tenant[:]})
+	for _, p := range templates.GetPools() {
+		page.Templates = append(page.Templates, SandboxTemplate{p, limitsText(p.GetTemplate().GetResources())})
+	}
+	return page, err
+}
+
+func limitsText(r *cretov1.SandboxResources) string {
+	return fmt.Sprintf("%g CPU, %s memory, %s disk, %d processes", float64(r.GetCpuMillis())/1000,
+		sandboxspec.FormatSize(r.GetMemoryBytes()), sandboxspec.FormatSize(r.GetDiskBytes()), r.GetProcesses())
+}
+
+func (r *Reader) sandboxOf(ctx context.Context, p *cretov1.Sandbox) Sandbox {
+	agent := toID(p.GetAgent())
+	s := Sandbox{Sandbox: p, AgentName: r.identityName(ctx, agent), AgentID: agent.String()}
+	s.End = strings.ReplaceAll(p.GetSession().GetEndReason(), "_", " ")
+	used := make(map[string]uint64)
+	for _, q := range p.GetUsage() {
+		used[q.GetMeter()] = q.GetN()
+	}
+	duration := func(ns uint64) string { return time.Duration(ns).Round(time.Millisecond).String() }
+	size := func(n uint64) string { return Bytes(n).String() }
+	for _, m := range []struct {
+		meter, label string
+		format       func(uint64) string
+	}{
+		{kind.MeterWall, "Run time", duration}, {kind.MeterCPU, "CPU", duration}, {kind.MeterMemory, "Peak memory", size},
+		{kind.MeterMemoryTime, "Memory", func(n uint64) string {
+			return invoice.Grouped(fmt.Sprintf("%d.%03d", n/1000, n%1000)) + " GiB·s"
+		}},
+		{kind.MeterEgress, "Egress", size},
+	} {
+		if n, ok := used[m.meter]; ok {
+			s.Used = append(s.Used, SandboxUsage{m.label, m.format(n)})
+		}
+	}
+	return s
+}
+
+// Sandbox reads one sandbox or batch run.
+func (r *Reader) Sandbox(ctx context.Context, id uint64) (*Sandbox, error) {
+	res, err := cretov1.NewSandboxServiceClient(r.conn).GetSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: r.tenant[:], Claim: id})
+	if err != nil {
+		return nil, err
+	}
+	s := r.sandboxOf(ctx, res.GetSandbox())
+	s.AccountName = r.accountName(ctx, toID(s.GetAccount()))
+	// Some roles cannot read delegations.
+	if chain, err := cretov1.NewIdentityServiceClient(r.conn).GetChain(ctx, &cretov1.GetChainRequest{Tenant: r.tenant[:], LinkId: s.GetLinkId()}); err == nil {
+		s.Delegation = r.chainName(ctx, chain.GetLinks())
+	}
+	if s.GetSession() == nil {
+		return &s, nil
+	}
+	s.Limits, s.Receipt = limitsText(s.GetSession().GetResources()), readReceipt(s.GetStatement())
+	return &s, r.readEgress(ctx, &s)
+}
+
+// readReceipt returns the predicate of a DSSE envelope, or nil.
+func readReceipt(envelope []byte) *kind.Receipt {
+	var dsse struct{ Payload []byte }
+	var statement struct{ Predicate *kind.Receipt }
+	if json.Unmarshal(envelope, &dsse) != nil || json.Unmarshal(dsse.Payload, &statement) != nil {
+		return nil
+	}
+	return statement.Predicate
+}
+
+// readEgress sums the decisions in a sandbox's samples, in the order of their first occurrence.
+func (r *Reader) readEgress(ctx context.Context, s *Sandbox) error {
+	rows := make(map[EgressRow]*EgressRow)
+	req := &cretov1.ListSandboxSamplesRequest{Tenant: r.tenant[:], Claim: s.GetClaim()}
+	for range maxSamplePages {
+		res, err := cretov1.NewSandboxSessionServiceClient(r.conn).ListSandboxSamples(ctx, req)
+		if err != nil {
+			return err
+		}
+		for _, sample := range res.GetSamples() {
+			for _, f := range sample.GetFlows() {
+				key := egressKey(f)
+				if rows[key] == nil {
+					if len(rows) == maxEgressRows {
+						s.EgressTruncated = true
+						continue
+					}
+					rows[key] = new(key)
+					s.Egress = append(s.Egress, rows[key])
+				}
+				row := rows[key]
+				row.Count += f.GetCount()
+				row.Sent += Bytes(f.GetSentBytes())
+				row.Received += Bytes(f.GetReceivedBytes())
+			}
+		}
+		if req.Cursor = res.GetNextCursor(); req.Cursor == "" {
+			return nil
+		}
+	}
+	s.EgressTruncated = true
+	return nil
+}
+
+func egressKey(f *cretov1.SandboxFlow) EgressRow {
+	key := EgressRow{
+		Action: f.GetAction(), Destination: f.GetHost(), Detail: cmp.Or(f.GetSecret(), f.GetMethod()),
+		Outcome: strings.ReplaceAll(f.GetOutcome(), "_", " "), Policies: strings.Join(f.GetPolicies(), ", "),
+	}
+	if f.GetPort() != 0 {
+		key.Destination += ":" + strconv.Itoa(int(f.GetPort()))
+	}
+	return key
+}
