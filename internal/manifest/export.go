@@ -78,6 +78,9 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (
 	if err := spec.exportChannels(ctx, conn, tenant); err != nil {
 		return nil, err
 	}
+	if err := spec.exportSandboxTemplates(ctx, conn, tenant); err != nil {
+		return nil, err
+	}
 	if err := spec.exportPolicy(ctx, policy.Cluster{Conn: conn, Tenant: tenant}); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/sandboxspec"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -29,6 +30,7 @@ func Load(dir string) (*Manifest, error) {
 		}
 	}
 	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter), Channels: make(map[string]*Channel)}, make(map[string]nhi.ID)
+	spec.SandboxTemplates = make(map[string]*sandboxspec.Template)
 	for _, name := range names {
 		b, err := yamlfile.Read(name)
 		if err != nil {
@@ -54,7 +56,7 @@ func Load(dir string) (*Manifest, error) {
 		ids = make(map[string]nhi.ID)
 	}
 	spec.IDs = ids
-	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir), spec.checkChannels(dir), spec.Policy.read(dir)); err != nil {
+	if err := errors.Join(spec.check(ids), spec.checkCustomers(), spec.readPrices(dir), spec.checkChannels(dir), spec.checkSandboxTemplates(), spec.Policy.read(dir)); err != nil {
 		return nil, err
 	}
 	return spec, nil
@@ -87,6 +89,12 @@ func (spec *Manifest) add(part *Manifest) error {
 			return fmt.Errorf("channel %s is defined in two files", name)
 		}
 		spec.Channels[name] = c
+	}
+	for name, t := range part.SandboxTemplates {
+		if _, defined := spec.SandboxTemplates[name]; defined {
+			return fmt.Errorf("sandbox template %s is defined in two files", name)
+		}
+		spec.SandboxTemplates[name] = t
 	}
 	if slices.Contains(part.Quotas, nil) || slices.Contains(part.Customers, nil) || slices.Contains(part.Prices, nil) {
 		return errors.New("a list has an empty entry")

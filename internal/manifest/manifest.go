@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/sandboxspec"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -24,6 +25,8 @@ type Manifest struct {
 	Prices    []*Book             `json:"prices,omitempty"`
 	Channels  map[string]*Channel `json:"channels,omitempty"`
 	Policy    *Policy             `json:"policy,omitempty"`
+
+	SandboxTemplates map[string]*sandboxspec.Template `json:"sandbox_templates,omitempty"`
 
 	// Warnings lists what Export had to omit.
 	Warnings []string `json:"-"`

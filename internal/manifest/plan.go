@@ -98,12 +98,16 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	templates, err := planSandboxTemplates(ctx, cfg, spec)
+	if err != nil {
+		return nil, err
+	}
 	policy, err := planPolicy(ctx, cfg, spec.Policy)
 	if err != nil {
 		return nil, err
 	}
 	// The policy comes last, because it can forbid the other changes.
-	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), channels, policy)
+	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), channels, templates, policy)
 	return p, nil
 }
 

@@ -53,6 +53,8 @@ The configuration is the *.yaml and *.yml files in one directory:
     - file: prices/2027.yaml
   channels:
     hook: {type: webhook, settings: {url: "https://example.com/creto"}, secrets: {signing_secret: {env: HOOK_SECRET}}}
+  sandbox_templates:
+    node: {image: "oci:/srv/images/node", digest: "sha256:HEX", warm: 4, memory: 1GiB}
   policy: {dir: policy}   # hard.cedar, soft.cedar and chains.yaml
 
 Keep price books in a subdirectory. Apply only proposes them; a second person activates them with

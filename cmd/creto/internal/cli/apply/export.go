@@ -19,8 +19,9 @@ func NewExportCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "export", Short: "Export the tenant's configuration as YAML",
-		Long: `Export accounts, meters, quotas, customers, price books, channels and the policy to a new directory
-for "creto diff" and "creto apply". Accounts are named by ID; to rename one, edit both ledger.yaml and creto.ids.yaml.
+		Long: `Export accounts, meters, quotas, customers, price books, channels, sandbox templates and the policy
+to a new directory for "creto diff" and "creto apply".
+Accounts are named by ID; to rename one, edit both ledger.yaml and creto.ids.yaml.
 Customers' personal data and secrets are omitted. Price books appear as hashes, because the ledger does not store their text.` + filesHelp,
 		Example: "  creto export -f quotas/ && creto diff -f quotas/",
 		Args:    cmdenv.NoArgs,

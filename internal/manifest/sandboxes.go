@@ -1,0 +1,93 @@
+package manifest
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+func (spec *Manifest) checkSandboxTemplates() error {
+	for _, name := range slices.Sorted(maps.Keys(spec.SandboxTemplates)) {
+		if _, err := spec.SandboxTemplates[name].Body(name); err != nil {
+			return fmt.Errorf("sandbox template %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func listSandboxTemplates(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (map[string]*sandboxspec.Template, error) {
+	r, err := cretov1.NewSandboxSessionServiceClient(conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: tenant[:]})
+	templates := make(map[string]*sandboxspec.Template)
+	for _, p := range r.GetPools() {
+		templates[p.GetTemplate().GetName()] = sandboxspec.FromAPI(p.GetTemplate())
+	}
+	return templates, err
+}
+
+func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Change, error) {
+	const resource = "sandbox template"
+	if len(spec.SandboxTemplates) == 0 {
+		return nil, nil
+	}
+	listed, err := listSandboxTemplates(ctx, cfg.Conn, cfg.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	var plan []Change
+	for _, name := range slices.Sorted(maps.Keys(spec.SandboxTemplates)) {
+		want, err := spec.SandboxTemplates[name].Body(name)
+		if err != nil {
+			return nil, err
+		}
+		diff := Diff{Create, resource, name, "", sandboxTemplateText(want)}
+		if current, err := listed[name].Body(name); err == nil {
+			if current.ID() == want.ID() && current.Warm == want.Warm {
+				continue
+			}
+			diff.Action, diff.From = Update, sandboxTemplateText(current)
+		}
+		plan = append(plan, Change{Diff: diff, kind: kind.SetTemplate, body: want.Encode})
+	}
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		if spec.SandboxTemplates[name] == nil {
+			plan = append(plan, Change{Diff: Diff{Extra, resource, name, listed[name].Image, ""}})
+		}
+	}
+	return plan, nil
+}
+
+func sandboxTemplateText(b *kind.TemplateBody) string {
+	r := b.Resources
+	text := fmt.Sprintf("%s (%x), %s, warm %d, cpu %g, memory %s, processes %d, disk %s", b.Image, b.Digest[:6], b.Class, b.Warm,
+		float64(r.CPU)/1000, sandboxspec.FormatSize(r.Memory), r.Processes, sandboxspec.FormatSize(r.Disk))
+	if b.Builder != "" {
+		text += fmt.Sprintf(", built by %s with key %.6x", b.Builder, sha256.Sum256(b.BuilderKey))
+	}
+	if len(b.VerifierKey) > 0 {
+		text += fmt.Sprintf(", verifier key %.6x", sha256.Sum256(b.VerifierKey))
+	}
+	return text
+}
+
+func (spec *Manifest) exportSandboxTemplates(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (err error) {
+	spec.SandboxTemplates, err = listSandboxTemplates(ctx, conn, tenant)
+	switch status.Code(err) {
+	case codes.Unimplemented, codes.FailedPrecondition: // the cluster is too old to have any
+		return nil
+	case codes.PermissionDenied:
+		spec.Warnings = append(spec.Warnings, "sandbox templates are omitted, because your role cannot read them")
+		return nil
+	}
+	return err
+}
