@@ -21,6 +21,9 @@ const (
 	ErrSandboxQuota         SandboxReason = "quota_exhausted" // also ends a running sandbox
 )
 
+// ErrNoSandbox means that a sandbox does not exist or belongs to another agent.
+const ErrNoSandbox SandboxReason = "no_sandbox"
+
 // Reasons why a sandbox has ended.
 const (
 	ErrSandboxKilled  SandboxReason = "killed"

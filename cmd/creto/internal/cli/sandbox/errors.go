@@ -21,6 +21,7 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrStartFailed:          hintNodeLog,
 	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show` and `creto policy explain`",
 	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; `creto budget raise` or `creto quota raise` lifts one",
+	creto.ErrNoSandbox:            "pass the --agent that created it; `creto sandbox list` shows the sandboxes",
 	creto.ErrSandboxKilled:        hintNewSandbox,
 	creto.ErrSandboxTimeout:       "create the sandbox with a longer --timeout (--wall for run), or use `creto sandbox extend` before it ends",
 	creto.ErrSandboxIdle:          "create the sandbox with a longer --idle-timeout",
@@ -48,7 +49,7 @@ func explain(err error) error {
 	}
 	code := cmdenv.ExitRefused
 	switch e.Reason {
-	case creto.ErrNoTemplate, creto.ErrNoProgram, creto.ErrNoProcess, creto.ErrNoFile:
+	case creto.ErrNoTemplate, creto.ErrNoSandbox, creto.ErrNoProgram, creto.ErrNoProcess, creto.ErrNoFile:
 		code = cmdenv.ExitNotFound
 	case creto.ErrSandboxQuota:
 		code = cmdenv.ExitQuota
