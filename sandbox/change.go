@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -26,6 +27,23 @@ type change struct {
 	taken  []taken  // waiting claims that this decision has taken out of the queue
 	node   *nodeRow // the one node a decision is about
 	nodeID nhi.ID   //
+
+	charged bool // d has writes of the charger, which a release must build on
+}
+
+// written is a view whose Get shows a decision's writes so far.
+type written struct {
+	ledger.View
+	writes []ledger.Write
+}
+
+func (w written) Get(t ledger.Table, key []byte) ([]byte, bool) {
+	for _, write := range slices.Backward(w.writes) {
+		if write.Table == t && bytes.Equal(write.Key, key) {
+			return write.Value, !write.Delete
+		}
+	}
+	return w.View.Get(t, key)
 }
 
 type count struct {
@@ -137,7 +155,7 @@ func (c *change) fill() {
 			continue
 		}
 		class, _ := n.class(row.Class)
-		rootfs, _ := n.template(row.Template)
+		rootfs, _ := n.template(t.template)
 		got := c.allocate(t.claim, row, class, rootfs)
 		c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
 			Kind: kind.Allocated, Body: got.Encode(), Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(t.claim),
@@ -147,10 +165,10 @@ func (c *change) fill() {
 
 // next finds the waiting claim with the lowest index that the decision's node can take.
 func (c *change) next() (best taken, found bool) {
-	for _, t := range c.node.Templates {
+	for _, queue := range c.node.queues() {
 		for class := kind.Process; class <= c.node.strongest(); class++ {
-			c.v.Scan(TableWaiting, waitingPrefix(t.Name, class), nil, false, func(key, _ []byte) bool {
-				w := taken{t.Name, class, lastIndex(TableWaiting, key)}
+			c.v.Scan(TableWaiting, waitingPrefix(queue, class), nil, false, func(key, _ []byte) bool {
+				w := taken{queue, class, lastIndex(TableWaiting, key)}
 				if slices.Contains(c.taken, w) {
 					return true
 				}
@@ -171,27 +189,45 @@ func (c *change) end(claim uint64, row *claimRow, reason string) {
 	if row.Node.IsZero() {
 		c.release(row)
 	}
+	if s := row.Session; s != nil {
+		row.State, row.Reason, s.End, s.Ended = Killed, "", kind.EndRevoked, c.at
+	}
 	c.set(TableClaim, indexKey(claim), row)
 	c.open(row.Agent).less()
 	if reason != kind.ReasonDeadline {
 		c.d.Timers = append(c.d.Timers, claimTimer(claim, row.Deadline, true))
 	}
-	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
+	c.d.Leaves = append(c.d.Leaves, expiryLeaf(claim, row, reason))
+}
+
+func expiryLeaf(claim uint64, row *claimRow, reason string) ledger.SystemLeaf {
+	return ledger.SystemLeaf{
 		Kind: kind.Expired, Body: canon.MustMarshal(kind.Expiry{Claim: claim, Node: row.Node, Reason: reason}),
 		Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(claim),
+	}
+}
+
+// lose makes a node the one the decision is about, and marks it as lost.
+func (c *change) lose(id nhi.ID, row *nodeRow) {
+	row.Lost = true
+	c.use(id, row)
+	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
+		Kind: kind.NodeLost, Body: canon.MustMarshal(kind.NodeLoss{Node: id, Running: row.Running}), Agent: id,
 	})
 }
 
 // free takes a claim off its node and gives the room to the next.
 func (c *change) free(claim uint64, node nhi.ID) {
 	c.del(TableRunning, runningKey(node, claim))
-	row, ok := read[nodeRow](c.v, TableNode, node[:])
-	if !ok {
-		return // the node was replaced; see decideNode
+	if c.node == nil {
+		row, ok := read[nodeRow](c.v, TableNode, node[:])
+		if !ok {
+			return // the node was replaced; see decideNode
+		}
+		c.use(node, row)
 	}
-	c.use(node, row)
-	if row.Running > 0 {
-		row.Running--
+	if c.node.Running > 0 {
+		c.node.Running--
 	}
 	c.fill()
 }
@@ -199,7 +235,11 @@ func (c *change) free(claim uint64, node nhi.ID) {
 // decision completes the decision with the rows that were collected.
 func (c *change) decision() ledger.Decision {
 	if len(c.leases) > 0 {
-		c.also(c.s.charger.Release(c.v, c.stamp, c.leases))
+		v := c.v
+		if c.charged {
+			v = written{c.v, c.d.Writes}
+		}
+		c.also(c.s.charger.Release(v, c.stamp, c.leases))
 	}
 	if c.node != nil {
 		c.set(TableNode, append([]byte(nil), c.nodeID[:]...), c.node)
@@ -233,5 +273,5 @@ func (n *nodeRow) template(name string) (nhi.Digest, bool) {
 			return t.Rootfs, true
 		}
 	}
-	return nhi.Digest{}, false
+	return nhi.Digest{}, slices.Contains(n.queues(), name)
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -17,6 +16,13 @@ func (s *Sandbox) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	if err != nil {
 		return refuseBody(err)
 	}
+	return s.admit(v, ev, at, &claimRow{
+		Template: b.Template, Class: b.Class, Wall: b.Limits.Wall, Memory: b.Limits.Memory, Deadline: at.Time + b.TTL, Command: kind.CommandDigest(b.Command),
+	}, b.Limits.Most(), b.TTL)
+}
+
+// admit completes a new claim, reserves quantities for ttl, and assigns or queues the claim.
+func (s *Sandbox) admit(v ledger.View, ev *ledger.Event, at ledger.Stamp, row *claimRow, most []verify.Quantity, ttl int64) ledger.Decision {
 	if ev.Signer == nil || ev.SignerSystem {
 		return refuse(verify.OutcomeUnauthorized, "a node claims no sandbox")
 	}
@@ -33,34 +39,31 @@ func (s *Sandbox) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 		return refuse(verify.OutcomeLimit, fmt.Sprintf("the agent has %d open claims: wait until one ends", MaxOpenPerAgent))
 	}
 	claim := v.NextIndex()
-	row := &claimRow{
-		V: rowVersion, State: Waiting, Agent: ev.Agent, Key: ev.Key, Link: ev.Link, Account: ev.Account,
-		Template: b.Template, Class: b.Class, Wall: b.Limits.Wall, Memory: b.Limits.Memory, Deadline: at.Time + b.TTL,
-		Policy: v.Epochs().Policy, Command: kind.CommandDigest(b.Command),
-	}
+	row.V, row.State, row.Policy = rowVersion, Waiting, v.Epochs().Policy
+	row.Agent, row.Key, row.Link, row.Account = ev.Agent, ev.Key, ev.Link, ev.Account
 	if s.charger != nil {
 		leases, d := s.charger.Reserve(v, at, Charge{
-			Claim: claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: b.Limits.Most(), Quotes: ev.Verdict.Quotes,
-		}, b.TTL)
+			Claim: claim, Account: row.Account, Agent: row.Agent, Link: row.Link, Quantities: most, Quotes: ev.Verdict.Quotes,
+		}, ttl)
 		if d.Outcome != verify.OutcomeAccepted {
 			return d
 		}
 		row.Leases = leases
 		c.also(d)
 	}
-	got := kind.Claimed{Claim: claim, Deadline: row.Deadline, Class: b.Class}
-	p := pick(v, b.Template, b.Class, at.Time)
+	got := kind.Claimed{Claim: claim, Deadline: row.Deadline, Class: row.Class}
+	p := pick(v, row.queue(), row.Class, at.Time)
 	switch {
 	case p.node != nil:
 		c.use(p.id, p.node)
 		got = c.allocate(claim, row, p.class, p.rootfs)
-	case !p.offered:
-		return refuse(verify.OutcomeNotFound, fmt.Sprintf("no sandbox node offers template %q in class %s or a stronger one", b.Template, b.Class))
+	case !p.offered && row.Session == nil: // a session waits for nodes to prepare its image
+		return refuse(verify.OutcomeNotFound, fmt.Sprintf("no sandbox node offers template %q in class %s or a stronger one", row.Template, row.Class))
 	case c.waiting().n >= MaxWaiting:
 		return refuse(verify.OutcomeLimit, fmt.Sprintf("%d claims are waiting for a node: try again later with a new id", MaxWaiting))
 	default:
 		c.waiting().n++
-		c.mark(TableWaiting, waitingKey(b.Template, b.Class, claim))
+		c.mark(TableWaiting, waitingKey(row.queue(), row.Class, claim))
 		c.set(TableClaim, indexKey(claim), row)
 	}
 	c.open(ev.Agent).n++
@@ -115,6 +118,10 @@ func (s *Sandbox) expireClaim(v ledger.View, claim uint64, at ledger.Stamp) ledg
 		return ledger.Decision{}
 	}
 	c := s.change(v, at)
+	if row.Session != nil {
+		c.expireSession(claim, row)
+		return c.decision()
+	}
 	waiting := row.State == Waiting
 	if waiting {
 		c.del(TableWaiting, waitingKey(row.Template, row.Class, claim))
@@ -137,10 +144,14 @@ func (s *Sandbox) decideNode(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	if !ok || id != b.Node {
 		return refuse(verify.OutcomeUnauthorized, "a sandbox node of the cluster registers itself")
 	}
-	c := s.change(v, at)
-	row := &nodeRow{
+	return s.register(v, at, id, &nodeRow{
 		V: rowVersion, Until: at.Time + b.TTL, Classes: b.Classes, Templates: b.Templates, Capacity: b.Capacity, Index: v.NextIndex(),
-	}
+	})
+}
+
+// register replaces a node's registration.
+func (s *Sandbox) register(v ledger.View, at ledger.Stamp, id nhi.ID, row *nodeRow) ledger.Decision {
+	c := s.change(v, at)
 	if old, ok := read[nodeRow](v, TableNode, id[:]); ok {
 		row.Running = old.Running
 		if !old.Lost {
@@ -183,11 +194,7 @@ func (s *Sandbox) expireNode(v ledger.View, id nhi.ID, at ledger.Stamp) ledger.D
 	if !ok || row.Lost || row.Until > at.Time {
 		return ledger.Decision{}
 	}
-	row.Lost = true
 	c := s.change(v, at)
-	c.use(id, row)
-	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
-		Kind: kind.NodeLost, Body: canon.MustMarshal(kind.NodeLoss{Node: id, Running: row.Running}), Agent: id,
-	})
+	c.lose(id, row)
 	return c.decision()
 }

@@ -39,6 +39,8 @@ type Info struct {
 	Quantities []verify.Quantity
 	From       string
 	Leases     []uint64 // hold room for what it may use, until that is counted
+
+	Session *Session // nil for a run of one command
 }
 
 // Budget is the time that the run has, ns: what it asks for, or what is left of its deadline at the allocation.
@@ -51,7 +53,7 @@ func info(claim uint64, r *claimRow) *Info {
 		Claim: claim, State: r.State, Agent: r.Agent, Link: r.Link, Account: r.Account, Template: r.Template, Class: r.Class,
 		Wall: r.Wall, Memory: r.Memory, Deadline: r.Deadline, PolicyEpoch: r.Policy, Node: r.Node, Rootfs: r.Rootfs,
 		Allocated: r.Allocated, Report: r.Report, ExitCode: r.ExitCode, Output: r.Output, Reason: r.Reason, Late: r.Late,
-		Usage: r.Usage, Quantities: r.Quantities, From: r.From, Leases: r.Leases,
+		Usage: r.Usage, Quantities: r.Quantities, From: r.From, Leases: r.Leases, Session: r.Session,
 	}
 }
 
@@ -120,6 +122,8 @@ type NodeInfo struct {
 	Templates []kind.Template
 	Capacity  uint64
 	Running   uint64
+	Prepared  []nhi.Digest // IDs of the session templates that it can run
+	Lease     int64        // ns; 0 if it runs no sessions
 }
 
 // Nodes returns a tenant's sandbox nodes, ascending by id, at most MaxNodes.
@@ -128,6 +132,7 @@ func Nodes(v ledger.View) (out []NodeInfo) {
 		n := decodeRow[nodeRow](TableNode, key, value)
 		out = append(out, NodeInfo{
 			ID: nhi.ID(key), Lost: n.Lost, Until: n.Until, Classes: n.Classes, Templates: n.Templates, Capacity: n.Capacity, Running: n.Running,
+			Prepared: n.Prepared, Lease: n.Lease,
 		})
 		return true
 	})

@@ -18,7 +18,7 @@ func cited(v ledger.View, ev *ledger.Event, claim uint64) (*claimRow, *ledger.De
 	}
 	row, ok := read[claimRow](v, TableClaim, indexKey(claim))
 	switch {
-	case !ok:
+	case !ok || row.Session != nil:
 		return refused(verify.OutcomeNotFound, "there is no such claim")
 	case row.Node != id:
 		return refused(verify.OutcomeUnauthorized, "the claim was not allocated to this node")

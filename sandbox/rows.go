@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
@@ -18,6 +19,10 @@ const (
 	TableWaiting ledger.Table = 0x52 // template ‖ 0 ‖ class ‖ claim → present while it waits
 	TableRunning ledger.Table = 0x53 // node ‖ claim → present while the node has it
 	TableCount   ledger.Table = 0x54 // "" → waiting claims, agent → its open claims
+
+	TableTemplate ledger.Table = 0x55 // name → Template
+	TableInstance ledger.Table = 0x56 // instance → the session that it was bound to
+	TableSample   ledger.Table = 0x57 // claim ‖ index of a sample → present
 )
 
 // State is where a claim stands.
@@ -69,7 +74,26 @@ type nodeRow struct {
 	Capacity  uint64          `cbor:"6,keyasint"`
 	Running   uint64          `cbor:"7,keyasint"` // claims it has
 	Index     uint64          `cbor:"8,keyasint"` // of its last registration
+
+	// Only a node that runs sessions has these.
+	Prepared []nhi.Digest `cbor:"9,keyasint,omitempty"`  // template IDs
+	Lease    int64        `cbor:"10,keyasint,omitempty"` // ns
 }
+
+// queues returns the names of the queues that the node serves.
+func (n *nodeRow) queues() []string {
+	var names []string
+	for _, t := range n.Templates {
+		names = append(names, t.Name)
+	}
+	for _, id := range n.Prepared {
+		names = append(names, sessionQueue(id))
+	}
+	return names
+}
+
+// sessionQueue names the queue of a template's sessions. No template of runs has such a name.
+func sessionQueue(template nhi.Digest) string { return "@" + hex.EncodeToString(template[:]) }
 
 type claimRow struct {
 	V         uint64     `cbor:"1,keyasint"`
@@ -101,6 +125,16 @@ type claimRow struct {
 	Command  nhi.Digest `cbor:"24,keyasint"` // kind.CommandDigest
 	Sequence uint64     `cbor:"25,keyasint"` // the node's number of the report
 	Leases   []uint64   `cbor:"26,keyasint"` // that hold room for what it may use, until that is counted
+
+	Session *Session `cbor:"27,keyasint,omitempty"` // nil for a run of one command
+}
+
+// queue returns the name under which the claim waits and is matched with nodes.
+func (r *claimRow) queue() string {
+	if r.Session != nil {
+		return sessionQueue(r.Session.Template.Body.ID())
+	}
+	return r.Template
 }
 
 func (r *claimRow) budget() int64 { return budget(r.Wall, r.Deadline, r.Allocated) }

@@ -201,7 +201,7 @@ func (c *connection) allocate(ctx context.Context) error {
 		running := make(map[uint64]bool)
 		for _, i := range Running(v, c.node) {
 			running[i.Claim] = true
-			if c.sent[i.Claim] {
+			if c.sent[i.Claim] || i.Session != nil {
 				continue
 			}
 			command, err := commandOf(snap, t, i.Claim)
@@ -495,6 +495,9 @@ func protoSandbox(snap *ledger.Snapshot, t ledger.Tenant, i *Info, payloads bool
 	}
 	if i.Report != 0 {
 		p.ExitCode, p.OutputDigest = int32(i.ExitCode), i.Output[:]
+	}
+	if i.Session != nil {
+		return p, addSession(p, snap, t, i, payloads)
 	}
 	if !payloads {
 		return p, nil

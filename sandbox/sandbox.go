@@ -58,6 +58,7 @@ type Sandbox struct {
 	tables  []ledger.Table
 	// authority says why a waiting claim's agent may no longer ask; nil if it may.
 	authority func(v ledger.View, c *claimRow, at int64) error
+	sessions  SessionConfig
 }
 
 var _ ledger.Handler = (*Sandbox)(nil)
@@ -73,17 +74,17 @@ func New(c Charger) *Sandbox {
 
 // Tables are the sandbox's own tables.
 func Tables() []ledger.Table {
-	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount}
+	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample}
 }
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.
 func (s *Sandbox) Kinds() []ledger.Kind {
-	return []ledger.Kind{
+	return append([]ledger.Kind{
 		{Name: kind.Claim, Class: ledger.Ask, Handler: s, Cedar: true, Open: open, Check: check(kind.DecodeClaimBody)},
 		{Name: kind.Node, Class: ledger.Ask, Handler: s, Nodes: true, Check: check(kind.DecodeNodeBody)},
 		{Name: kind.Report, Class: ledger.Fact, Handler: s, Nodes: true, Object: registry.ClassAttest, Cites: citesReport, Check: checkReport, Hold: holdReport},
 		{Name: kind.Usage, Class: ledger.Fact, Handler: s, Nodes: true, Cites: citesUsage, Check: check(kind.DecodeUsageBody)},
-	}
+	}, s.sessionKinds()...)
 }
 
 // open says whether a claim waits or runs: its command is read from its leaf.
@@ -164,6 +165,22 @@ func (s *Sandbox) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledge
 		return s.decideReport(v, ev, at)
 	case kind.Usage:
 		return s.decideUsage(v, ev, at)
+	case kind.SetTemplate:
+		return decideTemplate(v, ev)
+	case kind.RemoveTemplate:
+		return decideRemoveTemplate(v, ev)
+	case kind.Offer:
+		return s.decideOffer(v, ev, at)
+	case kind.Create:
+		return s.decideCreate(v, ev, at)
+	case kind.Extend:
+		return s.decideExtend(v, ev, at)
+	case kind.Kill:
+		return s.decideKill(v, ev, at)
+	case kind.Bind:
+		return s.decideBind(v, ev, at)
+	case kind.Sample:
+		return s.decideSample(v, ev, at)
 	}
 	return refuse(verify.OutcomeUnsupported, fmt.Sprintf("the sandbox has no kind %q", ev.Kind))
 }
@@ -183,11 +200,7 @@ func (s *Sandbox) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.
 // waits has not been given anything yet.
 func holds(v ledger.View, c *claimRow, at int64) error {
 	rv, now := ledger.RegistryView(v), v.NextIndex()
-	signer, err := registry.ResolveSigner(rv, c.Key, now)
-	if err != nil {
-		return err
-	}
-	if err := signer.Live(at); err != nil {
+	if err := signerHolds(rv, c, now, at); err != nil {
 		return err
 	}
 	if c.Link == (nhi.LinkID{}) {
@@ -198,6 +211,25 @@ func holds(v ledger.View, c *claimRow, at int64) error {
 		return err
 	}
 	return chain.Live(at)
+}
+
+// signerHolds checks the key that signed a claim, or the token that created a session.
+func signerHolds(rv registry.View, c *claimRow, index uint64, at int64) error {
+	if c.Session == nil || c.Session.Token == (nhi.Digest{}) {
+		signer, err := registry.ResolveSigner(rv, c.Key, index)
+		if err != nil {
+			return err
+		}
+		return signer.Live(at)
+	}
+	token, err := registry.ResolveToken(rv, c.Session.Token, index)
+	if err != nil {
+		return err
+	}
+	if who, err := registry.ResolveIdentity(rv, c.Agent, index); err != nil || who.Status != registry.Active {
+		return errors.Join(errors.New("the identity is not active"), err)
+	}
+	return token.Live(at)
 }
 
 // node returns the signer if it is a sandbox node of the cluster.

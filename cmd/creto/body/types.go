@@ -159,6 +159,16 @@ var bodies = map[string]any{
 	sandbox.NodeLost:  sandbox.NodeLoss{},
 	sandbox.Report:    sandbox.ReportBody{},
 	sandbox.Usage:     sandbox.UsageBody{},
+
+	sandbox.Bind:           sandbox.BindBody{},
+	sandbox.Create:         sandbox.CreateBody{},
+	sandbox.Extend:         sandbox.ExtendBody{},
+	sandbox.Gap:            sandbox.GapBody{},
+	sandbox.Kill:           sandbox.KillBody{},
+	sandbox.Offer:          sandbox.OfferBody{},
+	sandbox.RemoveTemplate: sandbox.RemoveTemplateBody{},
+	sandbox.Sample:         sandbox.SampleBody{},
+	sandbox.SetTemplate:    sandbox.TemplateBody{},
 }
 
 // usage is how meter.UsageBody, which is read and written without reflection, looks in the log.

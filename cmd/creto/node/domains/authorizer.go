@@ -147,7 +147,7 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 // stopped reports whether a kill switch forbids an agent or service to start spending. Usage that has
 // happened is still recorded, and oversight checks requests and claims itself.
 func stopped(v ledger.View, ev *nhi.Event, by ledger.Authority) bool {
-	starts := ev.Kind == meterkind.Reserve || ev.Kind == meterkind.CallReserve || ev.Kind == sandboxkind.Claim
+	starts := ev.Kind == meterkind.Reserve || ev.Kind == meterkind.CallReserve || ev.Kind == sandboxkind.Claim || ev.Kind == sandboxkind.Create
 	if !starts || by.Signer.Identity.Type == registry.Human {
 		return false
 	}
@@ -216,6 +216,15 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 		var err error
 		req.Context, err = inference.PolicyContext(ev.Body)
 		return req, err
+	}
+	if ev.Kind == sandboxkind.Create {
+		b, err := sandboxkind.DecodeCreateBody(ev.Body)
+		if err != nil {
+			return req, err
+		}
+		req.Context = map[string]authz.Value{
+			"template": authz.String(b.Template), "network": authz.String(string(b.Network)), "timeout_seconds": authz.Long(b.Timeout / 1e9),
+		}
 	}
 	if quantities != nil {
 		req.Context = map[string]authz.Value{"quantities": authz.Record(quantities), "dims": authz.Record(dims)}

@@ -99,9 +99,18 @@ func (c charger) close(s *steps, at ledger.Stamp, leases []uint64) {
 }
 
 func (c charger) Charge(v ledger.View, at ledger.Stamp, leases []uint64, u sandbox.Charge) ledger.Decision {
+	return c.charge(v, at, leases, u, true)
+}
+
+// spend charges usage only if every quota has room for it.
+func (c charger) spend(v ledger.View, at ledger.Stamp, u sandbox.Charge) ledger.Decision {
+	return c.charge(v, at, nil, u, false)
+}
+
+func (c charger) charge(v ledger.View, at ledger.Stamp, leases []uint64, u sandbox.Charge, fact bool) ledger.Decision {
 	s := &steps{View: v, rows: make(map[rowKey]int), d: ledger.Decision{Outcome: verify.OutcomeAccepted}}
 	c.close(s, at, leases)
-	usage := meter.Usage{Account: u.Account, Agent: u.Agent, Link: u.Link, Quantities: u.Quantities, Fact: true, Quotes: u.Quotes}
+	usage := meter.Usage{Account: u.Account, Agent: u.Agent, Link: u.Link, Quantities: u.Quantities, Fact: fact, Quotes: u.Quotes}
 	if !u.Link.IsZero() {
 		// A chain that holds no longer has no budgets left to charge; the usage counts all the same.
 		if chain, err := registry.ResolveChain(ledger.RegistryView(v), u.Link, v.NextIndex()); err == nil {

@@ -57,8 +57,13 @@ func New() *Domains {
 		Calls:     inference.New(m),
 		Oversight: o,
 		Outbox:    notify.NewOutbox(o),
-		Sandbox:   sandbox.New(charger{m}),
+		Sandbox:   sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched}),
 	}
+}
+
+func killSwitched(v ledger.View, members []nhi.ID) bool {
+	_, stopped := oversight.Stopped(v, members)
+	return stopped
 }
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/cost"
 	"github.com/creto-systems/creto/meter/customer"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -25,6 +26,12 @@ func (d *Domains) CostOptions() cost.Options {
 			}
 			return agent, link, false
 		},
+		sandboxkind.Sample: func(v ledger.View, ev *nhi.Event) (agent nhi.ID, link nhi.LinkID, ok bool) {
+			if session, _, ok := sandboxSample(v, ev); ok {
+				return session.Agent, session.Link, true
+			}
+			return agent, link, false
+		},
 	}}
 }
 
@@ -36,6 +43,16 @@ func sandboxUsage(v ledger.View, ev *nhi.Event) (*sandbox.Info, *sandboxkind.Usa
 	}
 	run, ok := sandbox.Get(v, b.Claim)
 	return run, b, ok
+}
+
+// sandboxSample returns the body of a sandbox.sample event and the session that it is about.
+func sandboxSample(v ledger.View, ev *nhi.Event) (*sandbox.Info, *sandboxkind.SampleBody, bool) {
+	b, err := sandboxkind.DecodeSampleBody(ev.Body)
+	if err != nil {
+		return nil, nil, false
+	}
+	session, ok := sandbox.Get(v, b.Claim)
+	return session, b, ok
 }
 
 // A spendReader completes what an event spends, starting from the event's own kind, account and
@@ -51,6 +68,8 @@ var spendReaders = map[string]spendReader{
 	oversightkind.Claim:     readApprovalClaim,
 	sandboxkind.Claim:       readSandboxClaim,
 	sandboxkind.Usage:       readSandboxUsage,
+	sandboxkind.Create:      readSandboxCreate,
+	sandboxkind.Sample:      readSandboxSample,
 }
 
 // Pricer returns what prices events for money budgets. knows reports whether the ledger has a kind.
@@ -138,7 +157,30 @@ func readSandboxUsage(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
 	if !ok {
 		return false
 	}
-	s.Accounts[0], s.Quantities, s.Chain = run.Account, b.Sorted(), nil
+	return spentByRun(v, run, b.Sorted(), s)
+}
+
+func readSandboxCreate(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := sandboxkind.DecodeCreateBody(ev.Body)
+	if err != nil {
+		return false
+	}
+	t, ok := sandbox.GetTemplate(v, b.Template)
+	if !ok || !b.Resources.Within(t.Body.Resources) {
+		return false
+	}
+	s.Kind, s.Quantities = sandboxkind.Sample, b.Resources.Or(t.Body.Resources).Deposit(b.Timeout, b.Network).Quantities()
+	return true
+}
+
+func readSandboxSample(v ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	session, b, ok := sandboxSample(v, ev)
+	return ok && b.Used != sandboxkind.Counters{} && spentByRun(v, session, b.Used.Quantities(), s)
+}
+
+// spentByRun attributes what a node reports to the account and the chain of its claim.
+func spentByRun(v ledger.View, run *sandbox.Info, used []verify.Quantity, s *cost.Spend) bool {
+	s.Accounts[0], s.Quantities, s.Chain = run.Account, used, nil
 	if !run.Link.IsZero() {
 		if chain, err := registry.ResolveChain(ledger.RegistryView(v), run.Link, v.NextIndex()); err == nil {
 			s.Chain = chain
