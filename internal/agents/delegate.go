@@ -30,13 +30,16 @@ const InferenceActions = "inference.*"
 // approvalActions are the events with which an agent requests and uses approvals.
 var approvalActions = []string{oversight.Cancel, oversight.Claim, oversight.Comment, oversight.Report, oversight.Request}
 
+// sandboxActions are the events with which an agent uses long-lived sandboxes.
+var sandboxActions = []string{sandbox.Create, sandbox.Extend, sandbox.Kill}
+
 // defaultActions lets an agent spend and ask for approval. It has no other wildcard, so that kinds
 // added by later releases are not granted implicitly.
-var defaultActions = append([]string{InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage}, approvalActions...)
+var defaultActions = slices.Concat([]string{InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage}, approvalActions, sandboxActions)
 
 // tokenActions returns the sorted actions of an agent's token. The delegation can narrow them.
 func tokenActions(p *Profile) []string {
-	actions := append([]string{InferenceActions, meter.Close, meter.Reserve, meter.Usage}, approvalActions...)
+	actions := slices.Concat([]string{InferenceActions, meter.Close, meter.Reserve, meter.Usage}, approvalActions, sandboxActions)
 	if class, err := meter.ParseDataClass(p.DataClass); err == nil {
 		actions = append(actions, class.Action())
 	}

@@ -125,10 +125,10 @@ func rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now int64) (rol
 	return agentTokenRoles(snap, owner, agent, now)
 }
 
-// readsOwnData reports whether a token names an action for which it must read its own budgets or
-// approvals. Wider wildcards do not count, so that a token made to record usage never gains read access.
+// readsOwnData reports whether a token names an action for which it must read its own budgets,
+// approvals or sandboxes. Wider wildcards do not count, so that a token made to record usage never gains read access.
 func readsOwnData(token *registry.Token) bool {
-	return slices.ContainsFunc([]string{kind.Reserve, kind.Set, kind.CallReserve, "inference.*", "approval.request", "approval.*"}, func(action string) bool {
+	return slices.ContainsFunc([]string{kind.Reserve, kind.Set, kind.CallReserve, "inference.*", "approval.request", "approval.*", "sandbox.create", "sandbox.*"}, func(action string) bool {
 		return slices.Contains(token.Actions, action)
 	})
 }
@@ -149,7 +149,7 @@ func agentTokenRoles(snap *ledger.Snapshot, t ledger.Tenant, token *registry.Tok
 		if err == nil && who.Status == registry.Active {
 			identity := ledger.RolesOf(v, who)
 			held |= identity & roles.SetOf(roles.Agent, roles.Inference)
-			if identity.Has(roles.Developer) && readsOwnData(token) {
+			if identity.Has(roles.Developer) && readsOwnData(token) || identity.Has(roles.TenantAdmin) && slices.Contains(token.Actions, "sandbox.*") {
 				held |= roles.SetOf(roles.Agent)
 			}
 		}

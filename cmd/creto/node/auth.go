@@ -164,6 +164,28 @@ var methods = map[string]rule{
 	cretov1.SandboxService_ListSandboxes_FullMethodName: of(roles.SandboxRead),
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:  of(roles.SandboxRead),
 
+	// The ledger checks the token of a write again.
+	cretov1.SandboxSessionService_CreateSandbox_FullMethodName:         of(roles.UsageRecord),
+	cretov1.SandboxSessionService_ExtendSandbox_FullMethodName:         of(roles.UsageRecord),
+	cretov1.SandboxSessionService_KillSandbox_FullMethodName:           of(roles.UsageRecord),
+	cretov1.SandboxSessionService_SetSandboxTemplate_FullMethodName:    of(roles.UsageRecord),
+	cretov1.SandboxSessionService_DeleteSandboxTemplate_FullMethodName: of(roles.UsageRecord),
+	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName:    of(roles.SandboxRead),
+	cretov1.SandboxSessionService_ListSandboxTemplates_FullMethodName:  of(roles.SandboxRead),
+
+	// The handlers admit only the agent that created the sandbox.
+	cretov1.SandboxProcessService_StartProcess_FullMethodName:     of(roles.UsageRecord),
+	cretov1.SandboxProcessService_ReadProcess_FullMethodName:      of(roles.UsageRecord),
+	cretov1.SandboxProcessService_WriteProcess_FullMethodName:     of(roles.UsageRecord),
+	cretov1.SandboxProcessService_SignalProcess_FullMethodName:    of(roles.UsageRecord),
+	cretov1.SandboxProcessService_ReadSandboxFile_FullMethodName:  of(roles.UsageRecord),
+	cretov1.SandboxProcessService_WriteSandboxFile_FullMethodName: of(roles.UsageRecord),
+	cretov1.SandboxProcessService_ListSandboxFiles_FullMethodName: of(roles.UsageRecord),
+
+	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName: accessSandbox,
+	cretov1.SandboxNodeService_Attach_FullMethodName:         accessSandbox,
+	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:  of(roles.EventSubmit), // the handler admits only the sandbox's node
+
 	cretov1.ClusterService_Status_FullMethodName:             accessOperator,
 	cretov1.ClusterService_Join_FullMethodName:               {action: roles.Public, act: actHandler}, // the token in the request is the authority
 	cretov1.ClusterService_Renew_FullMethodName:              {action: roles.ClusterRenew, act: actHandler},

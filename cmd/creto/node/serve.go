@@ -70,6 +70,7 @@ func (s *Server) register() error {
 	s.health = health.NewServer()
 	s.health.SetServingStatus(healthService, healthpb.HealthCheckResponse_NOT_SERVING)
 	invoices := s.newInvoiceService()
+	s.sandboxes = s.newSandboxService()
 	denials := &denials{log: s.log, total: s.metrics.denied}
 	build := func(local bool, creds credentials.TransportCredentials, streams int) *grpc.Server {
 		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, limiter: s.limiter, denials: denials, tokenOf: s.tokens.LastTenant, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
@@ -156,12 +157,11 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	s.domains.Oversight.RegisterService(g, s, s)
 	s.domains.Sandbox.RegisterService(g, sandbox.ServiceConfig{
 		Reads: snapshots{s}, Changes: s, Submitter: s.edge, Logger: s.log,
-		Peer: func(ctx context.Context) (nhi.ID, bool) {
-			p := callerOf(ctx).principal // the guard has held it against the ledger
-			return p.ID, p.System && p.Role == spiffe.RoleSandbox
-		},
-		Payloads: mayReadPayloads,
+		Peer: sandboxPeer, Payloads: mayReadPayloads,
 	})
+	cretov1.RegisterSandboxSessionServiceServer(g, s.sandboxes)
+	cretov1.RegisterSandboxProcessServiceServer(g, s.sandboxes)
+	cretov1.RegisterSandboxNodeServiceServer(g, s.sandboxes)
 }
 
 func (s *Server) httpServer(h http.Handler) *http.Server {

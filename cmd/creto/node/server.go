@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/notify"
+	"github.com/creto-systems/creto/internal/sandboxapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/audit"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -119,6 +120,7 @@ type Server struct {
 	anchors   *timekeeper.Anchors
 	stripe    map[nhi.ID]billed // by tenant
 	channels  *notify.Service
+	sandboxes *sandboxapi.Service
 	outbox    *outbox.Worker
 	history   keyHistory
 

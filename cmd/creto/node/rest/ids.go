@@ -27,6 +27,7 @@ var texts = map[string]bool{
 	"bookid": true, "buyer": true, "documents": true, "due": true, "note": true, "period": true, "seller": true, "series": true,
 	"amount": true, "currency": true, "idempotencykey": true, "limit": true, "mode": true, "reason": true,
 	"executionid": true, "fencingtoken": true, "memory": true, "operation": true, "parameters": true, "resource": true, "result": true, "run": true, "text": true,
+	"command": true, "directory": true, "isolation": true, "network": true, "path": true, "processid": true, "secrets": true, "template": true,
 	"humantext": true, "accounttext": true, "agenttext": true, "customertext": true, "linkidtext": true, "tenanttext": true,
 }
 
@@ -35,7 +36,7 @@ func isText(parameter string) bool {
 }
 
 // named are the collections whose members have names and no ids.
-var named = map[string]bool{"invoices": true, "meters": true, "plans": true}
+var named = map[string]bool{"invoices": true, "meters": true, "plans": true, "processes": true, "sandbox-templates": true}
 
 // rewrite turns the ids of a request's path and query, which people write as text, into what the translation to gRPC reads, and returns the
 // tenant that the path names.

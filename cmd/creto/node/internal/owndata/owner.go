@@ -9,6 +9,8 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -59,17 +61,20 @@ func (o Owner) OwnsEvent(v ledger.View, e *ledger.StoredEvent) bool {
 		return ok && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
 			return approvalkind.HasID(c.Asked(len(c.Steps)-1), o.ID)
 		})
-	case sandboxkind.Report, sandboxkind.Usage:
+	case sandboxkind.SetTemplate: // every agent can list templates
+		return true
+	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill:
 		ev, err := nhi.DecodeEvent(e.Payload)
 		if err != nil {
 			return false
 		}
-		if ev.Kind == sandboxkind.Report {
-			b, err := sandboxkind.DecodeReportBody(ev.Body)
-			return err == nil && o.ownsSandbox(v, b.Claim)
+		// Each of these bodies has its claim in field 1.
+		var fields map[uint64]any
+		if cbor.Unmarshal(ev.Body, &fields) != nil {
+			return false
 		}
-		b, err := sandboxkind.DecodeUsageBody(ev.Body)
-		return err == nil && o.ownsSandbox(v, b.Claim)
+		claim, ok := fields[1].(uint64)
+		return ok && o.ownsSandbox(v, claim)
 	}
 	return false
 }

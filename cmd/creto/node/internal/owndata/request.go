@@ -57,6 +57,9 @@ var rules = map[string]rule{
 	cretov1.SandboxService_GetSandbox_FullMethodName:    typed(Owner.getSandbox),
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:  typed(Owner.getSandbox),
 	cretov1.SandboxService_ListSandboxes_FullMethodName: typed(Owner.listSandboxes),
+
+	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName:   typed(Owner.getSandbox),
+	cretov1.SandboxSessionService_ListSandboxTemplates_FullMethodName: nil,
 }
 
 // Allows reports whether the agent role can call a gRPC method at all.
@@ -211,7 +214,7 @@ func (o Owner) listApprovals(_ State, r *cretov1.ListApprovalsRequest) bool {
 	return narrow(&r.Agent, o.ID)
 }
 
-func (o Owner) getSandbox(s State, r *cretov1.GetSandboxRequest) bool {
+func (o Owner) getSandbox(s State, r interface{ GetClaim() uint64 }) bool {
 	return o.ownsSandbox(s.View, r.GetClaim())
 }
 
