@@ -62,14 +62,14 @@ func dev(t *testing.T) *devCluster {
 	return &shared
 }
 
-func (d *devCluster) start(t *testing.T) {
+func (d *devCluster) start(t *testing.T, flags ...string) {
 	var err error
 	d.dir, err = os.MkdirTemp("", "console")
 	check(t, err)
 	d.bin, err = cluster.Binary(d.dir)
 	check(t, err)
 	ready := filepath.Join(d.dir, "ready.json")
-	process := exec.Command(d.bin, "dev", "--port", "0", "--ready", ready)
+	process := exec.Command(d.bin, append([]string{"dev", "--port", "0", "--ready", ready}, flags...)...)
 	process.Env, process.Stderr = d.environ(), os.Stderr
 	check(t, process.Start())
 	d.process = process

@@ -27,7 +27,7 @@ import (
 const markupName = "<img src=x>&Co"
 
 // startReports starts a cluster of its own, because the reports need to move its clock.
-func startReports(t *testing.T) *devCluster {
+func startReports(t *testing.T, flags ...string) *devCluster {
 	d := new(devCluster)
 	t.Cleanup(func() {
 		if d.process != nil {
@@ -36,7 +36,7 @@ func startReports(t *testing.T) *devCluster {
 		}
 		os.RemoveAll(d.dir)
 	})
-	d.start(t)
+	d.start(t, flags...)
 	return d
 }
 
@@ -119,6 +119,7 @@ func TestReports(t *testing.T) {
 	v.get("spend", 200, "creto price publish")
 	v.get("budgets", 200, "creto budget set")
 	v.get("invoices", 200, "creto invoice run")
+	v.get("sandboxes", 200, "No sandboxes yet", "creto sandbox template set")
 	seedReports(t, d)
 	decode := func(t *testing.T, to any, args ...string) {
 		t.Helper()
@@ -233,10 +234,11 @@ func TestReports(t *testing.T) {
 			"spend?book=other": "not in force", "spend?link=12": "not the ID of a delegation", "budgets?account=nobody": "No account",
 			"budgets?accounts=%21": "ursor", "invoices?page=-1": "no page", "events?agent=nobody": "No identity",
 			"events?from=yesterday": "not a date", "events?outcome=fine": "is unknown", "events?cursor=%21": "ursor",
+			"sandboxes?state=asleep": "is unknown", "sandboxes?agent=nobody": "No identity", "sandboxes?cursor=%21": "ursor",
 		} {
 			v.get(path, 400, message)
 		}
-		for _, path := range []string{"events/999999", "events/x", "events/999999/proof", "invoices/INV-9", "invoices/INV-9/pdf"} {
+		for _, path := range []string{"events/999999", "events/x", "events/999999/proof", "invoices/INV-9", "invoices/INV-9/pdf", "sandboxes/3", "sandboxes/x"} {
 			v.get(path, 404)
 		}
 	})

@@ -53,7 +53,7 @@ func TestGuides(t *testing.T) {
 		t.Fatalf("got guides %v, %v, want at least one", guides, err)
 	}
 	for _, guide := range guides {
-		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide { // they have their own tests
+		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide && page != sandboxGuide { // they have their own tests
 			run(page, "sh")
 		}
 	}

@@ -74,11 +74,18 @@ func Shared(t testing.TB, options ...Options) *Cluster {
 // Binary returns the path of creto. It calls lane.Missing unless the host can run sandboxes.
 func Binary(t testing.TB) string {
 	t.Helper()
-	lane.Root(t)
-	lane.Program(t, "python3")
+	bin := Installed(t)
 	if isolationErr != nil {
 		lane.Missing(t, "no network namespace: %v", isolationErr)
 	}
+	return bin
+}
+
+// Installed is Binary for packages that do not call Main. Their tests must not permit egress.
+func Installed(t testing.TB) string {
+	t.Helper()
+	lane.Root(t)
+	lane.Program(t, "python3")
 	bin := os.Getenv("CRETO_BIN")
 	for dir := packageDir; bin == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if exists(filepath.Join(dir, "bin", "creto")) {

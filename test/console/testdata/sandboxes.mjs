@@ -1,0 +1,13 @@
+// Checks the sandbox pages. SANDBOX is the ID of a sandbox that was denied egress.
+
+import { browse, checkPage, signIn } from "./harness.mjs";
+
+await browse(async (newPage) => {
+  const page = await signIn(await newPage(), "dev-owner");
+  await page.getByRole("link", { name: "Sandboxes" }).press("Enter");
+  await page.getByRole("heading", { name: "Templates" }).waitFor();
+  await checkPage(page, "sandboxes");
+  await page.getByRole("link", { name: `#${process.env.SANDBOX} python` }).press("Enter");
+  await page.getByRole("rowheader", { name: "denied.test" }).first().waitFor();
+  await checkPage(page, "sandbox");
+});

@@ -1,0 +1,31 @@
+//go:build unix
+
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
+)
+
+const sandboxGuide = "docs/guides/sandboxes.md"
+
+func TestSandboxGuide(t *testing.T) {
+	lane.System(t)
+	path := filepath.Dir(sandboxtest.Installed(t)) + ":" + os.Getenv("PATH")
+	// A node that is killed leaves its cgroups and mounts behind.
+	const stopNode = "trap 'kill $(jobs -p); wait' EXIT\n"
+	out, err := runScript(t, stopNode+fencedScript(read(t, sandboxGuide), "sh"), path)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, want := range []string{`"stdout": "42\n"`, "(memory_limit)", "(timed_out)", "(killed)", "(quota_exhausted)"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %s:\n%s", want, out)
+		}
+	}
+}
