@@ -15,7 +15,7 @@ func run(fd int, processes uint64) error {
 	if os.Getpid() != 1 {
 		return errors.New("this program runs only as the first process of a sandbox; start one with `creto sandbox run`")
 	}
-	runtime.GOMAXPROCS(2) // threads count toward the sandbox's limits
+	runtime.GOMAXPROCS(1) // switching threads is slow under gVisor
 	var c channel
 	var err error
 	if c.in, err = openChannel(fd); err != nil {

@@ -42,6 +42,7 @@ func newChildren(init bool, limit uint64) *children {
 	// starts a round of reaping, so a full channel loses nothing.
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals)
+	signal.Reset(unix.SIGURG) // the Go runtime's own, and frequent
 	go func() {
 		for range signals {
 			for c.reap(-1, unix.WNOHANG) {

@@ -65,8 +65,8 @@ func (c *Client) Start(ctx context.Context, cmd Command) (*Process, error) {
 	return p, nil
 }
 
-// Warm runs a shell that does nothing, if the image has one. Under gVisor the first command is
-// several times slower than later ones, so a pool calls Warm before it offers an instance.
+// Warm runs a shell that does nothing, if the image has one. The first command fills gVisor's
+// caches and is slower than later ones, so a pool calls Warm before it offers an instance.
 func (c *Client) Warm(ctx context.Context) error {
 	p, err := c.Start(ctx, Command{Args: []string{"sh", "-c", ": | :"}})
 	if _, ok := errors.AsType[*Error](err); ok {

@@ -19,7 +19,9 @@ func BenchmarkIdle(b *testing.B) {
 	check(b, d.Probe(b.Context()))
 	var sandboxes []*drivertest.Sandbox
 	for b.Loop() {
-		sandboxes = append(sandboxes, drivertest.Start(b, d, rootfs, kind.Resources{}))
+		s := drivertest.Start(b, d, rootfs, kind.Resources{})
+		check(b, s.Client.Warm(b.Context()))
+		sandboxes = append(sandboxes, s)
 	}
 	pssLine := regexp.MustCompile(`(?m)^Pss: +(\d+) kB`)
 	var pss, charged float64
@@ -43,6 +45,7 @@ func BenchmarkFirstByte(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
 		s := drivertest.Start(b, d, rootfs, kind.Resources{})
+		check(b, s.Client.Warm(b.Context()))
 		r, w := io.Pipe()
 		b.StartTimer()
 		_, err := s.Client.Start(b.Context(), guest.Command{Args: []string{"echo"}, Stdout: w})
