@@ -18,14 +18,16 @@ import (
 )
 
 const (
-	// vmOverhead is the host's allowance for the guest's kernel, the hypervisor and the shim. The
-	// guest enforces the sandbox's own memory limit.
-	vmOverhead = 512 << 20
 	// vmGrace is how long a virtual machine may take to shut down before it is killed.
 	vmGrace = 5 * time.Second
 	// exitGrace is how long ctr may then take to delete the container before it is killed too.
 	exitGrace = 10 * time.Second
 )
+
+// overhead is the host's memory allowance for the guest's kernel, the hypervisor and the shim. The
+// guest enforces the sandbox's own limit. A confidential guest occupies all of its memory, which
+// includes Kata's default of 2 GiB.
+var overhead = map[kind.Class]uint64{kind.VM: 512 << 20, kind.Confidential: 2560 << 20}
 
 type instance struct {
 	driver   *containerd
@@ -54,9 +56,7 @@ func (d *containerd) Start(ctx context.Context, spec driver.Spec) (driver.Instan
 		return nil, fmt.Errorf("runtime %s cannot share the host's directories; use an OCI image instead of the host image", d.Runtime)
 	}
 	onHost := spec
-	if d.class >= kind.VM {
-		onHost.Resources.Memory = min(spec.Resources.Memory+vmOverhead, kind.MaxMemory)
-	}
+	onHost.Resources.Memory = min(spec.Resources.Memory+overhead[d.class], kind.MaxMemory)
 	bundle, err := driver.NewBundle(d.owner, onHost)
 	if err != nil {
 		return nil, err
