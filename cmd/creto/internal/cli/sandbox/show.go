@@ -38,7 +38,11 @@ the node's registered key and checks it against the agent's signed request.`,
 					return err
 				}
 				if v.Session != nil {
-					return nil
+					support, key, err := evidence.CheckReceipt(ctx, cl, tenant, r.GetSandbox())
+					if err == nil {
+						env.Infof("receipt verified: it is signed with key %s… and matches the template and the agent's request; evidence: %s", key.String()[:16], support)
+					}
+					return err
 				}
 				_, key, err := evidence.CheckRun(ctx, cl, tenant, r.GetSandbox())
 				if err != nil {

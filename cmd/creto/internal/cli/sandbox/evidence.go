@@ -1,0 +1,71 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	evidence "github.com/creto-systems/creto/internal/evidence/sandbox"
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type evidenceView struct {
+	ID    cmdenv.Count `json:"id"`
+	File  string       `json:"file"`
+	Bytes cmdenv.Count `json:"bytes"`
+}
+
+func (v evidenceView) QuietID() string { return v.File }
+
+func newSandboxEvidenceCmd(env *cmdenv.Env) *cobra.Command {
+	var o evidence.FetchOptions
+	var out string
+	c := &cobra.Command{
+		Use: "evidence ID", Short: "Download the evidence of a sandbox",
+		Long: `Write one file that proves a sandbox's template, agent, delegation chain, receipt, usage, egress
+decisions, cost and end. creto verify checks it offline. The file shows the sandbox as it is now, so
+download it again after the sandbox has ended.
+
+It requires the token of the sandbox's agent, or the role auditor. For a sandbox that ran for hours,
+raise --timeout.`,
+		Example: "  creto sandbox evidence 120\n  creto verify sandbox-120.creto-sandbox --trust trust.txt",
+		Args:    cmdenv.ExactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := parseID(args[0])
+			if err != nil {
+				return err
+			}
+			var file []byte
+			err = env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				e, err := evidence.Fetch(ctx, cl, nhi.ID(tenant), id, o)
+				if err == nil {
+					file, err = e.Encode()
+				}
+				return err
+			})
+			switch {
+			case errors.Is(err, evidence.ErrBatchRun):
+				return cmdenv.UsageError(err, fmt.Sprintf("pass the report_index from `creto sandbox show %d` to `creto ledger proof`", id))
+			case errors.Is(err, evidence.ErrNotBound):
+				return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: err}
+			case err != nil:
+				return err
+			case out == "-":
+				return env.Output(out, file, false)
+			case out == "":
+				out = fmt.Sprintf("sandbox-%d%s", id, evidence.Extension)
+			}
+			if err := cmdenv.CreateFile(out, file); err != nil {
+				return cmdenv.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
+			}
+			return env.PrintObject(evidenceView{ID: cmdenv.Count(id), File: out, Bytes: cmdenv.Count(len(file))})
+		},
+	}
+	c.Flags().StringVar(&out, "out", "", "output file, which must not exist, or - for stdout (default: sandbox-ID"+evidence.Extension+")")
+	c.Flags().BoolVar(&o.Witnessed, "witnessed", false, "use checkpoints cosigned by the witnesses")
+	return c
+}
