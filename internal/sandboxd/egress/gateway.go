@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -109,7 +110,7 @@ func New(cfg Config) (*Gateway, error) {
 	if cfg.InferenceURL != "" {
 		u, err := url.Parse(strings.TrimSuffix(strings.TrimSuffix(cfg.InferenceURL, "/"), "/v1"))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-			return nil, fmt.Errorf("egress.inference_url must be a URL such as https://gateway.example.com/v1")
+			return nil, errors.New("egress.inference_url must be a URL such as https://gateway.example.com/v1")
 		}
 		g.inference = u
 	}

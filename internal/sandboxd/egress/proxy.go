@@ -154,6 +154,7 @@ func (p *proxy) serve(w http.ResponseWriter, req *http.Request) *refusal {
 	if len(p.secrets) > 0 {
 		rp.ModifyResponse, w = values.scrubResponse, &scrubbingWriter{w, values}
 	}
+	w.Header()["Content-Type"] = nil // or the server would guess one that the host did not send
 	rp.ServeHTTP(w, out)
 	return no
 }
