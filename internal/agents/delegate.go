@@ -33,9 +33,13 @@ var approvalActions = []string{oversight.Cancel, oversight.Claim, oversight.Comm
 // sandboxActions are the events with which an agent uses long-lived sandboxes.
 var sandboxActions = []string{sandbox.Create, sandbox.Extend, sandbox.Kill}
 
+// egressActions are the operations for which a sandbox's node asks approval in the agent's name.
+var egressActions = []string{sandbox.ActionConnect, sandbox.ActionRequest}
+
 // defaultActions lets an agent spend and ask for approval. It has no other wildcard, so that kinds
 // added by later releases are not granted implicitly.
-var defaultActions = slices.Concat([]string{InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage}, approvalActions, sandboxActions)
+var defaultActions = slices.Concat(
+	[]string{InferenceActions, meter.Close, meter.Reserve, meter.Settle, sandbox.Claim, meter.Usage}, approvalActions, sandboxActions, egressActions)
 
 // tokenActions returns the sorted actions of an agent's token. The delegation can narrow them.
 func tokenActions(p *Profile) []string {
