@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/sandbox/kind"
-	"github.com/creto-systems/creto/test/lane"
 )
 
 // patience ends a hung test.
@@ -41,9 +40,13 @@ func Init(t testing.TB) string {
 // Rootfs returns an image that contains only BusyBox, in /bin.
 func Rootfs(t testing.TB) driver.Rootfs {
 	t.Helper()
-	busybox, err := driver.FindStatic(lane.Program(t, "busybox"), "")
+	busybox, err := driver.FindStatic("", "busybox")
 	if err != nil {
-		lane.Missing(t, "busybox-static: %v", err)
+		report := t.Skipf
+		if os.Getenv("CRETO_REQUIRE_ALL") == "1" { // as lane.Missing, which only test files may import
+			report = t.Fatalf
+		}
+		report("missing: busybox-static: %v", err)
 	}
 	dir := t.TempDir()
 	program, err := os.ReadFile(busybox)
