@@ -43,7 +43,7 @@ func Rootfs(t testing.TB) driver.Rootfs {
 	busybox, err := driver.FindStatic("", "busybox")
 	if err != nil {
 		report := t.Skipf
-		if os.Getenv("CRETO_REQUIRE_ALL") == "1" { // as lane.Missing, which only test files may import
+		if v := os.Getenv("CRETO_REQUIRE_ALL"); v != "" && v != "0" { // as lane.Missing, which only test files may import
 			report = t.Fatalf
 		}
 		report("missing: busybox-static: %v", err)
