@@ -32,10 +32,10 @@ func (n *Node) stayAttached(ctx context.Context, address string, server grpc.Cli
 }
 
 // attach serves one stream until it breaks. It calls attached on the server's first message.
-func (n *Node) attach(nodeCtx context.Context, server grpc.ClientConnInterface, attached func()) error {
+func (n *Node) attach(ctx context.Context, server grpc.ClientConnInterface, attached func()) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	ctx, cancel := context.WithCancel(nodeCtx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := cretov1.NewSandboxNodeServiceClient(server).Attach(ctx)
 	if err != nil {
@@ -56,7 +56,7 @@ func (n *Node) attach(nodeCtx context.Context, server grpc.ClientConnInterface, 
 		}
 		attached()
 		if state := m.GetState(); state != nil {
-			n.follow(nodeCtx, state)
+			n.follow(state)
 		}
 		if call := m.GetCall(); call != nil {
 			tasks.Go(func() {

@@ -60,6 +60,8 @@ type Node struct {
 	attester attest.Source // nil unless it is configured
 	memory   uint64        // see hostMemory
 	tasks    sync.WaitGroup
+	// attached outlives Run's context until the node has drained. Streams and events use it.
+	attached context.Context
 
 	images  imageStore
 	pruning sync.Mutex
@@ -125,13 +127,13 @@ func open(ctx context.Context, o Options, driverOf func(Backend) driver.Driver) 
 // server answers within 10 seconds. It returns an error only if the first registration is refused.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.lock.Close()
+	attached, detach := context.WithCancel(context.WithoutCancel(ctx))
+	defer detach()
+	n.attached = attached
 	if err := n.register(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	n.Log.Info("sandbox node registered", "node", n.ID.String(), "tenant", n.Tenant.String())
-
-	// The streams and the sandboxes' events outlive ctx until the node has drained.
-	attached, detach := context.WithCancel(context.WithoutCancel(ctx))
 	for address, server := range n.Servers {
 		n.tasks.Go(func() { n.stayAttached(attached, address, server) })
 	}

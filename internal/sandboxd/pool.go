@@ -167,8 +167,23 @@ func (n *Node) nextRefill() (next *template, wait time.Duration) {
 	return next, wait
 }
 
-func (n *Node) refill(ctx context.Context, t *template) {
+// startWarm starts an instance for a pool.
+func (n *Node) startWarm(ctx context.Context, t *template) (*instance, error) {
 	in, err := n.startInstance(ctx, t, t.body.Class, t.body.Resources)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := in.guest.Warm(ctx); err != nil {
+		n.destroy(ctx, in)
+		return nil, fmt.Errorf("run the image's shell: %w", err)
+	}
+	return in, nil
+}
+
+func (n *Node) refill(ctx context.Context, t *template) {
+	in, err := n.startWarm(ctx, t)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	defer n.changed.notify()

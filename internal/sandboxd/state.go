@@ -13,7 +13,7 @@ import (
 const linger = 10 * time.Second
 
 // follow reconciles the node with a server's state, unless it has seen a newer one.
-func (n *Node) follow(ctx context.Context, state *cretov1.NodeState) {
+func (n *Node) follow(state *cretov1.NodeState) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if state.GetLogSize() < n.state.GetLogSize() {
@@ -28,8 +28,8 @@ func (n *Node) follow(ctx context.Context, state *cretov1.NodeState) {
 		}
 	}
 	// A sandbox can have been allocated just before its template was replaced.
-	wanted := n.addTemplates(ctx, state.GetTemplates())
-	n.followSandboxes(ctx, state.GetSandboxes())
+	wanted := n.addTemplates(n.attached, state.GetTemplates())
+	n.followSandboxes(n.attached, state.GetSandboxes())
 	n.removeTemplates(wanted)
 	n.changed.notify()
 }
