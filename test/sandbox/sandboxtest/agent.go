@@ -59,7 +59,7 @@ func (c *Cluster) Tenant() []byte {
 // AwaitPool waits until a node serves a template and its pool has exactly ready idle sandboxes.
 func (c *Cluster) AwaitPool(t testing.TB, template string, ready uint32) {
 	t.Helper()
-	sessions := cretov1.NewSandboxSessionServiceClient(c.Dial(t, c.Ready.ReadToken))
+	sessions := cretov1.NewSandboxSessionServiceClient(c.reader)
 	Eventually(t, func() error {
 		list, err := sessions.ListSandboxTemplates(t.Context(), &cretov1.ListSandboxTemplatesRequest{Tenant: c.Tenant()})
 		for _, pool := range list.GetPools() {

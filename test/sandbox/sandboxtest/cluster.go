@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // Options configure a cluster.
@@ -33,7 +34,8 @@ type Cluster struct {
 	Ready   *node.ReadyFile
 	Process *Process
 
-	args []string
+	args   []string
+	reader *creto.Client
 }
 
 // Start starts a cluster that ends with the test.
@@ -92,20 +94,19 @@ func (c *Cluster) launch() (err error) {
 	if err != nil {
 		return fmt.Errorf("creto dev did not start: %w", errors.Join(c.Process.Stop(), err))
 	}
-	return nil
+	c.reader, err = creto.Dial(context.Background(), creto.Options{Addrs: c.Ready.GRPC, CA: c.Ready.CA, Token: c.Ready.ReadToken})
+	return err
 }
 
-func (c *Cluster) close() error { return errors.Join(c.Process.Stop(), os.RemoveAll(c.Dir)) }
+func (c *Cluster) close() error {
+	return errors.Join(c.reader.Close(), c.Process.Stop(), os.RemoveAll(c.Dir))
+}
 
 // Restart stops the cluster and starts it on the same directory. The addresses change.
 func (c *Cluster) Restart(t testing.TB) {
 	t.Helper()
-	if err := c.Process.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.launch(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, errors.Join(c.reader.Close(), c.Process.Stop()))
+	check(t, c.launch())
 }
 
 // ReadyFile returns the path of the ready file.

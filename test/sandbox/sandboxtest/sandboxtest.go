@@ -104,17 +104,17 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Eventually polls until check returns nil, and fails the test with its last error if it never does.
-func Eventually(t testing.TB, check func() error) {
+// Eventually polls until try returns nil, and fails the test with its last error if it never does.
+func Eventually(t testing.TB, try func() error) {
 	t.Helper()
-	if err := poll(check); err != nil {
+	if err := poll(try); err != nil {
 		t.Fatalf("after %s: %v", patience, err)
 	}
 }
 
-func poll(check func() error) error {
+func poll(try func() error) error {
 	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		if err := check(); err == nil || time.Now().After(deadline) {
+		if err := try(); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}
