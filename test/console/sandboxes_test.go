@@ -13,7 +13,7 @@ import (
 func TestSandboxesInBrowser(t *testing.T) {
 	lane.System(t)
 	t.Setenv("CRETO_BIN", sandboxtest.Installed(t))
-	d := startReports(t, "--sandbox", "--nodes", "1")
+	d := startReports(t, "--sandbox")
 	d.creto(t, "agent", "create", "bot")
 	d.creto(t, "sandbox", "template", "set", "missing", "--image", "oci:"+d.dir+"/"+markupName, "--digest", "sha256:"+strings.Repeat("0a", 32), "--wait", "0")
 	ended := d.creto(t, "sandbox", "create", "--agent", "bot", "--template", "python", "-q")

@@ -38,7 +38,7 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrNoProcess:            "the command has ended; run it again",
 	creto.ErrNoFile:               "paths are relative to /home/sandbox; `creto sandbox ls` lists a directory",
 	creto.ErrReadOnly:             "only /home/sandbox, /tmp and /dev/shm are writable",
-	creto.ErrFile:                 "check the path with `creto sandbox ls`; to copy a directory, pass --recursive",
+	creto.ErrFile:                 "check the path; pass --recursive to copy a directory, and end the path with / to upload into one",
 }
 
 // explain adds the exit code and the hint to an error that has a reason.

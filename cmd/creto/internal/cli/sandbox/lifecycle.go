@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -185,7 +186,9 @@ the tenant's authority, or by the agent's owner or a tenant admin (--as).`,
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				if _, err := w.Do(ctx, kind.Kill, body); err != nil {
+				_, err := w.Do(ctx, kind.Kill, body)
+				refused, ok := errors.AsType[*creto.RefusedError](err)
+				if hasEnded := ok && refused.Result.Outcome == verify.OutcomeClosed; err != nil && !hasEnded {
 					return err
 				}
 				tenant := w.Tenant()

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/sandboxspec"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -47,15 +50,21 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 			if slices.ContainsFunc([]string{"secret", "network", "env", "workdir", "tty"}, c.Flags().Changed) {
 				return o.runSandbox(c, env, args)
 			}
-			listed, listErr := hasTemplate(c.Context(), env, o.sandbox.Template)
-			if listed {
+			templates, listErr := templateNames(c.Context(), env)
+			if slices.Contains(templates, o.sandbox.Template) {
 				return o.runSandbox(c, env, args)
 			}
 			body, err := o.batchClaim(args)
-			if err := cmp.Or(err, listErr); err != nil {
+			if err = cmp.Or(err, listErr); err == nil {
+				err = runBatch(c.Context(), env, body, o.detach)
+			}
+			if err == nil || len(templates) == 0 {
 				return err
 			}
-			return runBatch(c.Context(), env, body, o.detach)
+			f := cmdenv.Explain(err)
+			f.Hints = append(f.Hints, fmt.Sprintf("this was taken for a batch run, because %q is not one of the sandbox templates: %s",
+				o.sandbox.Template, strings.Join(templates, ", ")))
+			return f
 		},
 	}
 	f := c.Flags()
@@ -71,14 +80,14 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 	return c
 }
 
-// hasTemplate reports whether the ledger has the template. It returns false if the server or the
-// caller cannot list templates, but an outage is an error: a batch run has weaker isolation.
-func hasTemplate(ctx context.Context, env *cmdenv.Env, name string) (bool, error) {
+// templateNames returns the names of the ledger's templates. It returns none if the server or the
+// caller cannot list them, but an outage is an error: a batch run has weaker isolation.
+func templateNames(ctx context.Context, env *cmdenv.Env) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 	defer cancel()
 	conn, err := env.DialNodes(ctx, env.Settings.Addrs, creto.DefaultAttempts)
 	if err != nil {
-		return false, nil // the batch run reports the settings
+		return nil, nil // the batch run reports the settings
 	}
 	defer conn.Close()
 	tenant := env.Settings.Tenant
@@ -86,14 +95,14 @@ func hasTemplate(ctx context.Context, env *cmdenv.Env, name string) (bool, error
 		tenant = api.Tenant()
 	}
 	if tenant.IsZero() {
-		return false, nil
+		return nil, nil
 	}
-	pool, err := findPool(ctx, conn, tenant[:], name)
+	pools, err := listPools(ctx, conn, tenant[:])
 	switch status.Code(err) {
 	case codes.Unimplemented, codes.FailedPrecondition, codes.PermissionDenied, codes.Unauthenticated, codes.NotFound:
-		return false, nil
+		return nil, nil
 	}
-	return pool != nil, err
+	return cmdenv.Map(pools, func(p *cretov1.SandboxPool) string { return p.GetTemplate().GetName() }), err
 }
 
 // runSandbox runs the command in a sandbox of its own.

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"cmp"
+	"encoding/json"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +15,7 @@ import (
 type sandboxView struct {
 	Claim       cmdenv.Count            `json:"claim"`
 	State       string                  `json:"state"`
-	ExitCode    int32                   `json:"exit_code"`
+	ExitCode    exitCode                `json:"exit_code"`
 	Reason      string                  `json:"reason,omitempty"` // why it did not finish, by its node
 	Template    string                  `json:"template"`
 	Command     commandLine             `json:"command"`
@@ -35,6 +36,21 @@ type sandboxView struct {
 	Read        *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 }
 
+// exitCode is the exit code of a batch run. Tables show none for a long-lived sandbox.
+type exitCode struct {
+	code int32
+	none bool
+}
+
+func (e exitCode) MarshalJSON() ([]byte, error) { return json.Marshal(e.code) }
+
+func (e exitCode) String() string {
+	if e.none {
+		return ""
+	}
+	return strconv.Itoa(int(e.code))
+}
+
 // commandLine is a program with its arguments; tables show it as a shell would take it.
 type commandLine []string
 
@@ -44,7 +60,7 @@ func (s sandboxView) QuietID() string { return s.Claim.String() }
 
 func sandboxOf(p *cretov1.Sandbox) sandboxView {
 	v := sandboxView{
-		Claim: cmdenv.Count(p.GetClaim()), State: p.GetState(), ExitCode: p.GetExitCode(), Template: p.GetTemplate(), Command: p.GetCommand(),
+		Claim: cmdenv.Count(p.GetClaim()), State: p.GetState(), ExitCode: exitCode{p.GetExitCode(), p.GetSession() != nil}, Template: p.GetTemplate(), Command: p.GetCommand(),
 		Isolation: p.GetIsolation(), Agent: cmdenv.IDOf(p.GetAgent()), Link: cmdenv.HashOf(p.GetLinkId()), Account: cmdenv.IDOf(p.GetAccount()), Node: cmdenv.IDOf(p.GetNode()),
 		Output: cmdenv.HashOf(p.GetOutputDigest()), Rootfs: cmdenv.HashOf(p.GetRootfsDigest()), Measured: p.GetMeasuredFrom(), ReportIndex: cmdenv.Count(p.GetReportIndex()),
 		Statement: string(p.GetStatement()), Reason: p.GetReason(),
@@ -150,6 +166,9 @@ func printSandbox(env *cmdenv.Env, v sandboxView) error {
 	t := sessionTable{v.Claim, v.State, v.Agent, v.Template, v.Isolation, v.Node, v.Usage, v.Reason, *v.Session}
 	if t.Message == t.EndReason {
 		t.Message = ""
+	}
+	if !time.Time(t.Ended).IsZero() {
+		t.Expires = cmdenv.Instant{}
 	}
 	return env.PrintObject(t)
 }
