@@ -80,11 +80,13 @@ class Command:
         if not self._closing:
             with self._lock:
                 self._input += encoded
+                end = self._input_offset + len(self._input)
             yield from self._flush()
-        if self._closing or (self._closed and self._input):
-            error = errors.SandboxError("cannot write: the command's standard input is closed")
-            error.kind = "stdin_closed"
-            raise error
+            if self._input_offset >= end:
+                return
+        error = errors.SandboxError("cannot write: the command's standard input is closed")
+        error.kind = "stdin_closed"
+        raise error
 
     def close_stdin(self) -> Steps[None]:
         """Close standard input, so that the command reads the end of the file."""
