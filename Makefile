@@ -190,6 +190,17 @@ $(BROWSER_NPM): $(wildcard test/console/testdata/package*.json)
 	@mkdir -p bin/browser && cp $^ bin/browser
 	-npm ci --silent --no-audit --no-fund --prefix bin/browser && touch $@
 
+# The packages of sdk/typescript, for tests that run without a network.
+TYPESCRIPT_NPM := bin/typescript/node_modules/.ready
+
+.PHONY: typescript-env
+typescript-env: $(TYPESCRIPT_NPM) ## install the TypeScript SDK's pinned packages in bin/typescript
+test-system: $(TYPESCRIPT_NPM)
+
+$(TYPESCRIPT_NPM): $(wildcard sdk/typescript/package*.json)
+	@mkdir -p bin/typescript && cp $^ bin/typescript
+	-npm ci --silent --no-audit --no-fund --ignore-scripts --prefix bin/typescript && touch $@
+
 # Real components for the inference gateway. llama.cpp and its model take 1.2 GB, so checkouts
 # share them.
 MODEL_NPM   := bin/models/node_modules/.ready

@@ -48,6 +48,24 @@ def test_temporary_errors_resend_the_same_bytes(connect, proxy):
     assert len(set(proxy.posts)) == 1
 
 
+def test_no_capacity_is_not_retried(agent, proxy):
+    proxy.faults = [(429, {}, '{"kind": "no_capacity", "detail": "full", "retry_after_ms": 1}')]
+    with agent.client(urls=proxy.url) as client, pytest.raises(creto.NoCapacityError):
+        client.sandbox()
+    assert len(proxy.posts) == 1
+
+
+def test_failure_to_kill_a_sandbox_hides_no_exception(agent, proxy, caplog):
+    created, refused = (200, {}, '{"sandbox": {"claim": "7"}}'), (409, {}, '{"detail": "no"}')
+    proxy.faults = [created, refused, created, refused]
+    with agent.client(urls=proxy.url) as client:
+        with pytest.raises(ZeroDivisionError), client.sandbox():
+            raise ZeroDivisionError
+        assert "cannot kill sandbox 7" in caplog.text
+        with pytest.raises(creto.ConflictError), client.sandbox():
+            pass
+
+
 def test_timeout_reports_the_key_to_retry_with(connect, proxy):
     client = connect(urls=proxy.url)
     proxy.faults = ["lose", (429, {"Retry-After": "3600"}, "{}")]

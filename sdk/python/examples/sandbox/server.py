@@ -1,0 +1,29 @@
+"""An HTTPS API that requires the key in the file api-key, and logs every request."""
+
+import ssl
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+KEY = Path("api-key").read_text()
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        authorization = self.headers["Authorization"]
+        print(self.headers["Host"], authorization, flush=True)
+        if authorization != f"Bearer {KEY}":
+            self.send_error(401)
+            return
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b"the key is valid")
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain("server.pem", "server.key")
+with HTTPServer(("127.0.0.1", 18443), Handler) as server:
+    server.socket = tls.wrap_socket(server.socket, server_side=True)
+    server.serve_forever()
