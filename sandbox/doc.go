@@ -1,6 +1,8 @@
 // Package sandbox decides on the ledger which node runs what for whom: the registry of sandbox nodes, claims and their
 // allocation, and the nodes' reports with what the runs used.
 //
+// It also keeps the templates and the state of sessions, which are long-lived sandboxes; see DESIGN.md.
+//
 // The two calls you need are New, whose Kinds go into the ledger's table of kinds, and NewServer, the gRPC service over it.
 // Get, List and Running read.
 //

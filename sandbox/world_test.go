@@ -65,10 +65,13 @@ func (c charger) Charge(v ledger.View, at ledger.Stamp, leases []uint64, ch Char
 	return c.Release(v, at, leases)
 }
 
-func newWorld(t testing.TB) *world {
+func newWorld(t testing.TB) *world { return newWorldAt(t, 0) }
+
+// newWorldAt is newWorld at a feature level; 0 is the fixture's default.
+func newWorldAt(t testing.TB, active uint32) *world {
 	t.Helper()
 	w := &world{t: t, account: ledgertest.ID("account")}
-	w.Fixture = ledgertest.New(t, New(charger{w}).Kinds()...)
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: active, Kinds: New(charger{w}).Kinds()})
 	w.human = w.Register("human", registry.Human)
 	w.agent = w.Register("agent", registry.Agent)
 	w.link = w.Delegate(nil, w.human, w.agent, nil)
