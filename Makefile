@@ -37,7 +37,7 @@ RUNSC_VERSION := v0.0.0-20260905035102-160fafc42237
 
 .PHONY: tools check-version
 tools: bin/tools/runsc ## install gVisor's runsc in bin/tools, for sandboxes (Linux)
-test-system: tools
+system-deps: tools
 
 bin/tools/runsc: check-version
 	@[[ $$($(GO) version -m $@ 2>/dev/null) == *$(RUNSC_VERSION)* ]] || { \
@@ -160,7 +160,7 @@ UV            := bin/clients/uv/.ready
 PY_FRAMEWORKS := bin/clients/frameworks/.ready bin/clients/crewai/.ready
 
 python-frameworks: $(PY_FRAMEWORKS) ## install the agent frameworks that the Python adapters are tested on
-test-system: $(PY_FRAMEWORKS)
+system-deps: $(PY_FRAMEWORKS)
 
 $(UV): test/python/testdata/uv.txt
 	@rm -rf $(@D)
@@ -175,16 +175,20 @@ test-system clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 test-system clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
 test-system clients: export CRETO_PYTHON_CLIENTS = $(CURDIR)/bin/clients/python
 test-long: export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
-test-system: build wasm $(NPM_CLIENTS) $(SCHEMATHESIS) $(PY_CLIENTS) ## tests that need root or system packages
-	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
+test-system: build wasm system-deps ## tests that need root or system packages
 	@$(call lane,system)
+
+# Nothing else builds these, so .ci/run can make them while the other lanes run.
+.PHONY: system-deps
+system-deps: $(NPM_CLIENTS) $(SCHEMATHESIS) $(PY_CLIENTS)
+	$(GO) build -C tools -o ../bin/tools/ github.com/stripe/stripe-mock
 
 # playwright-core and axe-core, for the console's browser tests.
 BROWSER_NPM := bin/browser/node_modules/.ready
 
 .PHONY: browser-env
 browser-env: $(BROWSER_NPM) ## install the browser tests' pinned packages in bin/browser
-test-system: $(BROWSER_NPM)
+system-deps: $(BROWSER_NPM)
 
 $(BROWSER_NPM): $(wildcard test/console/testdata/package*.json)
 	@mkdir -p bin/browser && cp $^ bin/browser
@@ -215,7 +219,7 @@ llama:
 	-test/clients/testdata/llama/install.sh '$(CRETO_LLAMA)'
 
 test-system test-long: export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
-test-system test-long: $(MODEL_NPM) $(MODEL_PYTHON)
+system-deps test-long: $(MODEL_NPM) $(MODEL_PYTHON)
 test-long: export CRETO_LLAMA := $(CRETO_LLAMA)
 test-long: llama
 
@@ -227,7 +231,7 @@ mailpit:
 	-test/fakes/mailpit/install.sh '$(MAILPIT_DIR)'
 
 test-system: export PATH := $(PATH):$(MAILPIT_DIR)/bin
-test-system: mailpit
+system-deps: mailpit
 
 # Long runs, for an idle machine. They gate nothing.
 
