@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -91,6 +92,12 @@ func cause(detail []byte, outcome verify.OutcomeCode) string {
 		return "the token or its delegation does not allow it on this account (" + rule.Name + ")"
 	}
 	return outcome.String()
+}
+
+// Exhausted returns the API error for a reservation that a quota or a budget refused.
+func Exhausted(r *kind.Refusal) error {
+	currency, _ := money.Currency(r.Meter)
+	return exhausted(r, unit{meter: r.Meter, currency: currency})
 }
 
 func exhausted(r *kind.Refusal, u unit) error {

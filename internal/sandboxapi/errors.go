@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/creto-systems/creto/internal/budgetapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -87,12 +88,14 @@ func resultError(name string, r *cretov1.Result) error {
 	if outcome.Accepted() {
 		return nil
 	}
+	if quota, err := meterkind.DecodeRefusal(r.GetDetail()); err == nil && outcome == verify.OutcomeQuotaExhausted {
+		quota.Hint = fmt.Sprintf("a sandbox reserves %s of usage at its limits; raise the budget or lower the limits", time.Duration(kind.DepositTime))
+		return budgetapi.Exhausted(quota)
+	}
 	code, reason := codes.PermissionDenied, kind.End("denied")
 	switch {
 	case outcome == verify.OutcomeInvalid:
 		code, reason = codes.InvalidArgument, "invalid"
-	case outcome == verify.OutcomeQuotaExhausted:
-		reason = kind.EndQuota
 	case outcome == verify.OutcomeUnsupported:
 		code, reason = codes.FailedPrecondition, "isolation_unavailable"
 	case outcome == verify.OutcomeLimit && name == kind.Create:
@@ -114,7 +117,7 @@ func refusalText(name string, outcome verify.OutcomeCode, detail []byte) string 
 		return own.Hint
 	}
 	if quota, err := meterkind.DecodeRefusal(detail); err == nil {
-		return fmt.Sprintf("cannot reserve %s for the sandbox's first %s: %s", quota.Meter, time.Duration(kind.DepositTime), quota.Hint)
+		return "cannot reserve the sandbox's usage: " + quota.Hint
 	}
 	switch {
 	case canon.Unmarshal(detail, &rule) == nil:

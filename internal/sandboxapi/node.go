@@ -25,6 +25,8 @@ import (
 const (
 	// recheckInterval is how soon a node hears of a timeout or of an expired delegation.
 	recheckInterval = 500 * time.Millisecond
+	// resendInterval corrects a node that last heard from a server that has since failed.
+	resendInterval = 5 * time.Second
 	// freeEgressWindow applies to a session that no quota or budget counts.
 	freeEgressWindow = 64 << 20
 )
@@ -102,6 +104,7 @@ func (s *Service) watch(ctx context.Context, key nodeKey, out chan<- *cretov1.No
 	tick := time.NewTicker(recheckInterval)
 	defer tick.Stop()
 	var last *cretov1.NodeState
+	var sent time.Time
 	for {
 		changed, began := s.cfg.Approvals.Reads.Changed(ctx, key.tenant), time.Now()
 		var next *cretov1.NodeState
@@ -114,8 +117,8 @@ func (s *Service) watch(ctx context.Context, key nodeKey, out chan<- *cretov1.No
 		if err != nil {
 			return err
 		}
-		if last == nil || !proto.Equal(last, next) {
-			last = proto.CloneOf(next)
+		if last == nil || !proto.Equal(last, next) || began.Sub(sent) >= resendInterval {
+			last, sent = proto.CloneOf(next), began
 			next.LogSize = size
 			select {
 			case out <- next:

@@ -81,7 +81,11 @@ func (s *Service) checkServed(st *state, name string) error {
 		return failure(codes.ResourceExhausted, kind.EndNoCapacity, "no sandbox node is running; start one with creto sandbox-node, or use creto dev --sandbox")
 	}
 	if pool := s.pool(st, nodes, t); pool.Nodes == 0 && len(pool.Problems) > 0 {
-		return failure(codes.FailedPrecondition, kind.EndStartFailed, "no node can run template %q: %s", name, strings.Join(pool.Problems, "; "))
+		reason := kind.EndStartFailed
+		if !slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Accepts(t.Body.Class) }) {
+			reason = "isolation_unavailable"
+		}
+		return failure(codes.FailedPrecondition, reason, "no node can run template %q: %s", name, strings.Join(pool.Problems, "; "))
 	}
 	return nil
 }
