@@ -27,7 +27,7 @@ var python = kind.TemplateBody{Name: "python", Image: "host", Digest: nhi.Digest
 func newSessionWorld(t testing.TB, capacity uint64) (*world, *ledgertest.Identity) {
 	w := newWorldAt(t, level.Sessions)
 	w.Accepted(w.Submit(w.Event(w.Authority, kind.SetTemplate, &python))...)
-	n := w.node("node")
+	n := w.node("first")
 	w.offerSessions(n, capacity)
 	return w, n
 }
@@ -161,7 +161,7 @@ func TestSandbox03OneBindingPerInstance(t *testing.T) {
 	for range 50 {
 		binds = append(binds, w.bind(n, w.Accepted(w.create(nil)).Index, "one instance", nil))
 	}
-	results := w.Submit(binds...)
+	results := append(w.Submit(binds[:25]...), w.Submit(binds[25:]...)...)
 	w.Accepted(results[0])
 	w.Want(verify.OutcomeConflict, results[1:]...)
 

@@ -34,6 +34,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -152,6 +153,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 	})
 	holder := c.dial(i, c.agentToken(service), false)
 	spender := c.dial(i, c.agentToken(service, meterkind.Close, meterkind.Reserve, meterkind.Set), false)
+	sandboxer := c.dial(i, c.agentToken(service, "sandbox.*"), false)
 	issuer := c.dial(i, c.agentToken(service, meterkind.InvoiceIssue), false)
 	// Everything that is on the log is on this node: nothing is left to hear from the others.
 	head := uint64(0)
@@ -289,6 +291,23 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "SandboxService.GetSandbox", as: token, req: &cretov1.GetSandboxRequest{Tenant: tenant, Claim: 1}},
 		{row: "SandboxService.ListSandboxes", as: token, req: &cretov1.ListSandboxesRequest{Tenant: tenant}},
 		{row: "SandboxService.AwaitSandbox", as: token, req: &cretov1.GetSandboxRequest{Tenant: tenant, Claim: 1, TimeoutMs: 500}},
+		{row: "SandboxSessionService.CreateSandbox", as: sandboxer, req: &cretov1.CreateSandboxRequest{Tenant: tenant, Template: "t"}},
+		{row: "SandboxSessionService.ExtendSandbox", as: sandboxer, req: &cretov1.ExtendSandboxRequest{Tenant: tenant, TimeoutSeconds: 1}},
+		{row: "SandboxSessionService.KillSandbox", as: sandboxer, req: &cretov1.KillSandboxRequest{Tenant: tenant}},
+		{row: "SandboxSessionService.ListSandboxSamples", as: token, req: &cretov1.ListSandboxSamplesRequest{Tenant: tenant}},
+		{row: "SandboxSessionService.SetSandboxTemplate", as: sandboxer, req: &cretov1.SetSandboxTemplateRequest{Tenant: tenant, Template: &cretov1.SandboxTemplate{Name: "t", Image: "host", Digest: "sha256:" + strings.Repeat("1", 64)}}},
+		{row: "SandboxSessionService.DeleteSandboxTemplate", as: sandboxer, req: &cretov1.DeleteSandboxTemplateRequest{Tenant: tenant, Name: "t"}},
+		{row: "SandboxSessionService.ListSandboxTemplates", as: token, req: &cretov1.ListSandboxTemplatesRequest{Tenant: tenant}},
+		{row: "SandboxProcessService.StartProcess", as: sandboxer, req: &cretov1.StartProcessRequest{Tenant: tenant, ProcessId: "p", Command: []string{"true"}}},
+		{row: "SandboxProcessService.ReadProcess", as: sandboxer, req: &cretov1.ReadProcessRequest{Tenant: tenant}},
+		{row: "SandboxProcessService.WriteProcess", as: sandboxer, req: &cretov1.WriteProcessRequest{Tenant: tenant}},
+		{row: "SandboxProcessService.SignalProcess", as: sandboxer, req: &cretov1.SignalProcessRequest{Tenant: tenant}},
+		{row: "SandboxProcessService.ReadSandboxFile", as: sandboxer, req: &cretov1.ReadSandboxFileRequest{Tenant: tenant, Path: "f"}},
+		{row: "SandboxProcessService.WriteSandboxFile", as: sandboxer, req: &cretov1.WriteSandboxFileRequest{Tenant: tenant, Path: "f"}},
+		{row: "SandboxProcessService.ListSandboxFiles", as: sandboxer, req: &cretov1.ListSandboxFilesRequest{Tenant: tenant}},
+		{row: "SandboxNodeService.OfferSandboxes", as: sandbox, req: &cretov1.OfferSandboxesRequest{Tenant: tenant, Envelope: c.sign(key, c.event(c.Tenant, joined.NodeID, sandboxkind.Offer, &sandboxkind.KillBody{}))}},
+		{row: "SandboxNodeService.ApproveEgress", as: sandbox, req: &cretov1.ApproveEgressRequest{Tenant: tenant}},
+		{row: "SandboxNodeService.Attach", as: sandbox, req: &cretov1.AttachRequest{Message: &cretov1.AttachRequest_Tenant{Tenant: tenant}}},
 
 		{row: "RetentionService.GetRetention", as: token, req: &cretov1.GetRetentionRequest{Tenant: tenant}},
 		{row: "RetentionService.GetRetention stale", as: token, req: &cretov1.GetRetentionRequest{Tenant: tenant, Consistency: stale}},

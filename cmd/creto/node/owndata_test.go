@@ -199,10 +199,23 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	own["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.me)}
 	foreign["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.other)}
 	own["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "cost_usd"}
+	s.submit(s.dial(0, s.ReadToken, false), s.AuthorityKey, s.event(s.Tenant, s.Authority, sandboxkind.SetTemplate, testTemplate))
+	for who, requests := range map[*strictAgent]map[protoreflect.Name]proto.Message{s.me: own, s.other: foreign} {
+		body, _ := (&sandboxkind.CreateBody{Template: testTemplate.Name, Timeout: 1e9, Wait: sandboxkind.MaxWait, Network: sandboxkind.NetworkNone}).Encode()
+		r, err := who.Do(t.Context(), sandboxkind.Create, body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		requests["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: s.Tenant[:], Claim: r.Index}
+	}
 	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
 	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
 	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true}
-	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true}
+	// These validate the empty request before they find that the token lacks their actions.
+	for _, name := range []protoreflect.Name{"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile"} {
+		forTokens[name] = true
+	}
+	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0
 		check := func(m protoreflect.MethodDescriptor) {

@@ -51,6 +51,22 @@ var notReads = map[string]bool{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:    true,
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName: true,
 	cretov1.WatchService_Watch_FullMethodName:                true, // tells what happens, each message with its index and time
+
+	cretov1.SandboxSessionService_CreateSandbox_FullMethodName:         true,
+	cretov1.SandboxSessionService_ExtendSandbox_FullMethodName:         true,
+	cretov1.SandboxSessionService_KillSandbox_FullMethodName:           true,
+	cretov1.SandboxSessionService_SetSandboxTemplate_FullMethodName:    true,
+	cretov1.SandboxSessionService_DeleteSandboxTemplate_FullMethodName: true,
+	cretov1.SandboxProcessService_StartProcess_FullMethodName:          true,
+	cretov1.SandboxProcessService_ReadProcess_FullMethodName:           true,
+	cretov1.SandboxProcessService_WriteProcess_FullMethodName:          true,
+	cretov1.SandboxProcessService_SignalProcess_FullMethodName:         true,
+	cretov1.SandboxProcessService_ReadSandboxFile_FullMethodName:       true,
+	cretov1.SandboxProcessService_WriteSandboxFile_FullMethodName:      true,
+	cretov1.SandboxProcessService_ListSandboxFiles_FullMethodName:      true,
+	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName:           true,
+	cretov1.SandboxNodeService_Attach_FullMethodName:                   true,
+	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:            true,
 }
 
 // needsMore are reads of things that this test's cluster has none of; the tests named hold their answers against the same rule.
@@ -75,6 +91,8 @@ var needsMore = map[string]string{
 	cretov1.RetentionService_GetErasure_FullMethodName:       "TestErasureAndRotationOfACluster",
 	cretov1.SandboxService_GetSandbox_FullMethodName:         "sandbox: TestGetListAwait",
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:       "sandbox: TestGetListAwait",
+
+	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName: "TestSandboxAPI",
 }
 
 // asOfWhen holds what an answer says it was read from against what every answer must say.
