@@ -1,0 +1,2 @@
+// Package egress tests TLS inspection and approvals with real clients in a gVisor sandbox.
+package egress
