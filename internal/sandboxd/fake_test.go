@@ -38,6 +38,7 @@ type world struct {
 	binds     []*kind.BindBody
 	samples   []*kind.SampleBody
 	instances []*fakeInstance
+	kept      []nhi.Digest // by the last prune
 	// intercept can delay or answer a submission. A nil result lets the event through.
 	intercept func(ctx context.Context, e *nhi.Event, payload []byte) (*creto.Result, error)
 	imageErr  error // for the image "broken"
@@ -227,7 +228,11 @@ func (w *world) Prepare(_ context.Context, t *kind.TemplateBody) (*image.Prepare
 	return &image.Prepared{Rootfs: driver.Rootfs{Env: []string{"FROM_IMAGE=1"}}}, nil
 }
 
-func (w *world) Prune([]nhi.Digest) error    { return nil }
+func (w *world) Prune(keep []nhi.Digest) error {
+	w.set(func() { w.kept = keep })
+	return nil
+}
+
 func (w *world) Class() kind.Class           { return kind.UserspaceKernel }
 func (w *world) Probe(context.Context) error { return nil }
 func (w *world) Sweep(context.Context) error { return nil }

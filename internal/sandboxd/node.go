@@ -56,15 +56,13 @@ type Node struct {
 	lock     *flock.Flock
 	signer   *creto.Agent
 	backends *backends
+	images   imageStore
 	gateway  *egress.Gateway
 	attester attest.Source // nil unless it is configured
 	memory   uint64        // see hostMemory
 	tasks    sync.WaitGroup
 	// attached outlives Run's context until the node has drained. Streams and events use it.
 	attached context.Context
-
-	images  imageStore
-	pruning sync.Mutex
 
 	mu          sync.Mutex
 	changed     notifier
@@ -76,8 +74,9 @@ type Node struct {
 	templates   map[nhi.Digest]*template
 	outdated    []*instance // idle instances of removed templates
 	sessions    map[uint64]*session
-	claims      int // sessions that are neither bound nor failed
+	claims      int // in progress
 	lastClaim   time.Time
+	pruning     bool
 	stopping    bool
 }
 
@@ -167,14 +166,21 @@ func (n *Node) register(ctx context.Context) error {
 func (n *Node) drain(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true
+	n.changed.notify()
+	n.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+
+	// The offer goes first, or the ledger would give the freed places to waiting sandboxes.
+	soon, cancelSoon := context.WithTimeout(ctx, drainTimeout/5)
+	defer cancelSoon()
+	_ = n.await(soon, func() bool { return n.offered.Capacity == 0 })
+	n.mu.Lock()
 	for _, s := range n.sessions {
 		s.end(kind.EndNodeStopped, "the node is shutting down")
 	}
-	n.changed.notify()
 	n.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
 	drained := func() bool {
 		for _, s := range n.sessions {
 			if !isClosed(s.reported) {

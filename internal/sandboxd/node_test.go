@@ -80,6 +80,20 @@ func TestOffers(t *testing.T) {
 	w.await("another offer", func() bool { return len(w.offers) > 0 })
 }
 
+func TestRunningSandboxKeepsItsImage(t *testing.T) {
+	t.Parallel()
+	old, next := testTemplate("python", 0), testTemplate("python", 0)
+	next.Digest = nhi.Digest{9}
+	w := newWorld(t, "", old)
+	w.assign(1, old)
+	w.run(1, "a", "true")
+	w.setTemplates(next)
+	w.node.prune()
+	if w.run(1, "b", "true"); !slices.Equal(w.kept, []nhi.Digest{next.Digest, old.Digest}) {
+		t.Errorf("got %x kept, want the images of the template and of the sandbox", w.kept)
+	}
+}
+
 func TestOlderStateIsIgnored(t *testing.T) {
 	t.Parallel()
 	python := testTemplate("python", 0)

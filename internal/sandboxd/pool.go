@@ -9,11 +9,12 @@ import (
 )
 
 // Starting an instance takes a core for about 100 ms. A refill therefore waits until no claim has
-// been in progress for refillQuiet, which covers the claim's first command, but at most
-// refillPatience.
+// been in progress for refillQuiet, but at most refillPatience. A claim is in progress until its
+// first command has answered, or for firstCommandWait after its binding.
 const (
-	refillQuiet    = 50 * time.Millisecond
-	refillPatience = time.Second
+	refillQuiet      = 10 * time.Millisecond
+	refillPatience   = time.Second
+	firstCommandWait = 250 * time.Millisecond
 )
 
 // acquire returns a warm instance if one fits the assignment, and otherwise starts one.
@@ -48,7 +49,7 @@ func (n *Node) acquire(s *session) (_ *instance, warm bool, _ error) {
 	return in, false, err
 }
 
-// claimSettled records that a claim is bound or has failed.
+// claimSettled records that a claim is no longer in progress.
 func (n *Node) claimSettled() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -2,6 +2,7 @@ package sandboxd
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -134,16 +135,29 @@ func (s *session) startProcess(ctx context.Context, r *cretov1.StartProcessReque
 	}
 	defer close(p.started)
 	command.Stdout, command.Stderr = p.out.stream(s.alive, false), p.out.stream(s.alive, true)
-	// The command must not depend on this call, whose stream may break.
-	if p.guest, p.err = s.instance.guest.Start(s.alive, command); p.err != nil {
+	if p.guest, p.err = s.startCommand(command); p.err != nil {
 		s.processes.remove(p)
 		return nil, p.err
 	}
-	s.recordCommand(command.Args)
 	p.in.pending, p.in.accepted, p.in.closed = r.GetStdin(), uint64(len(r.GetStdin())), !r.GetKeepStdin()
 	go p.in.copyTo(p.guest.Stdin)
 	go p.wait(s.alive, milliseconds(r.GetTimeoutMs()))
 	return p, nil
+}
+
+// startCommand starts a command and records it, unless it certainly did not run. It does not depend
+// on the caller, whose stream may break.
+func (s *session) startCommand(command guest.Command) (*guest.Process, error) {
+	s.starting.RLock()
+	defer s.starting.RUnlock()
+	if err := s.alive.Err(); err != nil {
+		return nil, err
+	}
+	p, err := s.instance.guest.Start(s.alive, command)
+	if _, refused := errors.AsType[*guest.Error](err); !refused {
+		s.recordCommand(command.Args)
+	}
+	return p, err
 }
 
 // command checks a request. Its errors quote no argument or value, which may be secret.

@@ -72,6 +72,7 @@ func milliseconds(ms uint32) time.Duration { return time.Duration(ms) * time.Mil
 
 func (ps *processService) StartProcess(ctx context.Context, r *cretov1.StartProcessRequest) (*cretov1.ProcessOutput, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ProcessOutput, error) {
+		defer s.settle()
 		p, err := s.startProcess(ctx, r)
 		if err != nil {
 			return nil, err

@@ -35,6 +35,7 @@ type session struct {
 	alive  context.Context
 	cancel context.CancelCauseFunc
 	unlist context.CancelFunc
+	settle func() // lets the pools refill
 
 	ready     chan struct{} // closed when the sandbox serves calls
 	destroyed chan struct{} // closed when it has no instance any more
@@ -47,6 +48,7 @@ type session struct {
 	lease    *time.Timer
 
 	processes processTable
+	starting  sync.RWMutex // read-locked while a command starts, so that the final sample has it
 
 	mu       sync.Mutex
 	policy   *egress.Policy
@@ -65,6 +67,7 @@ func (n *Node) newSession(ctx context.Context, a *kind.Assignment) (*session, co
 		destroyed: make(chan struct{}), reported: make(chan struct{}), flush: make(chan struct{}, 1),
 	}
 	s.alive, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	s.settle = sync.OnceFunc(n.claimSettled)
 	ctx, s.unlist = context.WithCancel(ctx)
 	return s, ctx
 }
@@ -108,7 +111,7 @@ func (s *session) run(ctx context.Context) {
 	if err := s.start(ctx); err != nil {
 		s.end(kind.EndStartFailed, err.Error())
 	}
-	s.node.claimSettled()
+	time.AfterFunc(firstCommandWait, s.settle)
 	go func() {
 		s.supervise()
 		s.destroy()
@@ -267,6 +270,8 @@ func (s *session) destroy() {
 		}
 	}
 	s.mu.Unlock()
+	s.starting.Lock()
+	defer s.starting.Unlock()
 	if s.instance != nil {
 		s.node.destroy(s.alive, s.instance)
 	}

@@ -18,6 +18,7 @@ import (
 
 const (
 	prepareTimeout = 30 * time.Minute
+	pruneInterval  = time.Minute
 	maxProblem     = 1024 // bytes of NodePool.problem
 )
 
@@ -114,8 +115,9 @@ func (n *Node) prepare(ctx context.Context, body *kind.TemplateBody) (*image.Pre
 		return nil, fmt.Errorf("the template needs %d MiB of memory, and the node has %d MiB for sandboxes", body.Resources.Memory>>20, n.memory>>20)
 	}
 	// A prune that started before the template was added could remove its image.
-	n.pruning.Lock()
-	n.pruning.Unlock() //lint:ignore SA2001 waiting for the holder is the purpose
+	if err := n.await(ctx, func() bool { return !n.pruning }); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
 	prepared, err := n.images.Prepare(ctx, body)
@@ -151,27 +153,32 @@ func (n *Node) pools() *cretov1.NodePools {
 
 // keepPruning removes the images that no template or sandbox uses any more, until ctx ends.
 func (n *Node) keepPruning(ctx context.Context) {
-	for sleep(ctx, time.Minute) {
-		n.pruning.Lock()
-		if keep, known := n.imagesInUse(); known {
-			if err := n.images.Prune(keep); err != nil {
-				n.Log.Warn("unused images not removed", "err", err)
-			}
-		}
-		n.pruning.Unlock()
+	for sleep(ctx, pruneInterval) {
+		n.prune()
 	}
 }
 
-func (n *Node) imagesInUse() (digests []nhi.Digest, known bool) {
+func (n *Node) prune() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.state == nil {
+		return
+	}
+	var keep []nhi.Digest
 	for _, t := range n.templates {
-		digests = append(digests, t.body.Digest)
+		keep = append(keep, t.body.Digest)
 	}
 	for _, s := range n.sessions {
-		digests = append(digests, s.Image)
+		keep = append(keep, s.Image)
 	}
-	return digests, n.state != nil
+	n.pruning = true
+	n.mu.Unlock()
+	if err := n.images.Prune(keep); err != nil {
+		n.Log.Warn("unused images not removed", "err", err)
+	}
+	n.mu.Lock()
+	n.pruning = false
+	n.changed.notify()
 }
 
 // AwaitTemplate returns when the node has offered a template and filled its share of the pool, or

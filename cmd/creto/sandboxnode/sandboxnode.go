@@ -103,7 +103,12 @@ func (m *Member) Close() {
 
 // OpenNode opens the node for long-lived sandboxes. It fills in the member's part of o.
 func (m *Member) OpenNode(ctx context.Context, o sandboxd.Options) (*sandboxd.Node, error) {
-	o.Dir, o.Cluster, o.Ledger, o.ID, o.Key = m.LocalDir, m.Client, m.Ledger, m.ID, m.Key
+	// A server that hangs must not use up a lease before the node tries the next one.
+	cluster, err := m.dial(ctx, creto.Options{Addrs: m.addrs, AttemptTimeout: min(o.Config.Lease/3, creto.DefaultAttemptTimeout)})
+	if err != nil {
+		return nil, err
+	}
+	o.Dir, o.Cluster, o.Ledger, o.ID, o.Key = m.LocalDir, cluster, m.Ledger, m.ID, m.Key
 	o.Servers = map[string]grpc.ClientConnInterface{}
 	for _, addr := range m.addrs {
 		server, err := m.dial(ctx, creto.Options{Addrs: []string{addr}, Attempts: 1})
