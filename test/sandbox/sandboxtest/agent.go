@@ -19,12 +19,14 @@ type Agent struct {
 	Name, Token string
 	Client      *creto.Client
 	Sandboxes   *creto.Sandboxes
+
+	cluster *Process
 }
 
 // Agent creates an agent with a new name. flags are those of "creto agent create".
 func (c *Cluster) Agent(t testing.TB, flags ...string) *Agent {
 	t.Helper()
-	a := &Agent{Name: "bot-" + strings.ToLower(rand.Text()[:8])}
+	a := &Agent{Name: "bot-" + strings.ToLower(rand.Text()[:8]), cluster: c.Process}
 	var created struct{ Token string }
 	err := json.Unmarshal([]byte(c.Run(t, append([]string{"agent", "create", a.Name, "-o", "json"}, flags...)...)), &created)
 	if err != nil {
@@ -80,6 +82,9 @@ func (a *Agent) Create(t testing.TB, o creto.SandboxOptions) *creto.Sandbox {
 		t.Fatalf("create a sandbox: %v", err)
 	}
 	t.Cleanup(func() {
+		if a.cluster.Exited() {
+			return
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		_, _ = s.Kill(ctx) // the test may have revoked the agent
