@@ -262,6 +262,10 @@ bench: build ## benchmark Creto and comparable systems for BENCHTIME (60s) per l
 	$(GO) run -C test/peers . -time $(BENCHTIME) -creto ../../bin/bench.json || status=$$?; \
 	exit $$status
 
+.PHONY: bench-sandbox
+bench-sandbox: build tools ## compare claims of warm sandboxes with cold runs of gVisor (needs root)
+	$(GO) run ./test/bench -only sandbox
+
 .PHONY: bench-oversight
 bench-oversight: build ## measure approvals with 10,000 pending requests
 	$(GO) run ./test/bench -only oversight

@@ -80,7 +80,7 @@ func (d *devCluster) stop() error {
 // command returns a command for this cluster. It ignores the user's own Creto settings.
 func (d *devCluster) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.bin, args...)
-	cmd.Env = []string{"HOME=" + d.dir, "TMPDIR=" + d.dir, "CRETO_READY=" + d.readyFile()}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + d.dir, "TMPDIR=" + d.dir, "CRETO_READY=" + d.readyFile()}
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"runtime/pprof"
 	"slices"
@@ -86,7 +87,7 @@ func run(ctx context.Context) (err error) {
 	seconds := flag.Duration("time", envDuration("CRETO_BENCH", 60*time.Second), "length of each load")
 	out := flag.String("o", "", "write the figures as JSON to this file")
 	flag.StringVar(&b.bin, "bin", "", "creto binary (default: bin/creto, else one that is built now)")
-	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload, quotas; or one of large, invoices, inference and oversight, which run only if named")
+	flag.StringVar(&b.only, "only", "", "comma-separated parts: limits, lone, audit, batch, query, enforce, find, kill, restart, overload, quotas; or one of large, invoices, inference, oversight and sandbox, which run only if named")
 	flag.IntVar(&b.lone, "envelopes", 16, "lone envelopes of one request")
 	flag.IntVar(&b.flight, "flight", 32, "requests under way")
 	profile := flag.String("cpuprofile", "", "write a profile of this process to a file")
@@ -96,6 +97,7 @@ func run(ctx context.Context) (err error) {
 	flag.IntVar(&month.events, "events", 1_000_000, "events of the part invoices")
 	flag.StringVar(&month.prices, "prices", "", "LiteLLM price list of the part invoices (default: four models)")
 	litellm := flag.String("litellm", "", "directory with the packages of LiteLLM's proxy, for the part inference")
+	claims := flag.Int("claims", 200, "claims of the part sandbox")
 	dir := flag.String("dir", "", "directory for the nodes, kept (default: a temporary one, deleted)")
 	flag.Parse()
 	b.seconds = *seconds
@@ -140,6 +142,15 @@ func run(ctx context.Context) (err error) {
 	if b.only == "inference" { // starts its own cluster
 		if err := b.inference(ctx, *dir, *litellm); err != nil {
 			return fmt.Errorf("inference: %w", err)
+		}
+		return b.finish(*out)
+	}
+	if b.only == "sandbox" { // starts its own cluster
+		if b.bin, err = filepath.Abs(b.bin); err == nil {
+			err = b.sandboxes(ctx, *dir, *claims)
+		}
+		if err != nil {
+			return fmt.Errorf("sandbox: %w", err)
 		}
 		return b.finish(*out)
 	}
