@@ -195,8 +195,19 @@ func (s *session) deliverFiles() error {
 		if err := s.instance.guest.WriteFile(s.alive, f.Path, 0, f.Data, 0o600); err != nil {
 			return err
 		}
+		if f.TTL > 0 {
+			go s.expireFile(f.Path, f.TTL)
+		}
 	}
 	return nil
+}
+
+// expireFile empties a secret's file. A failure is ignored, because code in the sandbox can always
+// keep a copy.
+func (s *session) expireFile(path string, ttl time.Duration) {
+	if sleep(s.alive, ttl) {
+		_ = s.instance.guest.WriteFile(s.alive, path, 0, nil, 0o600)
+	}
 }
 
 // bind commits the receipt, and starts the lease and the meter.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -103,6 +104,7 @@ func (s *Session) Env() (env []string) {
 type File struct {
 	Path string
 	Data []byte
+	TTL  time.Duration // after which it is emptied; 0 means never
 }
 
 // Files returns the CA bundle and the values of the secrets that are delivered in memory. Call it
@@ -113,12 +115,13 @@ func (s *Session) Files(ctx context.Context) (files []File, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("create the sandbox's certificate authority: %w", err)
 		}
-		files = append(files, File{CABundle, slices.Concat(ca.pem, s.gateway.roots)})
+		files = append(files, File{Path: CABundle, Data: slices.Concat(ca.pem, s.gateway.roots)})
 	}
 	for _, l := range s.secrets {
 		if l.placeholder != "" {
 			continue
 		}
+		l.start = time.Now() // a boot that outlasts the TTL must not fail the sandbox
 		if _, no := l.check(s.rules.Load()); no != nil {
 			return nil, no
 		}
@@ -126,7 +129,7 @@ func (s *Session) Files(ctx context.Context) (files []File, err error) {
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, File{l.file(), value})
+		files = append(files, File{l.file(), value, l.TTL})
 	}
 	return files, nil
 }
