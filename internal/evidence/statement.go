@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -74,6 +77,9 @@ func CheckRun(ctx context.Context, cl *creto.Client, tenant []byte, s *cretov1.S
 	return run, pk.ID(), run.Answers(asked, s.GetClaim(), owner)
 }
 
+// ErrUnreadable means that a receipt cannot be verified because its events are not available.
+var ErrUnreadable = errors.New("your role cannot read the signed events, or they were pruned")
+
 // CheckReceipt verifies the receipt of a long-lived sandbox with the key that the ledger has for its
 // node, and checks it against the template and the creation. It returns a description of the
 // receipt's evidence, and the key.
@@ -85,7 +91,10 @@ func CheckReceipt(ctx context.Context, cl *creto.Client, tenant []byte, s *creto
 	var events [3]*nhi.Event
 	for i, index := range []uint64{s.GetSession().GetTemplateIndex(), s.GetClaim(), s.GetSession().GetReceiptIndex()} {
 		r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index})
-		if err != nil {
+		switch code := status.Code(err); {
+		case code == codes.PermissionDenied, code == codes.OutOfRange, err == nil && len(r.GetEvent().GetPayload()) == 0:
+			return fail(ErrUnreadable)
+		case err != nil:
 			return fail(err)
 		}
 		views[i] = r.GetEvent()
@@ -97,10 +106,10 @@ func CheckReceipt(ctx context.Context, cl *creto.Client, tenant []byte, s *creto
 	if err != nil {
 		return fail(err)
 	}
-	// The caller shows the statement from s, so that is the one to verify.
-	bind := events[2]
+	// The caller shows what is in s, which has no statement for some roles.
+	bind, shown := events[2], string(s.GetStatement())
 	body, err := kind.DecodeBindBody(bind.Body)
-	if err == nil && (string(body.Statement) != string(s.GetStatement()) || string(node[:]) != string(s.GetNode())) {
+	if err == nil && (shown != "" && shown != string(body.Statement) || string(node[:]) != string(s.GetNode())) {
 		err = errors.New("the server returned a receipt or node that differs from the log's")
 	}
 	if err != nil {

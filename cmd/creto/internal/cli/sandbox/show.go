@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -34,14 +35,10 @@ the node's registered key and checks it against the agent's signed request.`,
 				if output {
 					addOutput(ctx, env, cl, tenant, &v)
 				}
-				if err := printSandbox(env, v); err != nil || len(r.GetSandbox().GetStatement()) == 0 {
-					return err
-				}
-				if v.Session != nil {
-					support, key, err := evidence.CheckReceipt(ctx, cl, tenant, r.GetSandbox())
-					if err == nil {
-						env.Infof("receipt verified: it is signed with key %s… and matches the template and the agent's request; evidence: %s", key.String()[:16], support)
-					}
+				switch err := printSandbox(env, v); {
+				case err == nil && r.GetSandbox().GetSession().GetReceiptIndex() != 0:
+					return checkReceipt(ctx, env, cl, tenant, r.GetSandbox())
+				case err != nil || len(r.GetSandbox().GetStatement()) == 0:
 					return err
 				}
 				_, key, err := evidence.CheckRun(ctx, cl, tenant, r.GetSandbox())
@@ -55,6 +52,18 @@ the node's registered key and checks it against the agent's signed request.`,
 	}
 	c.Flags().BoolVar(&output, "addenda", false, "also show the output of a batch run")
 	return c
+}
+
+func checkReceipt(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, s *cretov1.Sandbox) error {
+	switch support, key, err := evidence.CheckReceipt(ctx, cl, tenant, s); {
+	case errors.Is(err, evidence.ErrUnreadable):
+		env.Infof("receipt not verified: %v", evidence.ErrUnreadable)
+	case err != nil:
+		return err
+	default:
+		env.Infof("receipt verified: it is signed with key %s… and matches the template and the agent's request; evidence: %s", key.String()[:16], support)
+	}
+	return nil
 }
 
 func newSandboxListCmd(env *cmdenv.Env) *cobra.Command {
