@@ -20,6 +20,9 @@ import (
 // hungAfter stops a script that waits forever, such as for a server that failed to start.
 const hungAfter = 3 * time.Minute
 
+// secretsGuide runs in test/sandbox/secrets.
+const secretsGuide = "docs/guides/sandbox-secrets.md"
+
 // expectedExit matches the comment that marks a command as an intended failure: "# exit 4".
 var expectedExit = regexp.MustCompile(`(?m)^(.*\S) +# exit (\d+)\b.*$`)
 
@@ -53,7 +56,7 @@ func TestGuides(t *testing.T) {
 		t.Fatalf("got guides %v, %v, want at least one", guides, err)
 	}
 	for _, guide := range guides {
-		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide && page != sandboxGuide { // they have their own tests
+		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide && page != sandboxGuide && page != secretsGuide { // they have their own tests
 			run(page, "sh")
 		}
 	}

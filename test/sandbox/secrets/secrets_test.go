@@ -1,0 +1,91 @@
+//go:build linux
+
+package secrets
+
+import (
+	"context"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/sandboxd/attest/attesttest"
+	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
+)
+
+func TestMain(m *testing.M) { sandboxtest.Main(m) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The guide permits egress, so it runs in this package's network namespace and not in test/docs.
+func TestSecretsGuide(t *testing.T) {
+	lane.System(t)
+	page, err := os.ReadFile("../../../docs/guides/sandbox-secrets.md")
+	must(t, err)
+	script := "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
+	for _, fence := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(page, -1) {
+		script += string(fence[1])
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-veuo", "pipefail", "-c", script)
+	cmd.Dir, cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Setpgid: true}
+	cmd.Env = []string{"PATH=" + filepath.Dir(sandboxtest.Binary(t)) + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "TMPDIR=" + t.TempDir()}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "\nhunter2\n") {
+		t.Fatalf("got %v, want the guide to run to its end:\n%s", err, out)
+	}
+}
+
+func TestSandbox24NodeAttestsWithSampleEvidence(t *testing.T) {
+	lane.System(t)
+	trustee := attesttest.Start(t, nil)
+	c := sandboxtest.Start(t, sandboxtest.Options{
+		Config: fmt.Sprintf("attestation: {service: %q, tee: sample}\nsecrets: {items: {brief: {file: value, delivery: memory, ttl: 1s}}}\n", trustee.URL),
+		Files:  map[string]string{"value": "secret", "verifier.pem": string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: trustee.Key}))},
+	})
+	c.Permit(t, `@id("secrets") permit (principal, action == Action::"secret.use", resource);`)
+	c.Run(t, "sandbox", "template", "set", "attested", "--image", "host", "--verifier-key", "verifier.pem")
+	agent := c.Agent(t)
+	s := agent.Create(t, creto.SandboxOptions{Template: "attested", Secrets: []string{"brief"}})
+	sandboxtest.Eventually(t, func() error {
+		if left := sandboxtest.Shell(t, s, `cat "$BRIEF_FILE"`); left != "" {
+			return fmt.Errorf("got %q after the secret's ttl, want an empty file", left)
+		}
+		return nil
+	})
+	_, err := s.Kill(t.Context())
+	must(t, err)
+
+	id := fmt.Sprint(s.ID())
+	must(t, os.WriteFile(filepath.Join(c.Dir, "agent.token"), []byte(agent.Token), 0o600))
+	shown, err := c.Command(t.Context(), "sandbox", "show", id, "--token-file", "agent.token").CombinedOutput()
+	if err != nil || !strings.Contains(string(shown), "receipt verified") {
+		t.Errorf("got %v, %s, want a verified receipt", err, shown)
+	}
+	if _, _, err := evidence.CheckReceipt(t.Context(), agent.Client, c.Tenant(), c.Info(t, s.ID())); err != nil {
+		t.Errorf("with only the agent's token: %v", err)
+	}
+	c.Run(t, "sandbox", "evidence", id, "--token-file", "agent.token", "--out", "evidence")
+	c.Run(t, "ledger", "trust", "--out", "evidence-trust.txt")
+	got := c.Run(t, "verify", "evidence", "--trust", "evidence-trust.txt")
+	for _, want := range []string{"PASS", "(killed)", "EAR of the sample TEE", "allowed secret.use brief"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	}
+}
