@@ -58,7 +58,7 @@ func runApp(t *testing.T, vars map[string]string, args ...string) (code int, out
 // Every command explains itself, and says on stderr, and nowhere else, what is wrong with a command line and what to do about it.
 func TestEveryCommand(t *testing.T) {
 	t.Chdir(t.TempDir())
-	works := []string{"dev", "demo", "version", "policy check", "config print", "config check", "role show"} // with nothing said
+	works := []string{"dev", "demo", "version", "policy check", "config print", "config check", "role show", "sandbox doctor"} // with nothing said
 	for path, c := range leaves() {
 		c.InheritedFlags() // merges the flags of its parents
 		c.Flags().VisitAll(func(f *pflag.Flag) {
