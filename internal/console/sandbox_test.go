@@ -1,0 +1,45 @@
+package console
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// The browser test has no batch run, lost node or viewer who cannot read payloads.
+func TestSandboxPageVariants(t *testing.T) {
+	assets, err := loadAssets()
+	if err != nil {
+		t.Fatal(err)
+	}
+	engine, err := roles.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	lost := &cretov1.Sandbox{State: "expired", Session: &cretov1.SandboxSession{ReceiptIndex: 9, UnmeasuredNs: int64(time.Minute)}}
+	batch := &cretov1.Sandbox{State: "finished", Command: []string{"/bin/echo", "<b>"}, ExitCode: 3}
+	for _, c := range []struct {
+		page   string
+		report any
+		want   []string
+	}{
+		{"sandbox", &report.Sandbox{Sandbox: lost}, []string{"Up to 1 minute of run time was not measured", "do not permit reading it"}},
+		{"sandbox", &report.Sandbox{Sandbox: batch}, []string{"Batch run", "&lt;b&gt;", "<dt>Exit code</dt><dd>3</dd>"}},
+		{"sandboxes", &report.Sandboxes{Rows: []report.Sandbox{{Sandbox: batch}}}, []string{"Batch run", "finished"}},
+	} {
+		var html strings.Builder
+		p := page{Session: &session{engine: engine}, Data: reportPage{Report: c.report, Query: map[string][]string{}}}
+		if err := assets.pages[c.page].ExecuteTemplate(&html, "content", p); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range c.want {
+			if !strings.Contains(html.String(), want) {
+				t.Errorf("%s lacks %q:\n%s", c.page, want, &html)
+			}
+		}
+	}
+}
