@@ -1,0 +1,2 @@
+// Package cli tests the "creto sandbox" commands on real gVisor.
+package cli
