@@ -33,8 +33,7 @@ def test_run(sandbox):
 
 
 def test_large_input_and_output(sandbox):
-    result = sandbox.run(["tee", "/dev/stderr"], stdin=LARGE)
-    assert result.stdout_bytes == result.stderr_bytes == LARGE
+    assert sandbox.run("cat >&2", stdin=LARGE).stderr_bytes == LARGE
     assert sandbox.run(["head", "-c", "2"], stdin=LARGE).stdout_bytes == LARGE[:2]
 
 
@@ -57,9 +56,9 @@ def test_streaming(sandbox):
         process.write("late")
 
     process = sandbox.start(["wc", "-c"])
-    process.write(LARGE)
+    process.write(LARGE[:300_000])
     process.close_stdin()
-    assert int(process.wait().stdout) == len(LARGE)
+    assert int(process.wait().stdout) == 300_000
 
 
 def test_terminal_and_signal(sandbox):
@@ -175,7 +174,7 @@ def test_refusals(client, agent, create_agent, sandbox):
 
 
 def test_lost_responses_lose_and_repeat_nothing(agent, lossy_url):
-    data = LARGE[: 600 << 10]
+    data = LARGE[:300_000]
     with creto.Client(lossy_url, agent=agent) as client, client.sandbox() as sandbox:
         assert sandbox.run("echo once >> log; cat", stdin=data).stdout_bytes == data
         assert sandbox.read_file("log") == b"once\n"

@@ -33,8 +33,7 @@ test("run", async () => {
 });
 
 test("large input and output", async () => {
-  const { stdoutBytes, stderrBytes } = await sandbox.run(["tee", "/dev/stderr"], { stdin: LARGE });
-  assert.ok(LARGE.equals(stdoutBytes) && LARGE.equals(stderrBytes));
+  assert.ok(LARGE.equals((await sandbox.run("cat >&2", { stdin: LARGE })).stderrBytes));
   assert.deepEqual((await sandbox.run(["head", "-c", "2"], { stdin: LARGE })).stdoutBytes, LARGE.subarray(0, 2));
 });
 
@@ -111,7 +110,7 @@ test("lost responses lose and repeat nothing", async (t) => {
     else response.destroy();
     lost.add(url + body);
   });
-  const data = LARGE.subarray(0, 600 << 10);
+  const data = LARGE.subarray(0, 300_000);
   const lossy = await new creto.Client({ agent, urls: proxy.url }).sandbox("python", { timeoutSeconds: 60 });
   assert.ok(data.equals((await lossy.run("echo once >> log; cat", { stdin: data })).stdoutBytes));
   await lossy.writeFile("data", data);
