@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/ledger"
@@ -47,7 +48,12 @@ func (c *call) ownerIn(v ledger.View) (owndata.Owner, bool) {
 	if err != nil {
 		return owndata.Owner{}, false
 	}
-	return owndata.Owner{ID: token.Agent, Link: token.Link, Account: token.Account}, true
+	owner := owndata.Owner{ID: token.Agent, Link: token.Link, Account: token.Account}
+	if token.Link.IsZero() && slices.Contains(token.Actions, "sandbox.*") {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(v), token.Agent, v.NextIndex())
+		owner.SandboxAdmin = err == nil && who.Type != registry.Agent && ledger.RolesOf(v, who).Has(roles.TenantAdmin)
+	}
+	return owner, true
 }
 
 // authorizeOwner checks and narrows a request that only the agent role permits. It catches up with

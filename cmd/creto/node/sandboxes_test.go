@@ -72,6 +72,9 @@ func TestSandboxAPI(t *testing.T) {
 		a.want(stranger, "GET "+url+"/files", "", 404, "kind=no_sandbox")
 		a.want(stranger, "POST "+url+"/extend", `{"timeout_seconds": 5}`, 404, "kind=no_sandbox")
 	}
+	a.want(admin, "GET "+url, "", 200, "sandbox.template=python")
+	a.want(admin, "GET "+url+"/samples", "", 403)
+	a.want(other.token, "GET "+url, "", 403)
 	a.want(other.token, "POST "+url+"/kill", "{}", 404, "kind=no_sandbox")
 	a.want(bot.token, "POST "+url+"/extend", `{"timeout_seconds": 3000}`, 200, "sandbox.state=running")
 

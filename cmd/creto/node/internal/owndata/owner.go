@@ -30,6 +30,9 @@ type Owner struct {
 	ID      nhi.ID
 	Link    nhi.LinkID // the delegation that the caller's token is bound to, if any
 	Account nhi.ID     // the account that the caller's token is bound to, if any
+
+	// SandboxAdmin is set for a token that can kill any sandbox. It can also get any sandbox.
+	SandboxAdmin bool
 }
 
 // State is the tenant state that a request is checked against.

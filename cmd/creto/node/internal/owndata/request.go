@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
 )
 
 // A rule reports whether a request concerns only the owner's data. It may narrow the request.
@@ -54,7 +55,7 @@ var rules = map[string]rule{
 	cretov1.OversightService_ListApprovals_FullMethodName:   typed(Owner.listApprovals),
 	cretov1.ApprovalService_DescribeApproval_FullMethodName: typed(Owner.getApproval),
 
-	cretov1.SandboxService_GetSandbox_FullMethodName:    typed(Owner.getSandbox),
+	cretov1.SandboxService_GetSandbox_FullMethodName:    typed(Owner.getManagedSandbox),
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:  typed(Owner.getSandbox),
 	cretov1.SandboxService_ListSandboxes_FullMethodName: typed(Owner.listSandboxes),
 
@@ -216,6 +217,11 @@ func (o Owner) listApprovals(_ State, r *cretov1.ListApprovalsRequest) bool {
 
 func (o Owner) getSandbox(s State, r interface{ GetClaim() uint64 }) bool {
 	return o.ownsSandbox(s.View, r.GetClaim())
+}
+
+func (o Owner) getManagedSandbox(s State, r *cretov1.GetSandboxRequest) bool {
+	i, ok := sandbox.Get(s.View, r.GetClaim())
+	return ok && o.SandboxAdmin && i.Session != nil || o.getSandbox(s, r)
 }
 
 func (o Owner) listSandboxes(_ State, r *cretov1.ListSandboxesRequest) bool {
