@@ -49,6 +49,10 @@ wasm: ## build bin/verify.html, the offline browser verifier
 	@mkdir -p bin
 	$(GO) run ./cmd/verifypage -o bin/verify.html
 
+.PHONY: sandbox-controller
+sandbox-controller: ## build bin/creto-sandbox-controller, for Kubernetes
+	$(GO) build -C deploy/kubernetes -ldflags=-w -o ../../bin/ ./cmd/creto-sandbox-controller
+
 cross: ## compile for every supported platform; run before a release
 	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build ./cmd/creto ./cmd/creto-sandbox-init; done
 
@@ -77,11 +81,13 @@ fmt: ## fail if gofmt would change a file
 vet: ## run go vet
 	$(GO) vet ./...
 	$(GO) vet -C test/witness ./...
+	$(GO) vet -C deploy/kubernetes ./...
 	CGO_ENABLED=1 $(GO) vet -race -tags=pebblegozstd,pkcs11 ./ledger/pkcs11
 
 staticcheck: ## run the staticcheck version pinned in go.mod
 	@$(GO) build -o bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck ./...
+	cd deploy/kubernetes && ../../bin/tools/staticcheck ./...
 
 generate-check: ## fail if generated code is out of date
 	tools/generate.sh --check
@@ -89,6 +95,7 @@ generate-check: ## fail if generated code is out of date
 vuln: ## check dependencies for known vulnerabilities (queries vuln.go.dev)
 	$(GO) build -C tools -o ../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
 	bin/tools/govulncheck ./...
+	bin/tools/govulncheck -C deploy/kubernetes ./...
 
 # The test gate. Recipes first compile the programs that their tests build, so that no real-time
 # cluster competes with the compiler.
@@ -232,6 +239,17 @@ mailpit:
 
 test-system: export PATH := $(PATH):$(MAILPIT_DIR)/bin
 system-deps: mailpit
+
+# A real Kubernetes control plane for the sandbox controller.
+KUBERNETES_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/creto/kubernetes
+
+.PHONY: kubernetes
+kubernetes:
+	-deploy/kubernetes/internal/controller/testdata/install.sh '$(KUBERNETES_DIR)'
+
+test-system test-long: export CRETO_KUBERNETES = $(KUBERNETES_DIR)/bin
+test-system: kubernetes sandbox-controller
+test-long: kubernetes tools
 
 # Long runs, for an idle machine. They gate nothing.
 

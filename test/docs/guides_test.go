@@ -17,6 +17,9 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
+// kubernetesGuide is run by the tests in deploy/kubernetes.
+const kubernetesGuide = "docs/guides/sandbox-kubernetes.md"
+
 // hungAfter stops a script that waits forever, such as for a server that failed to start.
 const hungAfter = 3 * time.Minute
 
@@ -56,7 +59,7 @@ func TestGuides(t *testing.T) {
 		t.Fatalf("got guides %v, %v, want at least one", guides, err)
 	}
 	for _, guide := range guides {
-		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide && page != sandboxGuide && page != secretsGuide { // they have their own tests
+		if page := "docs/guides/" + filepath.Base(guide); page != inferenceGuide && page != frameworksGuide && page != sandboxGuide && page != secretsGuide && page != kubernetesGuide { // they have their own tests
 			run(page, "sh")
 		}
 	}
