@@ -106,7 +106,13 @@ func TestSandbox18NodeEnforcesItsLease(t *testing.T) {
 	awaitEnd(t, c, s, kind.EndNodeLost)
 	_, err := s.ListFiles(t.Context(), "")
 	wantReason(t, err, creto.ErrNodeLost)
-	sandboxtest.Shell(t, agent.Create(t, creto.SandboxOptions{}), "true")
+
+	// The node gets sandboxes again once it has renewed its registration.
+	sandboxtest.Eventually(t, func() error {
+		s, err = agent.Sandboxes.Create(t.Context(), creto.SandboxOptions{Template: sandboxtest.Template})
+		return err
+	})
+	sandboxtest.Shell(t, s, "true")
 }
 
 func TestDevRestartsAndCleansUp(t *testing.T) {
