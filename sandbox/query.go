@@ -113,6 +113,12 @@ func Running(v ledger.View, node nhi.ID) []*Info {
 	return out
 }
 
+// HasOpen reports whether an agent has a claim that waits or runs.
+func HasOpen(v ledger.View, agent nhi.ID) bool {
+	_, ok := v.Get(TableCount, agent[:])
+	return ok
+}
+
 // NodeInfo is what the state says of one sandbox node.
 type NodeInfo struct {
 	ID        nhi.ID

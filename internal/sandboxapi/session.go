@@ -49,7 +49,7 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 			return nil, invalid(err)
 		}
 	}
-	if err := s.check(ctx, c.tenant, func(st *state) error { return s.checkServed(st, body.Template) }); err != nil {
+	if err := s.check(ctx, c.tenant, func(st *state) error { return c.checkServed(st, body.Template) }); err != nil {
 		return nil, err
 	}
 	r, err := c.submit(ctx, kind.Create, req.GetIdempotencyKey(), body.Encode)
@@ -71,16 +71,17 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 }
 
 // checkServed fails if waiting for a node would be in vain. The ledger reports an unknown template.
-func (s *Service) checkServed(st *state, name string) error {
+// An agent with an open sandbox may be repeating the request that created it.
+func (c *caller) checkServed(st *state, name string) error {
 	t, ok := sandbox.GetTemplate(st, name)
-	if !ok {
+	if !ok || sandbox.HasOpen(st, c.token.Agent) {
 		return nil
 	}
 	nodes := sandbox.Nodes(st)
 	if !slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Accepts(kind.Container) }) {
 		return failure(codes.ResourceExhausted, kind.EndNoCapacity, "no sandbox node is running; start one with creto sandbox-node, or use creto dev --sandbox")
 	}
-	if pool := s.pool(st, nodes, t); pool.Nodes == 0 && len(pool.Problems) > 0 {
+	if pool := c.pool(st, nodes, t); pool.Nodes == 0 && len(pool.Problems) > 0 {
 		reason := kind.EndStartFailed
 		if !slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Accepts(t.Body.Class) }) {
 			reason = "isolation_unavailable"

@@ -58,7 +58,7 @@ func (a *approvalTest) boundSandbox(token string, node *grpc.ClientConn, key nhi
 	created := make(chan error, 1)
 	sessions := cretov1.NewSandboxSessionServiceClient(a.dial(0, token, false))
 	go func() {
-		_, err := sessions.CreateSandbox(a.t.Context(), &cretov1.CreateSandboxRequest{Tenant: a.Tenant[:], Template: "python"})
+		_, err := sessions.CreateSandbox(a.t.Context(), &cretov1.CreateSandboxRequest{Tenant: a.Tenant[:], Template: "python", IdempotencyKey: "bound"})
 		created <- err
 	}()
 	var assignment *kind.Assignment

@@ -78,12 +78,17 @@ func TestSandboxAPI(t *testing.T) {
 	a.want(other.token, "POST "+url+"/kill", "{}", 404, "kind=no_sandbox")
 	a.want(bot.token, "POST "+url+"/extend", `{"timeout_seconds": 3000}`, 200, "sandbox.state=running")
 
+	// A repeated request returns its sandbox even if no node takes new ones.
+	offer := &kind.OfferBody{Classes: []kind.Class{kind.UserspaceKernel}, TTL: kind.MaxNodeTTL, Lease: kind.MaxLease}
+	assigned := must(kind.DecodeAssignment(first.GetSandboxes()[0].GetAssignment()))
+	a.submit(node, key, a.event(a.Tenant, assigned.Node, kind.Offer, offer))
+	a.want(bot.token, "POST /sandboxes", `{"template": "python", "idempotency_key": "bound"}`, 200, fmt.Sprint("sandbox.claim=", claim))
+
 	a.byAuthority(registry.KindRevokeLink, &registry.RevokeLinkBody{Link: bot.link})
 	if got := <-stops; got != string(kind.EndRevoked) {
 		t.Errorf("got stop %q, want revoked", got)
 	}
 	a.want(bot.token, "GET "+url+"/files", "", 400, "kind=revoked")
-	assigned := must(kind.DecodeAssignment(first.GetSandboxes()[0].GetAssignment()))
 	final := a.event(a.Tenant, assigned.Node, kind.Sample, &kind.SampleBody{Claim: claim, Sequence: 1, Used: kind.Counters{Wall: 5}, End: kind.EndRevoked})
 	final.Account = assigned.Account
 	a.submit(node, key, final)
