@@ -123,7 +123,7 @@ func (i *instance) start(ctx context.Context, spec driver.Spec) error {
 	go func() {
 		_ = i.ctr.Wait() // ProcessState has the result
 		i.bundle.Cgroup.Kill()
-		i.end, i.detail = kind.EndMemory, "the sandbox exceeded its memory limit"
+		i.end, i.detail = kind.EndMemory, "the kernel killed it"
 		if !i.bundle.Cgroup.OOMKilled() {
 			i.end, i.detail = kind.EndCrashed, stderr.DescribeExit("ctr", i.ctr.ProcessState)
 		}

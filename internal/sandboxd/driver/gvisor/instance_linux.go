@@ -103,7 +103,7 @@ func (i *instance) start(runsc string) error {
 		}
 		_ = i.runsc.Wait() // ProcessState has the result
 		i.bundle.Cgroup.Kill()
-		i.end, i.detail = kind.EndMemory, "the sandbox exceeded its memory limit"
+		i.end, i.detail = kind.EndMemory, "the kernel killed it"
 		if !i.bundle.Cgroup.OOMKilled() {
 			i.end, i.detail = kind.EndCrashed, stderr.DescribeExit("runsc", i.runsc.ProcessState)
 		}
