@@ -77,6 +77,9 @@ func exitTable() string {
 		fmt.Fprintf(&b, "| %d | %s | %s | %s |\n", e.code, e.name, e.meaning, e.next)
 	}
 	b.WriteString(`
+For a long-lived sandbox, ` + "`creto sandbox run`, `exec` and `shell`" + ` exit with the command's own code, with 130 after Ctrl-C, and with 141
+if their output is closed.
+
 Codes 10 to 13 name the step at which verification ended, not the cause. A damaged file ends there too: the report says whether the
 file is damaged, the trust file out of date, or the file evidence of tampering (` + "`class`" + ` in ` + "`-o json`" + `).
 
