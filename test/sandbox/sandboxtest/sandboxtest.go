@@ -35,8 +35,8 @@ const patience = 2 * time.Minute
 // packageDir is the working directory before any test changes it.
 var packageDir, _ = os.Getwd()
 
-// isolationErr says why the process is not in a network namespace of its own.
-var isolationErr = fmt.Errorf("TestMain does not call sandboxtest.Main")
+// errIsolation says why the process is not in a network namespace of its own.
+var errIsolation = fmt.Errorf("TestMain does not call sandboxtest.Main")
 
 var shared struct {
 	once    sync.Once
@@ -46,7 +46,7 @@ var shared struct {
 
 // Main runs the tests in a network namespace without a route out, stops the shared cluster and exits.
 func Main(m *testing.M) {
-	isolationErr = isolate()
+	errIsolation = isolate()
 	code := m.Run()
 	if c := shared.cluster; c != nil {
 		if code != 0 {
@@ -75,8 +75,8 @@ func Shared(t testing.TB, options ...Options) *Cluster {
 func Binary(t testing.TB) string {
 	t.Helper()
 	bin := Installed(t)
-	if isolationErr != nil {
-		lane.Missing(t, "no network namespace: %v", isolationErr)
+	if errIsolation != nil {
+		lane.Missing(t, "no network namespace: %v", errIsolation)
 	}
 	return bin
 }
