@@ -54,7 +54,7 @@ type Change struct {
 // Plan lists the differences between a manifest and the ledger in dependency order.
 type Plan struct {
 	Changes  []Change
-	Warnings []string // fields that could not be compared
+	Warnings []string // fields that could not be compared, and likely mistakes in the policy
 
 	ids map[string]nhi.ID
 }
@@ -105,6 +105,9 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	policy, err := planPolicy(ctx, cfg, spec.Policy)
 	if err != nil {
 		return nil, err
+	}
+	if spec.Policy != nil {
+		p.Warnings = append(p.Warnings, spec.Policy.source.Lint()...)
 	}
 	// The policy comes last, because it can forbid the other changes.
 	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), channels, templates, policy)

@@ -107,6 +107,9 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.Publ
 	if err != nil { // only a warning, because released versions accept such a policy
 		env.Infof("warning: %v", err)
 	}
+	for _, warning := range s.Lint() {
+		env.Infof("warning: %s", warning)
+	}
 	return b, nil
 }
 
