@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -28,6 +29,8 @@ type hostImage struct {
 
 var (
 	hostDirs = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc/alternatives"}
+	// replacedDirs are mount points in a sandbox, which hide the image's files and links below them.
+	replacedDirs = []string{"/tmp", "/dev", "/proc", "/sys", guest.Home, guest.RunDir}
 	// hostFiles hold nothing about the host's users or network.
 	hostFiles = []string{"/etc/ld.so.cache", "/etc/os-release", "/etc/protocols", "/etc/services", "/etc/mime.types"}
 	// caBundles are copied instead of mounted, because their directories can hold private keys.
@@ -82,6 +85,12 @@ func describeHost(ctx context.Context) (*hostImage, error) {
 	}
 	maps.DeleteFunc(h.links, func(name, _ string) bool { return h.mounted(name) })
 	h.files = slices.DeleteFunc(h.files, h.mounted)
+	for _, name := range slices.Concat(h.dirs, slices.Collect(maps.Keys(h.links))) {
+		if i := slices.IndexFunc(replacedDirs, func(dir string) bool { return within(name, dir) }); i >= 0 {
+			return nil, fmt.Errorf("the host image cannot use %s, because a sandbox has its own %s; "+
+				"create the virtual environment in another directory, or put another python3 first in PATH", h.python, replacedDirs[i])
+		}
+	}
 	return h, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestHostImage(t *testing.T) {
 	// A shim starts a virtual environment in the home directory. Its interpreter is in a linked prefix.
-	home := must(filepath.EvalSymlinks(t.TempDir()))
+	home := must(filepath.EvalSymlinks(tempDirIn(t, "/var/tmp")))
 	for _, dir := range []string{"shims", "bin", "lib", ".ssh", "3.12.1/bin", "3.12.1/lib"} {
 		check(os.MkdirAll(filepath.Join(home, dir), 0o755))
 	}
@@ -52,4 +52,20 @@ func TestHostImage(t *testing.T) {
 	if _, _, err := Resolve(t.Context(), "host"); err == nil || !strings.Contains(err.Error(), "install Python") {
 		t.Errorf("got %v without Python, want advice", err)
 	}
+}
+
+func TestHostImageRefusesHiddenPython(t *testing.T) {
+	venv := tempDirIn(t, "/tmp")
+	check(os.Mkdir(venv+"/bin", 0o755))
+	check(os.WriteFile(venv+"/bin/python3", fmt.Appendf(nil, "#!/bin/sh\nprintf '%%s\\0%%s\\0%%s' %[1]s/bin/python3 %[1]s /usr", venv), 0o755))
+	t.Setenv("PATH", venv+"/bin")
+	if _, _, err := Resolve(t.Context(), "host"); err == nil || !strings.Contains(err.Error(), "a sandbox has its own /tmp") {
+		t.Errorf("got %v, want a refusal that names /tmp", err)
+	}
+}
+
+func tempDirIn(t *testing.T, parent string) string {
+	dir := must(os.MkdirTemp(parent, "creto-test-"))
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
 }
