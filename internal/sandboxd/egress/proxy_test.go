@@ -203,3 +203,18 @@ func TestApprovalDoesNotBeatALaterForbid(t *testing.T) {
 	}()
 	f.do(f.client(true), "DELETE https://api.test/a", 403, "forbidden by policy p1")
 }
+
+// The egress guide recommends this forbid against domain fronting.
+func TestForbidForcesInspection(t *testing.T) {
+	const scope = `(principal, action in Action::"egress", resource == Resource::"api.test")`
+	for rule, status := range map[string]int{
+		"permit " + scope + ` when { context.scheme == "https" }`:   http.StatusOK,
+		"forbid " + scope + ` unless { context.scheme == "https" }`: http.StatusForbidden,
+	} {
+		f := newFixture(t)
+		f.serveHTTP("api.test:443", nil)
+		f.open("permit "+scope, rule)
+		f.do(f.client(false), "GET https://api.test/", http.StatusOK, "ok")
+		f.do(f.client(false), "GET https://api.test/", status, "", "Host", "other.test")
+	}
+}
