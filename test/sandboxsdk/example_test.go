@@ -33,9 +33,12 @@ func TestSandboxExample(t *testing.T) {
 	check(t, err)
 	home := t.TempDir()
 	dir := filepath.Join(home, "run")
+	// The virtual environment stays out of PATH, because the host image refuses one below /tmp.
+	packages, err := exec.CommandContext(t.Context(), python, "-c", `import sysconfig; print(sysconfig.get_path("purelib"), end="")`).Output()
+	check(t, err)
 	sh := shell{root: root, dir: home, env: []string{
-		"PATH=" + filepath.Dir(bin) + ":" + filepath.Dir(python) + ":" + os.Getenv("PATH"), "HOME=" + home,
-		"PYTHONPATH=" + filepath.Join(root, "sdk", "python"), "PYTHONDONTWRITEBYTECODE=1",
+		"PATH=" + filepath.Dir(bin) + ":" + os.Getenv("PATH"), "HOME=" + home,
+		"PYTHONPATH=" + filepath.Join(root, "sdk", "python") + ":" + string(packages), "PYTHONDONTWRITEBYTECODE=1",
 	}}
 
 	example := sh.command(t, filepath.Join(root, "sdk", "python", "examples", "sandbox", "run.sh"), dir)
