@@ -29,6 +29,8 @@ from .report import Report
 from .text import id_text
 from .trust import Trust
 
+_UNSUPPORTED = (b"creto-sandbox/", b"creto-approval/")
+
 
 @dataclass(frozen=True)
 class Asked:
@@ -123,6 +125,8 @@ class _Checker:
                 self._completeness(file)
             elif start.startswith(TLOG_PROOF_MAGIC):
                 self._tlog_proof(_read(file, MAX_NOTE))
+            elif start.startswith(_UNSUPPORTED):
+                raise DecodeError("this verifier cannot check sandbox or approval evidence; use `creto verify`")
             else:
                 self._note(_read(file, MAX_NOTE))
         except DecodeError as err:

@@ -41,6 +41,15 @@ class Files(unittest.TestCase):
                     self.assertTrue(report.ok, report.failure)
                     self.assertEqual(report.exit_code, 0)
 
+    def test_evidence_needs_creto_verify(self):
+        for magic in (b"creto-sandbox/v1\n", b"creto-approval/v1\n"):
+            with tempfile.TemporaryDirectory() as folder:
+                file = Path(folder) / "evidence"
+                file.write_bytes(magic + bytes(40))
+                code, out = run(file, "--trust", DEV / "trust.txt")
+            self.assertEqual(code, 14)
+            self.assertIn("use `creto verify`", out)
+
     def test_steps(self):
         want = {
             DEMO / "refusal.creto-proof": "file ledger asked payload identity signature chain tenant_tree heads_tree registration spine "
