@@ -124,6 +124,15 @@ func (ps *processService) ReadSandboxFile(ctx context.Context, r *cretov1.ReadSa
 
 func (ps *processService) WriteSandboxFile(ctx context.Context, r *cretov1.WriteSandboxFileRequest) (*cretov1.WriteSandboxFileResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteSandboxFileResponse, error) {
+		switch {
+		case r.GetUploadId() != "":
+			return &cretov1.WriteSandboxFileResponse{}, s.instance.guest.Upload(ctx, guest.Chunk{
+				Upload: r.GetUploadId(), Path: r.GetPath(), Offset: r.GetOffset(), Data: r.GetData(), Mode: r.GetMode(),
+				Last: r.GetLast(), Cancel: r.GetCancel(),
+			})
+		case r.GetLast() || r.GetCancel():
+			return nil, status.Error(codes.InvalidArgument, "last and cancel require upload_id")
+		}
 		return &cretov1.WriteSandboxFileResponse{}, s.instance.guest.WriteFile(ctx, r.GetPath(), r.GetOffset(), r.GetData(), r.GetMode())
 	})
 }

@@ -33,6 +33,7 @@ type fakeSandbox struct {
 	refusals []error // of the first calls of CreateSandbox
 	created  []*cretov1.CreateSandboxRequest
 	file     []byte
+	upload   []byte // not yet complete
 	input    []byte
 	lost     bool // the response to a write was lost
 	closed   bool
@@ -91,7 +92,9 @@ func (f *fakeSandbox) WriteSandboxFile(_ context.Context, r *cretov1.WriteSandbo
 	if len(r.GetData()) > sandboxChunk {
 		return nil, status.Error(codes.InvalidArgument, "too large")
 	}
-	f.file = append(f.file[:r.GetOffset()], r.GetData()...)
+	if f.upload = append(f.upload[:r.GetOffset()], r.GetData()...); r.GetLast() {
+		f.file, f.upload = f.upload, nil
+	}
 	return &cretov1.WriteSandboxFileResponse{}, nil
 }
 
@@ -208,6 +211,16 @@ func TestSandboxFilesInChunks(t *testing.T) {
 		err := errors.Join(s.Upload(t.Context(), "f", iotest.HalfReader(bytes.NewReader(want)), 0), s.Download(t.Context(), "f", &got))
 		if err != nil || !bytes.Equal(got.Bytes(), want) {
 			t.Errorf("got %d of %d bytes, %v", got.Len(), size, err)
+		}
+	}
+}
+
+func TestSandboxPathsMustBeUTF8(t *testing.T) {
+	s := new(fakeSandbox).start(t).Attach(7)
+	_, listErr := s.ListFiles(t.Context(), "a\xff")
+	for _, err := range []error{listErr, s.Upload(t.Context(), "a\xff", strings.NewReader(""), 0), s.Download(t.Context(), "a\xff", io.Discard)} {
+		if err == nil || !strings.Contains(err.Error(), `"a\xff" is not valid UTF-8`) {
+			t.Errorf("got %v, want an error that names the path", err)
 		}
 	}
 }

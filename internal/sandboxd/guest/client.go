@@ -175,6 +175,13 @@ func (c *Client) WriteFile(ctx context.Context, path string, offset uint64, data
 	}
 }
 
+// Upload adds a chunk to an upload, which changes its path only when it is complete. Every call can
+// be repeated.
+func (c *Client) Upload(ctx context.Context, chunk Chunk) error {
+	frames := appendMessage(nil, request{Op: opUpload, Chunk: chunk})
+	return c.call(ctx, c.files, appendFrame(appendFrame(frames, frameData, chunk.Data), frameEOF, nil), nil)
+}
+
 // ListFiles returns a directory's entries by name. It fails if there are more than MaxEntries.
 func (c *Client) ListFiles(ctx context.Context, path string) ([]File, error) {
 	var files []File

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
+	"unicode"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,6 +25,9 @@ func fileError(action, name string, err error) *Error {
 	case nil:
 		return nil
 	case unix.ENOENT:
+		if strings.ContainsRune(name, unicode.ReplacementChar) { // how a listing shows invalid bytes
+			return errorf(FileError, "%s %s: the name is not valid UTF-8; rename or archive the file with a command", action, name)
+		}
 		return errorf(NoFile, "%s %s: %v", action, name, err)
 	case unix.ENOSPC, unix.EDQUOT:
 		return errorf(DiskLimit, "%s %s: the sandbox's disk limit is reached; delete files or raise the limit", action, name)
@@ -60,7 +65,10 @@ func readFile(name string, offset uint64) ([]byte, *Error) {
 }
 
 func writeFile(name string, offset uint64, data []byte, mode uint32) *Error {
-	err := write(name, offset, data, fs.FileMode(mode).Perm())
+	return writeError(name, write(name, offset, data, fs.FileMode(mode).Perm()))
+}
+
+func writeError(name string, err error) *Error {
 	if errors.Is(err, unix.EACCES) && onReadOnlyMount(name) {
 		err = unix.EROFS // kernels differ in which of the two they check first
 	}

@@ -87,6 +87,17 @@ type File struct {
 	Mode uint32 // permission bits
 }
 
+// Chunk is one call of an upload.
+type Chunk struct {
+	Upload string // the upload's ID
+	Path   string
+	Offset uint64
+	Data   []byte `json:"-"` // at most MaxChunk bytes
+	Mode   uint32 // permission bits; 0 means 0644
+	Last   bool   // replace Path with the upload
+	Cancel bool   // discard the upload instead of writing
+}
+
 // Network decides a sandbox's egress. Its methods are called concurrently, with arguments that
 // come from the guest: a name is any string of up to 253 bytes, and Connect may name a host or port
 // that Resolve never allowed. The context ends when the channel closes.

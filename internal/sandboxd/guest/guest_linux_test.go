@@ -201,6 +201,40 @@ func TestFiles(t *testing.T) {
 	wantReason(t, err, guest.FileError)
 }
 
+func TestUploadReplacesOnlyWhenComplete(t *testing.T) {
+	c, g := guesttest.Connect(t)
+	ctx, dir := t.Context(), g.Root+guest.Home+"/dir"
+	send := func(id string, offset uint64, data string, last bool) error {
+		return c.Upload(ctx, guest.Chunk{Upload: id, Path: "~/dir/link", Offset: offset, Data: []byte(data), Mode: 0o400, Last: last})
+	}
+	want := func(content string, entries int) {
+		t.Helper()
+		got, err := os.ReadFile(dir + "/file")
+		check(t, err)
+		if files, err := os.ReadDir(dir); err != nil || string(got) != content || len(files) != entries {
+			t.Fatalf("got %q, entries %v, %v; want %q and %d entries", got, files, err, content, entries)
+		}
+	}
+	check(t, c.Upload(ctx, guest.Chunk{Upload: "whole", Path: "dir/file", Data: []byte("older"), Last: true}))
+	check(t, os.Symlink("file", dir+"/link"))
+
+	check(t, send("canceled", 0, "x", false))
+	want("older", 3)
+	check(t, c.Upload(ctx, guest.Chunk{Upload: "canceled", Cancel: true}))
+	wantReason(t, send("canceled", 0, "x", false), guest.FileError) // a late call
+	check(t, send("gap", 0, "x", false))
+	wantReason(t, send("gap", 2, "x", true), guest.FileError)
+	wantReason(t, send("unknown", 1, "x", true), guest.FileError)
+	wantReason(t, c.Upload(ctx, guest.Chunk{Upload: "directory", Path: "dir", Last: true}), guest.FileError)
+	want("older", 2)
+
+	for range 2 {
+		check(t, errors.Join(send("new", 0, "n", false), send("new", 1, "e", false), send("new", 0, "n", false), send("new", 2, "w", true)))
+		check(t, c.Upload(ctx, guest.Chunk{Upload: "new", Cancel: true}))
+		want("new", 2)
+	}
+}
+
 // network allows the names below allowed.test.
 type network struct {
 	port    uint16

@@ -12,13 +12,14 @@ import (
 type server struct {
 	Config
 	children *children
+	uploads  uploads
 }
 
 // Serve runs the guest side until the channel closes, and then kills the running commands.
 func Serve(channel io.ReadWriteCloser, config Config) error {
 	defer config.DNS.Close()
 	defer config.DNSListener.Close()
-	srv := &server{Config: config, children: newChildren(config.Init, config.Processes)}
+	srv := &server{Config: config, children: newChildren(config.Init, config.Processes), uploads: uploads{byID: map[string]*upload{}}}
 	defer srv.children.killAll()
 	session, err := yamux.Server(channel, muxConfig(maxStreams))
 	if err != nil {
@@ -64,6 +65,12 @@ func (srv *server) serve(s *stream) {
 			return
 		}
 		failure = writeFile(srv.resolve(req.Path), req.Offset, data, req.Mode)
+	case opUpload:
+		var err error
+		if req.Chunk.Data, err = io.ReadAll(s); err != nil {
+			return
+		}
+		failure = srv.uploads.write(srv.resolve(req.Chunk.Path), req.Chunk)
 	case opList:
 		frames, failure = listFiles(srv.resolve(req.Path))
 	default:
@@ -78,11 +85,15 @@ func (srv *server) serve(s *stream) {
 	_ = s.send(frames)
 }
 
-// resolve makes a path absolute. It leaves ".." to the kernel, which knows about symbolic links.
+// resolve makes a path absolute, and reads a leading "~" as Home. It leaves ".." to the kernel,
+// which knows about symbolic links.
 func (srv *server) resolve(name string) string {
-	if name == "" {
+	switch {
+	case name == "":
 		name = Home
-	} else if !path.IsAbs(name) {
+	case strings.HasPrefix(name+"/", "~/"), strings.HasPrefix(name+"/", "./"):
+		name = Home + name[1:]
+	case !path.IsAbs(name):
 		name = Home + "/" + name
 	}
 	if strings.HasPrefix(name+"/", Home+"/") || strings.HasPrefix(name+"/", RunDir+"/") {

@@ -38,6 +38,7 @@ const (
 	opSignal  = "signal"
 	opRead    = "read"
 	opWrite   = "write"
+	opUpload  = "upload"
 	opList    = "list"
 	opResolve = "resolve"
 	opConnect = "connect"
@@ -52,6 +53,7 @@ type request struct {
 	Path     string    `json:",omitzero"`
 	Offset   uint64    `json:",omitzero"`
 	Mode     uint32    `json:",omitzero"`
+	Chunk    Chunk     `json:",omitzero"`
 	Name     string    `json:",omitzero"`
 	Port     uint16    `json:",omitzero"`
 }

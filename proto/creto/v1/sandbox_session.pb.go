@@ -2020,6 +2020,13 @@ type WriteSandboxFileRequest struct {
 	Data   []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
 	// Permission bits. Default 0644.
 	Mode uint32 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"`
+	// Chosen by the client, and unique in the sandbox. Calls with the same ID fill a temporary file in
+	// order. It is removed if a call fails, or after 10 minutes without a call.
+	UploadId string `protobuf:"bytes,7,opt,name=upload_id,json=uploadId,proto3" json:"upload_id,omitempty"`
+	// Completes the upload: after data is written, the temporary file replaces path.
+	Last bool `protobuf:"varint,8,opt,name=last,proto3" json:"last,omitempty"`
+	// Discards the upload unless it is complete, and writes nothing.
+	Cancel bool `protobuf:"varint,9,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2096,6 +2103,27 @@ func (x *WriteSandboxFileRequest) GetMode() uint32 {
 		return x.Mode
 	}
 	return 0
+}
+
+func (x *WriteSandboxFileRequest) GetUploadId() string {
+	if x != nil {
+		return x.UploadId
+	}
+	return ""
+}
+
+func (x *WriteSandboxFileRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *WriteSandboxFileRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
 }
 
 func (x *WriteSandboxFileRequest) GetTenantText() string {
@@ -2486,7 +2514,7 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\"?\n" +
 	"\x17ReadSandboxFileResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x10\n" +
-	"\x03eof\x18\x02 \x01(\bR\x03eof\"\xef\x01\n" +
+	"\x03eof\x18\x02 \x01(\bR\x03eof\"\xd6\x02\n" +
 	"\x17WriteSandboxFileRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
@@ -2494,7 +2522,10 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1d\n" +
 	"\x04data\x18\x05 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x10R\x04data\x12\x1c\n" +
-	"\x04mode\x18\x06 \x01(\rB\b\xbaH\x05*\x03\x18\xff\x03R\x04mode\x12(\n" +
+	"\x04mode\x18\x06 \x01(\rB\b\xbaH\x05*\x03\x18\xff\x03R\x04mode\x129\n" +
+	"\tupload_id\x18\a \x01(\tB\x1c\xbaH\x19r\x172\x15^[A-Za-z0-9_-]{0,64}$R\buploadId\x12\x12\n" +
+	"\x04last\x18\b \x01(\bR\x04last\x12\x16\n" +
+	"\x06cancel\x18\t \x01(\bR\x06cancel\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\x1a\n" +
 	"\x18WriteSandboxFileResponse\"n\n" +

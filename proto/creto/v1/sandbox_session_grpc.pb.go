@@ -401,8 +401,9 @@ type SandboxProcessServiceClient interface {
 	SignalProcess(ctx context.Context, in *SignalProcessRequest, opts ...grpc.CallOption) (*SignalProcessResponse, error)
 	// ReadSandboxFile returns up to 256 KiB of a file.
 	ReadSandboxFile(ctx context.Context, in *ReadSandboxFileRequest, opts ...grpc.CallOption) (*ReadSandboxFileResponse, error)
-	// WriteSandboxFile writes up to 256 KiB. Offset 0 creates or truncates the file, and creates its
-	// parent directories.
+	// WriteSandboxFile writes up to 256 KiB, and creates the file's parent directories. With an upload
+	// ID, the file is replaced only when the upload is complete. Without one, it is written in place,
+	// and offset 0 creates or truncates it.
 	WriteSandboxFile(ctx context.Context, in *WriteSandboxFileRequest, opts ...grpc.CallOption) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(ctx context.Context, in *ListSandboxFilesRequest, opts ...grpc.CallOption) (*ListSandboxFilesResponse, error)
@@ -505,8 +506,9 @@ type SandboxProcessServiceServer interface {
 	SignalProcess(context.Context, *SignalProcessRequest) (*SignalProcessResponse, error)
 	// ReadSandboxFile returns up to 256 KiB of a file.
 	ReadSandboxFile(context.Context, *ReadSandboxFileRequest) (*ReadSandboxFileResponse, error)
-	// WriteSandboxFile writes up to 256 KiB. Offset 0 creates or truncates the file, and creates its
-	// parent directories.
+	// WriteSandboxFile writes up to 256 KiB, and creates the file's parent directories. With an upload
+	// ID, the file is replaced only when the upload is complete. Without one, it is written in place,
+	// and offset 0 creates or truncates it.
 	WriteSandboxFile(context.Context, *WriteSandboxFileRequest) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(context.Context, *ListSandboxFilesRequest) (*ListSandboxFilesResponse, error)

@@ -14,11 +14,12 @@ from typing import BinaryIO, Literal
 
 from . import _values as values
 from . import errors
-from ._command import CHUNK, MAX_OUTPUT, Command, terminal_size
+from ._command import MAX_OUTPUT, Command, terminal_size
 from ._config import StrPath
 from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._transport import Nodes, Steps
+from ._upload import Upload
 from .models import CommandResult, FileInfo, SandboxInfo
 
 _log = logging.getLogger("creto")
@@ -59,24 +60,25 @@ class Sandboxes(Operations):
             idempotency_key: The same key returns the same sandbox. Default: random.
         """
         self._check_token_client()
-        limits = {"memory_bytes": memory, "processes": processes, "disk_bytes": disk}
         resources = {
-            name: values.integer(name.removesuffix("_bytes"), n, 1, 2**53)
-            for name, n in limits.items()
+            f"{name}_bytes": values.integer(name, n, 1, 2**53, "bytes")
+            for name, n in (("memory", memory), ("disk", disk))
             if n is not None
         }
         body = {
             "template": values.text("template", template, 1, 64),
-            "timeout_seconds": values.integer("timeout", timeout, 1, _DAY),
-            "wait_seconds": values.integer("wait", wait, 1, 50),
+            "timeout_seconds": _seconds("timeout", timeout),
+            "wait_seconds": _seconds("wait", wait, 50),
             "network": values.text("network", network, 1, 16),
             "secrets": values.texts("secrets", secrets),
             "resources": resources,
         }
+        if processes is not None:
+            resources["processes"] = values.integer("processes", processes, 1, 2**53)
         if cpu is not None:
             resources["cpu_millis"] = values.thousandths("cpu", cpu)
         if idle_timeout is not None:
-            body["idle_timeout_seconds"] = values.integer("idle_timeout", idle_timeout, 1, _DAY)
+            body["idle_timeout_seconds"] = _seconds("idle_timeout", idle_timeout)
         if isolation is not None:
             body["isolation"] = values.text("isolation", isolation, 1, 32)
         path = f"{self._tenant}/sandboxes"
@@ -122,7 +124,7 @@ class Session:
 
     def extend(self, timeout: int) -> Steps[SandboxInfo]:
         """Make the sandbox end `timeout` seconds from now."""
-        body = {"timeout_seconds": values.integer("timeout", timeout, 1, _DAY)}
+        body = {"timeout_seconds": _seconds("timeout", timeout)}
         return _info((yield from self._nodes.call("POST", f"{self._path}/extend", body=body)))
 
     def kill(self) -> Steps[SandboxInfo]:
@@ -198,14 +200,22 @@ class Session:
         yield from self._read(path, content.write, max_bytes)
         return content.getvalue()
 
-    def write_file(self, path: str, data: str | bytes, *, mode: int = 0o644) -> Steps[None]:
-        """Create or replace a file, and create its parent directories. Text is UTF-8."""
-        return self._write(path, io.BytesIO(values.data("data", data)), mode)
+    def write_file(self, path: str, data: str | bytes, *, mode: int = 0o644) -> Upload:
+        """Create or replace a file, and create its parent directories. Text is UTF-8.
 
-    def upload(self, local: StrPath, path: str) -> Steps[None]:
-        """Copy a local file, with its permission bits, to `path` in the sandbox."""
-        with open(local, "rb") as source:
-            yield from self._write(path, source, os.fstat(source.fileno()).st_mode & 0o777)
+        The file is replaced only when all data has arrived.
+        """
+        content = io.BytesIO(values.data("data", data))
+        return Upload(self._nodes, self._path, path, lambda: (content, mode))
+
+    def upload(self, local: StrPath, path: str) -> Upload:
+        """Copy a local file, with its permission bits. Only a complete copy replaces `path`."""
+
+        def open_local() -> tuple[BinaryIO, int]:
+            mode = os.stat(local).st_mode & 0o777
+            return open(local, "rb"), mode
+
+        return Upload(self._nodes, self._path, path, open_local)
 
     def download(self, path: str, local: StrPath, *, max_bytes: int = 1 << 30) -> Steps[None]:
         """Copy a file from the sandbox. `local` is replaced only when the copy is complete."""
@@ -245,18 +255,9 @@ class Session:
             if answer["eof"] or not data:
                 return
 
-    def _write(self, path: str, source: BinaryIO, mode: int) -> Steps[None]:
-        file = {
-            "path": values.text("path", path, 1, 4096),
-            "mode": values.integer("mode", mode, 1, 0o777),
-        }
-        offset = 0
-        while (data := source.read(CHUNK)) or offset == 0:
-            body = {**file, "offset": str(offset), "data": base64.b64encode(data).decode()}
-            yield from self._nodes.call("POST", f"{self._path}/file", body=body)
-            if not data:
-                return
-            offset += len(data)
+
+def _seconds(name: str, value: object, most: int = _DAY) -> int:
+    return values.integer(name, value, 1, most, "seconds")
 
 
 def _start_request(command: object, env: object, cwd: object, timeout: object) -> JSON:

@@ -55,9 +55,10 @@ def data(name: str, value: object) -> bytes:
     raise InvalidRequestError(f"{name} must be bytes or valid Unicode text")
 
 
-def integer(name: str, value: object, low: int, high: int) -> int:
+def integer(name: str, value: object, low: int, high: int, unit: str = "") -> int:
     if not isinstance(value, int) or isinstance(value, bool) or not low <= value <= high:
-        raise InvalidRequestError(f"{name} must be an integer from {low} to {high}")
+        what = f"an integer number of {unit}" if unit else "an integer"
+        raise InvalidRequestError(f"{name} must be {what} from {low} to {high}")
     return value
 
 

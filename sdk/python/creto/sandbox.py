@@ -14,6 +14,7 @@ import httpx
 from ._command import Command
 from ._sandboxes import Run, Session
 from ._transport import Steps, run, run_async
+from ._upload import Upload
 from .models import CommandOutput, CommandResult
 
 P = ParamSpec("P")
@@ -108,6 +109,37 @@ def _awaitable_run(
     return functools.wraps(operation)(method)
 
 
+def _blocking_upload(
+    operation: Callable[Concatenate[Session, P], Upload],
+) -> Callable[Concatenate[Sandbox, P], None]:
+    def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        upload = operation(self._state, *args, **kwargs)
+        try:
+            with closing(upload.send()) as steps:
+                run(self._http, steps)
+        except BaseException as failure:
+            run(self._http, upload.abandon(failure))
+            raise
+
+    return functools.wraps(operation)(method)
+
+
+def _awaitable_upload(
+    operation: Callable[Concatenate[Session, P], Upload],
+) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, None]]:
+    async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        upload = operation(self._state, *args, **kwargs)
+        try:
+            with closing(upload.send()) as steps:
+                await run_async(self._http, steps)
+        except BaseException as failure:
+            with anyio.CancelScope(shield=True):
+                await run_async(self._http, upload.abandon(failure))
+            raise
+
+    return functools.wraps(operation)(method)
+
+
 async def _wait_while_feeding(http: httpx.AsyncClient, job: Run) -> CommandResult:
     outcome: CommandResult | Exception
     async with anyio.create_task_group() as tasks:
@@ -169,8 +201,8 @@ class Sandbox(_Sandbox[httpx.Client]):
     run = _blocking_run(Session.run)
     start = _blocking_start(Session.start)
     read_file = _blocking(Session.read_file)
-    write_file = _blocking(Session.write_file)
-    upload = _blocking(Session.upload)
+    write_file = _blocking_upload(Session.write_file)
+    upload = _blocking_upload(Session.upload)
     download = _blocking(Session.download)
     list_files = _blocking(Session.list_files)
     info = _blocking(Session.info)
@@ -190,8 +222,8 @@ class AsyncSandbox(_Sandbox[httpx.AsyncClient]):
     run = _awaitable_run(Session.run)
     start = _awaitable_start(Session.start)
     read_file = _awaitable(Session.read_file)
-    write_file = _awaitable(Session.write_file)
-    upload = _awaitable(Session.upload)
+    write_file = _awaitable_upload(Session.write_file)
+    upload = _awaitable_upload(Session.upload)
     download = _awaitable(Session.download)
     list_files = _awaitable(Session.list_files)
     info = _awaitable(Session.info)

@@ -21,6 +21,8 @@ const DAY_SECONDS = 86_400;
 const MAX_PATH_BYTES = 4096;
 /** How long a node waits for a killed sandbox's final usage. */
 const KILL_WAIT_MS = 10_000;
+/** Bounds the cleanup of a failed upload. The sandbox removes what is left later. */
+const CANCEL_UPLOAD_MS = 3000;
 const READ_OPTIONS = { maxBytes: "number", ...CALL_OPTIONS } as const;
 
 /** An isolated environment for commands and files. Relative paths start in its home directory. */
@@ -81,13 +83,13 @@ export class Sandbox implements AsyncDisposable {
     return Buffer.concat(chunks);
   }
 
-  /** Creates or replaces a file, and creates its parent directories. Text is UTF-8. */
+  /** Creates a file and its parent directories, or replaces it once all data has arrived. Text is UTF-8. */
   async writeFile(path: string, data: string | Uint8Array, options: WriteFileOptions = {}): Promise<void> {
     checkOptions(options, { mode: "number", ...CALL_OPTIONS });
     await this.#write(path, split(toBytes(data, "data")), options.mode ?? 0o644, options);
   }
 
-  /** Copies a local file, with its permission bits, to a path in the sandbox. */
+  /** Copies a local file, with its permission bits. Only a complete copy replaces the path. */
   async upload(local: string, path: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, CALL_OPTIONS);
     const file = await fs.open(local);
@@ -179,15 +181,25 @@ export class Sandbox implements AsyncDisposable {
   }
 
   async #write(path: string, chunks: Iterable<Buffer> | AsyncIterable<Buffer>, mode: number, options: CallOptions): Promise<void> {
-    const file = { path: toText(path, "path", 1, MAX_PATH_BYTES), mode: toInteger(mode, "mode", 1, 0o777) };
+    const file = { path: toText(path, "path", 1, MAX_PATH_BYTES), mode: toInteger(mode, "mode", 1, 0o777), upload_id: randomUUID() };
+    const url = `${this.#path}/file`;
     let offset = 0;
-    const send = (data: string): Promise<Fields> =>
-      this.#api.request(this.#api.begin(options), `${this.#path}/file`, { ...file, offset, data });
-    for await (const chunk of chunks) {
-      await send(chunk.toString("base64"));
-      offset += chunk.length;
+    const send = async (data: Buffer, last: boolean): Promise<void> => {
+      await this.#api.request(this.#api.begin(options), url, { ...file, offset, data: data.toString("base64"), last });
+      offset += data.length;
+    };
+    try {
+      let held: Buffer | undefined; // until it is known whether it is the last
+      for await (const chunk of chunks) {
+        if (held) await send(held, false);
+        held = chunk;
+      }
+      await send(held ?? Buffer.alloc(0), true);
+    } catch (error) {
+      const call = this.#api.begin({ signal: AbortSignal.timeout(CANCEL_UPLOAD_MS) });
+      await this.#api.request(call, url, { ...file, cancel: true }).catch(() => undefined);
+      throw error;
     }
-    if (offset === 0) await send("");
   }
 }
 

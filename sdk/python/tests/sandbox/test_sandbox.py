@@ -5,6 +5,7 @@ import signal
 from pathlib import Path
 
 import anyio
+import httpx
 import pytest
 
 import creto
@@ -102,6 +103,21 @@ def test_files(sandbox, tmp_path):
     assert error.value.kind == "read_only"
 
 
+def test_interrupted_upload_keeps_the_file(sandbox, monkeypatch):
+    sandbox.write_file("kept/file", "old")
+    send = httpx.Client.send
+
+    def interrupt_second_chunk(http, request):
+        if b'"offset": "262144"' in request.content:
+            raise KeyboardInterrupt
+        return send(http, request)
+
+    monkeypatch.setattr(httpx.Client, "send", interrupt_second_chunk)
+    with pytest.raises(KeyboardInterrupt):
+        sandbox.write_file("kept/file", LARGE)
+    assert sandbox.list_files("kept") == [creto.FileInfo("file", "file", 3, 0o644)]
+
+
 @pytest.mark.parametrize(
     "call",
     [
@@ -138,8 +154,10 @@ def test_lifecycle(client):
 
 def test_limits(client):
     with client.sandbox(memory=96 << 20, disk=1 << 20, processes=16) as sandbox:
+        sandbox.write_file("~/large", "old")
         with pytest.raises(creto.DiskLimitError):
             sandbox.write_file("large", LARGE)
+        assert sandbox.list_files() == [creto.FileInfo("large", "file", 3, 0o644)]
         sleepers = []
         with pytest.raises(creto.ProcessLimitError):
             for _ in range(17):
@@ -159,6 +177,8 @@ def test_refusals(client, agent, create_agent, sandbox):
     assert error.value.kind == "isolation_unavailable"
     with pytest.raises(creto.InvalidRequestError):
         client.sandbox(secrets="one-name")
+    with pytest.raises(creto.InvalidRequestError, match="number of bytes"):
+        client.sandbox(memory="128MiB")
     with creto.Client(agent=agent, sign=True) as signing, pytest.raises(creto.ConfigurationError):
         signing.sandbox()
     with creto.Client(agent=create_agent("--scope=usage")) as other:

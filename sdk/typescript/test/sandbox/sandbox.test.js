@@ -128,11 +128,28 @@ test("lost responses lose and repeat nothing", async (t) => {
 
 test("limits and refusals", async () => {
   const small = await client.sandbox("python", { memoryBytes: 96 << 20, diskBytes: 1 << 20 });
+  await small.writeFile("large", "old");
   await failure(small.writeFile("large", LARGE), creto.DiskLimitError);
+  assert.deepEqual(await small.listFiles(), [{ name: "large", type: "file", size: 3, mode: 0o644 }]);
   await failure(small.run(["python3", "-c", "b'x' * (1 << 30)"]), creto.MemoryLimitError);
   await small.close();
   await failure(client.sandbox("no-such-template"), creto.NotFoundError);
   await failure(new creto.Client({ agent, sign: true }).sandbox(), creto.ConfigurationError);
+});
+
+test("an aborted upload keeps the file", async (t) => {
+  const controller = new AbortController();
+  const proxy = await serve(t, async ({ url, method, headers, body }, response) => {
+    const upstream = await fetch(nodes[0] + url, {
+      method, headers: { authorization: headers.authorization, "content-type": "application/json" }, body: body || undefined,
+    });
+    if (body) controller.abort(new RangeError());
+    response.writeHead(upstream.status).end(await upstream.text());
+  });
+  await sandbox.writeFile("kept/file", "old");
+  const attached = await new creto.Client({ agent, urls: proxy.url }).attachSandbox(sandbox.id);
+  await failure(attached.writeFile("kept/file", LARGE, { signal: controller.signal }), RangeError);
+  assert.deepEqual(await sandbox.listFiles("kept"), [{ name: "file", type: "file", size: 3, mode: 0o644 }]);
 });
 
 test("no capacity is not retried", async (t) => {
