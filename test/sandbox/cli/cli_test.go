@@ -55,7 +55,7 @@ func TestCLIRun(t *testing.T) {
 	input := make([]byte, 3<<20) // more than the node buffers in either direction
 	rand.Read(input)
 	const script = `cat; echo "$WORD" >&2; getent hosts denied.test; exit 7`
-	if got := expect(t, 7, "hello\ncreto: egress was denied to denied.test\n", string(input), runArgs(a, "-e", "WORD=hello", "--", "sh", "-c", script)...); got != string(input) {
+	if got := expect(t, 7, "hello\ncreto: denied: egress.resolve denied.test\n", string(input), runArgs(a, "-e", "WORD=hello", "--", "sh", "-c", script)...); got != string(input) {
 		t.Errorf("got %d bytes that differ from the %d bytes of input", len(got), len(input))
 	}
 
@@ -70,7 +70,12 @@ func TestCLIRun(t *testing.T) {
 
 	expect(t, 2, "(isolation_unavailable)", "", runArgs(a, "--class", "vm", "--", "true")...)
 	expect(t, 1, "only to batch runs", "", runArgs(a, "--detach", "--", "true")...)
-	expect(t, 1, "was taken for a batch run", "", "run", "--agent", a.Name, "--template", "pyhton", "--", "true")
+	expect(t, 2, "(isolation_unavailable)", "", runArgs(a, "--isolation", "vm", "--", "true")...)
+	expect(t, 2, "(timed_out)", "", runArgs(a, "--timeout", "50ms", "--", "sleep", "600")...)
+	expect(t, 1, "No space left", "", runArgs(a, "--cpu", "0.9", "--processes", "32", "--disk", "1MiB", "--", "sh", "-c", "head -c 2000000 /dev/zero >f")...)
+	expect(t, 2, "hint: check the name in --secret", "", runArgs(a, "--secret", "api-token", "--", "true")...)
+	expect(t, 3, "(no_template)", "", "run", "--agent", a.Name, "--template", "pyhton", "--", "true")
+	expect(t, 1, "was taken for a batch run", "", "run", "--agent", a.Name, "--template", "pyhton", "--ttl", "1s", "--timeout", "9s", "--", "/bin/true")
 	expect(t, 3, "(no_template)", "", "run", "--agent", a.Name, "--template", "pyhton", "--secret", "api-token", "--", "/bin/true")
 }
 
@@ -160,12 +165,46 @@ func TestCLIFilesAndKill(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(to, "bin", "a\tb")); err != nil || string(got) != script {
 		t.Errorf("got %d of %d bytes back, %v", len(got), len(script), err)
 	}
+	checkInvalidNames(t, a, id)
+	checkInterruptedUpload(t, a, id)
+	expect(t, 6, "creto sandbox log "+id, "", "exec", id, "--agent", a.Name, "--", "sh", "-c", "echo no route >&2; exit 6")
 	expect(t, 2, "(read_only)", "x", "upload", id, "-", "/usr/x", "--agent", a.Name)
 
 	expect(t, 3, "someone else", "", "kill", id, "--as", "dev-approver")
 	expect(t, 0, "", "", "kill", id) // as the tenant's authority
 	expect(t, 0, "", "", "kill", id, "--as", "dev-owner")
 	expect(t, 2, "(killed)", "", "ls", id, "--agent", a.Name)
+}
+
+func checkInvalidNames(t *testing.T, a *sandboxtest.Agent, id string) {
+	from, to := t.TempDir(), t.TempDir()
+	must(t, os.WriteFile(filepath.Join(from, "a"), nil, 0o600))
+	must(t, os.WriteFile(filepath.Join(from, "b\xff"), nil, 0o600))
+	expect(t, 1, `b\xff" is not valid UTF-8`, "", "upload", id, "-r", from, "names", "--agent", a.Name)
+
+	const script = `mkdir names && cd names && touch "$(printf 'a\377')" z && mkdir "$(printf 'b\377')"`
+	expect(t, 0, "", "", "exec", id, "--agent", a.Name, "--", "sh", "-c", script)
+	expect(t, 2, "[\"a\uFFFD\" \"b\uFFFD\"], whose names are not valid UTF-8", "", "download", id, "-r", "~/names", to, "--agent", a.Name)
+	if files, err := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "z" {
+		t.Errorf("got %v, %v; want only z", files, err)
+	}
+}
+
+func checkInterruptedUpload(t *testing.T, a *sandboxtest.Agent, id string) {
+	expect(t, 0, "", "old", "upload", id, "-", "~/up/file", "--agent", a.Name)
+	cmd := sandboxtest.Shared(t).Command(t.Context(), "sandbox", "upload", id, "-", "up/file", "--agent", a.Name)
+	stdin, err := cmd.StdinPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	_, err = stdin.Write(make([]byte, 1<<20)) // returns after some chunks were sent
+	must(t, err)
+	must(t, cmd.Process.Signal(os.Interrupt))
+	if cmd.Wait() == nil {
+		t.Error("the interrupted upload succeeded")
+	}
+	if got := expect(t, 0, "", "", "exec", id, "--agent", a.Name, "--", "sh", "-c", "ls -A up; cat up/file"); got != "file\nold" {
+		t.Errorf("got %.40q, want only the old file", got)
+	}
 }
 
 func TestCLITemplates(t *testing.T) {

@@ -20,7 +20,7 @@ func (o *runOptions) batchClaim(args []string) ([]byte, error) {
 	if err != nil {
 		return nil, cmdenv.UsageError(fmt.Errorf("--class: %w", err))
 	}
-	memory, err := parseSize(o.memory)
+	memory, err := parseSize(o.limits.Memory)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +46,7 @@ symbolic links. Nothing is written outside LOCAL.`,
 			if err != nil {
 				return err
 			}
-			if recursive && (local == "-" || len(args) < 3 && !isFileName(local)) {
+			if recursive && (local == "-" || len(args) < 3 && (!isFileName(local) || local == "~")) {
 				return cmdenv.UsageError(errors.New("--recursive needs a directory to write to"), "pass it as LOCAL")
 			}
 			return withSandbox(ctx, env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
@@ -78,6 +79,7 @@ type downloader struct {
 	force     bool
 	bytesLeft uint64
 	entries   int
+	misnamed  []string // entries that were skipped because their names are not valid UTF-8
 }
 
 // isFileName reports whether name is a single element of a local path.
@@ -114,7 +116,13 @@ func (d *downloader) saveTree(ctx context.Context, remote, local string) error {
 		return err
 	}
 	defer root.Close()
-	return d.writeEntries(ctx, root, remote, ".", files)
+	if err := d.writeEntries(ctx, root, remote, ".", files); err != nil || len(d.misnamed) == 0 {
+		return err
+	}
+	return &cmdenv.Failure{
+		Code: cmdenv.ExitRefused, Err: fmt.Errorf("copied all except %q, whose names are not valid UTF-8", d.misnamed),
+		Hints: []string{"rename them in the sandbox, or create an archive there and download that"},
+	}
 }
 
 // writeEntries copies the entries of the directory remote/dir to dir.
@@ -123,28 +131,42 @@ func (d *downloader) writeEntries(ctx context.Context, root *os.Root, remote, di
 		return cmdenv.LocalError(fmt.Errorf("%q has more than %d entries or %d levels", remote, maxDownloadEntries, maxDownloadDepth),
 			"create an archive in the sandbox and download that")
 	}
+	seen := make(map[string]bool)
 	for _, f := range files {
 		if !isFileName(f.GetName()) {
 			return fmt.Errorf("the sandbox listed the invalid file name %q", f.GetName())
 		}
 		name := path.Join(dir, f.GetName())
-		switch f.GetType() {
-		case "file":
-			if err := d.writeFile(ctx, root, path.Join(remote, name), name, 0o644|fs.FileMode(f.GetMode())&0o111); err != nil {
-				return err
-			}
-		case "directory":
-			children, err := d.from.ListFiles(ctx, path.Join(remote, name))
-			if err := cmp.Or(err, root.MkdirAll(name, 0o755)); err != nil {
-				return err
-			}
-			if err := d.writeEntries(ctx, root, remote, name, children); err != nil {
-				return err
-			}
-		default:
-			d.env.Infof("warning: skipped %q, which is not a regular file", name)
+		// A listing has U+FFFD in place of invalid bytes. Such a name leads to no file, or to another one.
+		suspect := strings.ContainsRune(f.GetName(), unicode.ReplacementChar)
+		var err error = creto.ErrFile
+		if !suspect || !seen[name] {
+			seen[name], err = true, d.writeEntry(ctx, root, remote, name, f)
+		}
+		if suspect && errors.Is(err, creto.ErrFile) {
+			d.misnamed = append(d.misnamed, name)
+		} else if err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+func (d *downloader) writeEntry(ctx context.Context, root *os.Root, remote, name string, f *cretov1.SandboxFile) error {
+	switch f.GetType() {
+	case "file":
+		return d.writeFile(ctx, root, joinRemote(remote, name), name, 0o644|fs.FileMode(f.GetMode())&0o111)
+	case "directory":
+		children, err := d.from.ListFiles(ctx, joinRemote(remote, name))
+		if err != nil {
+			return err
+		}
+		if err := root.MkdirAll(name, 0o755); err != nil {
+			return err
+		}
+		return d.writeEntries(ctx, root, remote, name, children)
+	}
+	d.env.Infof("warning: skipped %q, which is not a regular file", name)
 	return nil
 }
 

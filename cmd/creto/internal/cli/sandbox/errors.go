@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -17,7 +18,7 @@ const (
 var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrNoTemplate:           "`creto sandbox template list` shows the templates, and `creto sandbox template set` adds one",
 	creto.ErrNoCapacity:           "kill other sandboxes or try again; `creto sandbox template list` shows whether a node serves the template",
-	creto.ErrIsolationUnavailable: "add a node with that isolation, or ask for less with --isolation (--class for run) and in the template",
+	creto.ErrIsolationUnavailable: "add a node with that isolation, or ask for less with --isolation and in the template",
 	creto.ErrStartFailed:          hintNodeLog,
 	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show` and `creto policy explain`",
 	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; `creto budget raise` or `creto quota raise` lifts one",
@@ -41,6 +42,25 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrFile:                 "check the path; pass --recursive to copy a directory, and end the path with / to upload into one",
 }
 
+// causeHints replace the hint of a reason that has several causes. The message tells them apart.
+var causeHints = []struct {
+	reason        creto.SandboxReason
+	message, hint string
+}{
+	{creto.ErrNoCapacity, "no sandbox node is running", "on the node's host, `creto sandbox doctor` shows what a node needs"},
+	{creto.ErrStartFailed, kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; see `creto policy explain`"},
+	{creto.ErrStartFailed, "the node has no secret", "check the name in --secret"},
+}
+
+func hintFor(e *creto.SandboxError) string {
+	for _, c := range causeHints {
+		if c.reason == e.Reason && strings.Contains(e.Message, c.message) {
+			return c.hint
+		}
+	}
+	return reasonHints[e.Reason]
+}
+
 // explain adds the exit code and the hint to an error that has a reason.
 func explain(err error) error {
 	e, ok := errors.AsType[*creto.SandboxError](err)
@@ -58,5 +78,5 @@ func explain(err error) error {
 	}
 	// The message can come from the sandbox, which must not add lines that look like creto's.
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{reasonHints[e.Reason]}}
+	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{hintFor(e)}}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"os/signal"
@@ -24,6 +25,8 @@ const (
 	exitInterrupted = 130
 	exitBrokenPipe  = 141
 )
+
+var errExitCode = errors.New("the command exited")
 
 // commandOptions are the flags that run and exec share.
 type commandOptions struct {
@@ -76,14 +79,14 @@ the captured output instead. Ctrl-C kills the command and leaves the sandbox run
 				return err
 			}
 			command.Timeout = timeout
-			return withSandbox(c.Context(), env, args[0], func(a *agentClient, s *creto.Sandbox) error {
-				started := time.Now()
+			stderr := &watchedWriter{Writer: command.Stderr}
+			command.Stderr = stderr
+			return withSandbox(c.Context(), env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
 				err := execute(c.Context(), env, s, command)
-				if err != nil && !creto.Unavailable(err) {
-					ctx, cancel := context.WithTimeout(c.Context(), denialsTimeout)
-					defer cancel()
-					info, _ := s.Info(ctx) // only for a hint
-					a.reportDenials(ctx, env, info, started)
+				// Denials are recorded late and name no command, so exec can only point to them. A
+				// command that fails silently, such as test or grep, stays silent.
+				if errors.Is(err, errExitCode) && stderr.written {
+					env.Infof("creto: if the command needed the network, `creto sandbox log %d` lists denied egress after some seconds", s.ID())
 				}
 				return err
 			})
@@ -92,6 +95,16 @@ the captured output instead. Ctrl-C kills the command and leaves the sandbox run
 	o.flags(c)
 	c.Flags().DurationVar(&timeout, "timeout", 0, "kill the command after this long (default: no limit)")
 	return c
+}
+
+type watchedWriter struct {
+	io.Writer
+	written bool
+}
+
+func (w *watchedWriter) Write(p []byte) (int, error) {
+	w.written = w.written || len(p) > 0
+	return w.Writer.Write(p)
 }
 
 func newShellCmd(env *cmdenv.Env) *cobra.Command {
@@ -160,7 +173,7 @@ func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Com
 	case code < 0 || code > 255: // the sandbox chooses it, and 256 would look like success
 		return fmt.Errorf("the sandbox reported the invalid exit code %d", code)
 	}
-	return &cmdenv.Failure{Code: code, Err: fmt.Errorf("the command exited with %d", code), Silent: true}
+	return &cmdenv.Failure{Code: code, Err: fmt.Errorf("%w with %d", errExitCode, code), Silent: true}
 }
 
 func execCaptured(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) (int, error) {

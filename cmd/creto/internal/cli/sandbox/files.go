@@ -1,14 +1,17 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -60,7 +63,8 @@ func newUploadCmd(env *cmdenv.Env) *cobra.Command {
 	var recursive bool
 	c := &cobra.Command{
 		Use: "upload ID LOCAL [REMOTE]", Short: "Copy files into a sandbox",
-		Long: `Copy a file into a sandbox, replacing any file of that name. LOCAL "-" reads standard input.
+		Long: `Copy a file into a sandbox. A file of that name is replaced only when the copy is complete.
+LOCAL "-" reads standard input.
 
 REMOTE is absolute, or relative to the sandbox's home directory. If it is omitted or ends with "/",
 the copy keeps its name. With --recursive, REMOTE becomes a copy of the directory LOCAL, without
@@ -73,11 +77,11 @@ symbolic links and empty directories.`,
 				if local == "-" {
 					return cmdenv.UsageError(errors.New("standard input has no file name"), "pass the name as REMOTE")
 				}
-				remote = path.Join(remote, filepath.Base(local))
+				remote = joinRemote(remote, filepath.Base(local))
 			}
 			return withSandbox(ctx, env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
 				if local == "-" {
-					return s.Upload(ctx, remote, env.In, 0)
+					return s.Upload(ctx, remote, interruptible(ctx, env.In), 0)
 				}
 				info, err := os.Stat(local)
 				switch {
@@ -96,17 +100,53 @@ symbolic links and empty directories.`,
 	return c
 }
 
+// joinRemote joins paths in a sandbox. Unlike path.Join, it does not turn "./~" into the home directory.
+func joinRemote(dir, name string) string {
+	return strings.TrimSuffix(cmp.Or(dir, "."), "/") + "/" + name
+}
+
+// interruptGrace is how long the end of standard input waits for an interrupt. Ctrl-C also ends the
+// program that writes to a pipe, and its partial output must not pass for a complete file.
+const interruptGrace = 50 * time.Millisecond
+
+// interruptible returns a reader that fails when ctx ends, even while r blocks.
+func interruptible(ctx context.Context, r io.Reader) io.Reader {
+	pr, pw := io.Pipe()
+	context.AfterFunc(ctx, func() { pw.CloseWithError(ctx.Err()) })
+	go func() {
+		_, err := io.Copy(pw, r)
+		time.Sleep(interruptGrace)
+		pw.CloseWithError(err)
+	}()
+	return pr
+}
+
+// uploadTree checks all names before it copies a file.
 func uploadTree(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, local, remote string) error {
-	return fs.WalkDir(os.DirFS(local), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+	var names []string
+	err := fs.WalkDir(os.DirFS(local), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case !entry.IsDir() && !entry.Type().IsRegular():
+			env.Infof("warning: skipped %q, which is not a regular file", name)
+		case !utf8.ValidString(name):
+			return cmdenv.LocalError(fmt.Errorf("the name of %q is not valid UTF-8; nothing was copied", filepath.Join(local, name)),
+				"rename it, or upload an archive of the directory")
+		case !entry.IsDir():
+			names = append(names, name)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := uploadFile(ctx, s, filepath.Join(local, name), joinRemote(remote, name)); err != nil {
 			return err
 		}
-		if !entry.Type().IsRegular() {
-			env.Infof("warning: skipped %q, which is not a regular file", name)
-			return nil
-		}
-		return uploadFile(ctx, s, filepath.Join(local, name), path.Join(remote, name))
-	})
+	}
+	return nil
 }
 
 func uploadFile(ctx context.Context, s *creto.Sandbox, local, remote string) error {
@@ -119,5 +159,5 @@ func uploadFile(ctx context.Context, s *creto.Sandbox, local, remote string) err
 	if err != nil {
 		return err
 	}
-	return s.Upload(ctx, remote, f, info.Mode()|0o600) // later chunks need a writable file
+	return s.Upload(ctx, remote, f, info.Mode()|0o600)
 }

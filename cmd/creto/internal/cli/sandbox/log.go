@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -86,12 +87,12 @@ sample, so the newest can be some seconds late. Reading them requires access to 
 
 const (
 	denialsTimeout = 2 * time.Second
-	maxDeniedHosts = 5
+	maxDenials     = 5
 )
 
-// reportDenials names the hosts that a sandbox was denied since a time, because they often explain
-// a failed command. It says nothing if it cannot find out quickly.
-func (a *agentClient) reportDenials(ctx context.Context, env *cmdenv.Env, info *cretov1.Sandbox, since time.Time) {
+// reportDenials names what was denied to a sandbox that ran one command and has ended, because that
+// often explains a failure. It says nothing if it cannot find out quickly.
+func (a *agentClient) reportDenials(ctx context.Context, env *cmdenv.Env, info *cretov1.Sandbox) {
 	if info.GetSession().GetDenials() == 0 || env.Settings.Output != "table" {
 		return
 	}
@@ -99,20 +100,28 @@ func (a *agentClient) reportDenials(ctx context.Context, env *cmdenv.Env, info *
 	defer cancel()
 	tenant := a.Tenant()
 	flows, _, _ := listFlows(ctx, a.conn, tenant[:], info.GetClaim())
-	var hosts []string
+	var denials []string
 	for _, f := range flows {
-		host := f.Host.String()
-		if f.Outcome == kind.FlowDenied && host != "" && !time.Time(f.Time).Before(since) && len(hosts) < maxDeniedHosts && !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
+		if text := f.describe(); f.Outcome == kind.FlowDenied && len(denials) < maxDenials && !slices.Contains(denials, text) {
+			denials = append(denials, text)
 		}
 	}
-	if len(hosts) == 0 {
+	if len(denials) == 0 {
 		return
 	}
-	env.Infof("creto: egress was denied to %s", strings.Join(hosts, ", "))
+	env.Infof("creto: denied: %s", strings.Join(denials, ", "))
 	if network := kind.Network(info.GetSession().GetNetwork()); network != kind.NetworkPolicy {
 		env.Infof("  hint: the sandbox was created with --network %s", network)
 		return
 	}
-	env.Infof("  hint: a policy must permit each host; `creto sandbox log %d` shows the decisions", info.GetClaim())
+	env.Infof("  hint: a policy must permit each action; `creto sandbox log %d` shows the decisions", info.GetClaim())
+}
+
+// describe returns the action and its object, such as "egress.request POST example.com:443".
+func (f flowView) describe() string {
+	host := f.Host.String()
+	if f.Port != 0 {
+		host += fmt.Sprintf(":%d", f.Port)
+	}
+	return strings.Join(slices.DeleteFunc([]string{f.Action, f.Secret, f.Method.String(), host}, func(s string) bool { return s == "" }), " ")
 }

@@ -16,15 +16,28 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/sandboxspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
+const (
+	// minListTimeout keeps a short --timeout, which may be meant for the command, from failing the
+	// lookup of the template.
+	minListTimeout = 5 * time.Second
+	// lifetimeMargin is how much longer than the command's --timeout its sandbox may run.
+	lifetimeMargin = time.Minute
+)
+
+// sandboxOnlyFlags are the flags that a batch run would ignore.
+var sandboxOnlyFlags = []string{"secret", "network", "env", "workdir", "tty", "cpu", "processes", "disk", "isolation"}
+
 type runOptions struct {
-	sandbox       creto.SandboxOptions
-	command       commandOptions
-	class, memory string
-	wall, ttl     time.Duration
-	detach        bool
+	sandbox            creto.SandboxOptions
+	command            commandOptions
+	limits             sandboxspec.Template
+	class              string
+	timeout, wall, ttl time.Duration
+	detach             bool
 }
 
 func newSandboxRunCmd(env *cmdenv.Env) *cobra.Command {
@@ -46,33 +59,19 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 			if o.sandbox.Template == "" {
 				return errNoTemplateFlag
 			}
-			// A batch run would ignore these flags.
-			if slices.ContainsFunc([]string{"secret", "network", "env", "workdir", "tty"}, c.Flags().Changed) {
-				return o.runSandbox(c, env, args)
-			}
-			templates, listErr := templateNames(c.Context(), env)
-			if slices.Contains(templates, o.sandbox.Template) {
-				return o.runSandbox(c, env, args)
-			}
-			body, err := o.batchClaim(args)
-			if err = cmp.Or(err, listErr); err == nil {
-				err = runBatch(c.Context(), env, body, o.detach)
-			}
-			if err == nil || len(templates) == 0 {
-				return err
-			}
-			f := cmdenv.Explain(err)
-			f.Hints = append(f.Hints, fmt.Sprintf("this was taken for a batch run, because %q is not one of the sandbox templates: %s",
-				o.sandbox.Template, strings.Join(templates, ", ")))
-			return f
+			return o.run(c, env, args)
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&o.sandbox.Template, "template", "", "name of the template")
 	f.StringVar(&o.class, "class", "process", "minimum isolation: process, container, userspace-kernel or vm; a template's own applies if it is stronger")
 	cmdenv.OneOf(c, "class", "process", "container", "userspace-kernel", "vm")
-	f.DurationVar(&o.wall, "wall", 30*time.Second, "wall-clock time limit; the default is for batch runs, and sandboxes get 10m")
-	f.StringVar(&o.memory, "memory", "256MiB", "memory limit; the default is for batch runs, and sandboxes get the template's")
+	f.DurationVar(&o.wall, "wall", 30*time.Second, "wall-clock time limit; the default is for batch runs, and sandboxes get 10m, or enough for --timeout")
+	f.DurationVar(&o.timeout, "timeout", 0, "kill the command after this long; for batch runs, the time limit for submitting the run")
+	limitFlags(c, &o.limits, func(string) string { return " (default: the template's)" })
+	memory := f.Lookup("memory")
+	o.limits.Memory, memory.DefValue = "256MiB", "256MiB"
+	memory.Usage = "memory limit; the default is for batch runs, and sandboxes get the template's"
 	f.DurationVar(&o.ttl, "ttl", 0, "batch runs: time limit for the report, including time in the queue (default: --wall plus 1m)")
 	f.BoolVar(&o.detach, "detach", false, "batch runs: do not wait for the report")
 	accessFlags(c, &o.sandbox)
@@ -80,10 +79,52 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 	return c
 }
 
+// run chooses between a sandbox and a batch run.
+func (o *runOptions) run(c *cobra.Command, env *cmdenv.Env, args []string) error {
+	ctx, given := c.Context(), c.Flags().Changed
+	if slices.ContainsFunc(sandboxOnlyFlags, given) {
+		return o.runSandbox(c, env, args)
+	}
+	mayBeBatch, listTimeout := strings.HasPrefix(args[0], "/"), env.Settings.Timeout
+	if mayBeBatch && given("timeout") {
+		listTimeout = max(o.timeout, minListTimeout)
+	}
+	templates, listErr := templateNames(ctx, env, listTimeout)
+	switch {
+	case slices.Contains(templates, o.sandbox.Template):
+		return o.runSandbox(c, env, args)
+	case !mayBeBatch && listErr != nil:
+		return listErr
+	case !mayBeBatch && len(templates) > 0:
+		f := cmdenv.Explain(explain(&creto.SandboxError{
+			Reason: creto.ErrNoTemplate, Message: fmt.Sprintf("%q is not one of the sandbox templates: %s", o.sandbox.Template, strings.Join(templates, ", ")),
+		}))
+		f.Hints = append(f.Hints, "for a batch run, give the program's absolute path")
+		return f
+	}
+	if given("timeout") { // for a batch run, it is the global flag
+		if o.timeout <= 0 {
+			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be positive", o.timeout))
+		}
+		env.Settings.Timeout, env.Settings.From["timeout"] = o.timeout, "--timeout"
+	}
+	body, err := o.batchClaim(args)
+	if err = cmp.Or(err, listErr); err == nil {
+		err = runBatch(ctx, env, body, o.detach)
+	}
+	if err == nil || len(templates) == 0 {
+		return err
+	}
+	f := cmdenv.Explain(err)
+	f.Hints = append(f.Hints, fmt.Sprintf("this was taken for a batch run, because %q is not one of the sandbox templates: %s",
+		o.sandbox.Template, strings.Join(templates, ", ")))
+	return f
+}
+
 // templateNames returns the names of the ledger's templates. It returns none if the server or the
 // caller cannot list them, but an outage is an error: a batch run has weaker isolation.
-func templateNames(ctx context.Context, env *cmdenv.Env) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+func templateNames(ctx context.Context, env *cmdenv.Env, timeout time.Duration) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := env.DialNodes(ctx, env.Settings.Addrs, creto.DefaultAttempts)
 	if err != nil {
@@ -111,12 +152,20 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 	if given("detach") || given("ttl") {
 		return cmdenv.UsageError(errors.New("--detach and --ttl apply only to batch runs"), "use `creto sandbox create` for a sandbox that outlives the command")
 	}
-	var limits sandboxspec.Template
-	if given("class") && o.class != "process" {
-		limits.Isolation = o.class
+	if given("class") && given("isolation") {
+		return cmdenv.UsageError(errors.New("--class and --isolation set the same limit"), "pass only --isolation")
 	}
-	if given("memory") {
-		limits.Memory = o.memory
+	if o.class != "process" {
+		o.limits.Isolation = o.class
+	}
+	if !given("memory") {
+		o.limits.Memory = ""
+	}
+	if o.timeout != 0 {
+		if o.timeout < 0 || o.timeout > time.Duration(kind.MaxWall) {
+			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be from 0s to 24h", o.timeout))
+		}
+		o.sandbox.Timeout = min(o.timeout+lifetimeMargin, time.Duration(kind.MaxWall))
 	}
 	if given("wall") {
 		if err := checkLifetime("--wall", o.wall); err != nil {
@@ -125,9 +174,10 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 		o.sandbox.Timeout = o.wall
 	}
 	command, err := o.command.parse(env, args)
-	if err := cmp.Or(err, setLimits(&o.sandbox, &limits)); err != nil {
+	if err := cmp.Or(err, setLimits(&o.sandbox, &o.limits)); err != nil {
 		return err
 	}
+	command.Timeout = o.timeout
 	return asAgent(ctx, env, func(a *agentClient) error {
 		s, err := a.create(ctx, o.sandbox)
 		if err != nil {
@@ -139,7 +189,7 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 			env.Infof("warning: %s", cmdenv.Explain(err).Text())
 		}
 		if runErr != nil {
-			a.reportDenials(ctx, env, info, time.Time{})
+			a.reportDenials(ctx, env, info)
 		}
 		return runErr
 	})
