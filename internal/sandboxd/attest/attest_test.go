@@ -134,9 +134,11 @@ func TestLargestTokenFitsInAnEvent(t *testing.T) {
 
 func TestServiceFailures(t *testing.T) {
 	for want, handler := range map[string]http.HandlerFunc{
-		`500: "no such policy\n"`:             func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no such policy", 500) },
-		"larger than 32 KiB":                  func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, kind.MaxToken+1)) },
-		"status http.StatusTemporaryRedirect": func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/other", 307) },
+		`500: "no such policy\n"`: func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no such policy", 500) },
+		"larger than 32 KiB":      func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, kind.MaxToken+1)) },
+		"status 307": func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, "/other", http.StatusTemporaryRedirect)
+		},
 	} {
 		server := httptest.NewServer(handler)
 		_, err := must(attest.NewTrustee(attest.Config{Service: server.URL, TEE: "sample"})).Collect(t.Context(), newReceipt(kind.VM))

@@ -59,6 +59,9 @@ func TestSecretsAreNoFlags(t *testing.T) {
 					if !ok || slices.Contains(allowed, name) {
 						continue
 					}
+					if name == "secret" && strings.HasPrefix(c.CommandPath(), "creto sandbox ") {
+						continue // it takes the name of a node's secret, not a value
+					}
 					for _, secret := range []string{"passphrase", "password", "secret", "seed"} {
 						if strings.Contains(name, secret) {
 							t.Errorf("%s: flag --%s takes a secret", c.CommandPath(), name)

@@ -74,7 +74,7 @@ func TestRewriteLeavesText(t *testing.T) {
 					t.Errorf("%s: got text %t, want %t", f.FullName(), !want, want)
 				}
 			case protoreflect.MessageKind:
-				if !f.IsList() { // those stand in bodies alone
+				if !f.IsList() && !f.IsMap() { // those stand in bodies alone
 					fields(f.Message())
 				}
 			}
