@@ -73,7 +73,7 @@ func (g *Cgroup) create(r kind.Resources) error {
 		value any
 	}
 	var settings []setting
-	var swap setting
+	var swap, burst setting
 	if g.v2 {
 		if err := os.MkdirAll(g.dir(""), 0o755); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (g *Cgroup) create(r kind.Resources) error {
 			}
 		}
 		settings = []setting{{"cpu.max", fmt.Sprint(cpuQuota(r), cpuPeriod)}, {"memory.max", r.Memory}, {"memory.oom.group", 1}}
-		swap = setting{"memory.swap.max", 0}
+		swap, burst = setting{"memory.swap.max", 0}, setting{"cpu.max.burst", cpuQuota(r)}
 	} else {
 		for _, controller := range []string{"cpu", "cpuacct", "memory", "pids"} {
 			if _, err := os.Stat(filepath.Join(g.root, controller, "cgroup.procs")); err != nil {
@@ -98,13 +98,16 @@ func (g *Cgroup) create(r kind.Resources) error {
 			{"cpu.cfs_period_us", cpuPeriod}, {"cpu.cfs_quota_us", cpuQuota(r)},
 			{"memory.limit_in_bytes", r.Memory}, {"memory.swappiness", 0},
 		}
-		swap = setting{"memory.memsw.limit_in_bytes", r.Memory}
+		swap, burst = setting{"memory.memsw.limit_in_bytes", r.Memory}, setting{"cpu.cfs_burst_us", cpuQuota(r)}
 	}
 	for _, s := range append(settings, setting{"pids.max", hostTasks(r)}) {
 		if err := writeControl(g.file(s.file), s.value); err != nil {
 			return err
 		}
 	}
+	// One period of unused quota can be saved, so that starting a command is not throttled. Kernels
+	// before 5.14 lack the file.
+	_ = writeControl(g.file(burst.file), burst.value)
 	// A kernel without swap accounting lacks the file.
 	if err := writeControl(g.file(swap.file), swap.value); !errors.Is(err, fs.ErrNotExist) {
 		return err
