@@ -155,7 +155,7 @@ func (a *tracer) ask(ctx context.Context, r request) error {
 // for all, while leaders are killed. The limit holds at every index, and the invoice is what the recording says of the requests that
 // were allowed.
 func TestTraceUnderOneLimit(t *testing.T) {
-	lane.E2E(t)
+	lane.Long(t)
 	h := newHarness(t, Options{})
 	begun := time.Now()
 	rows := recording(t)

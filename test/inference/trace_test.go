@@ -89,7 +89,7 @@ func (r *replay) send(ctx context.Context, a *traceAgent, i int, row trace.Reque
 // TestTraceReplay has 50 agents replay a trace, as fast as they can, through two gateways. Their
 // shared budget covers three quarters of it. Each gateway is killed once, and the leader twice.
 func TestTraceReplay(t *testing.T) {
-	lane.E2E(t)
+	lane.Long(t)
 	rows := loadTrace(t)
 	var demand int64
 	for _, row := range rows {
