@@ -88,8 +88,10 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	if err := resources.Check(); err != nil {
 		return refuseBody(err)
 	}
-	if !resources.Within(t.Body.Resources) {
-		return refuse(verify.OutcomeInvalid, fmt.Sprintf("the limits exceed those of template %q; lower them or change the template", b.Template))
+	if most := t.Body.Resources; !resources.Within(most) {
+		return refuse(verify.OutcomeInvalid, fmt.Sprintf(
+			"template %q allows at most %d millicores, %d MiB of memory, %d processes and %d MiB of disk; lower the limits or change the template",
+			b.Template, most.CPU, most.Memory>>20, most.Processes, most.Disk>>20))
 	}
 	if class == kind.Confidential && len(t.Body.VerifierKey) == 0 {
 		return refuse(verify.OutcomeUnsupported, "confidential isolation needs a template with a verifier key")

@@ -23,7 +23,7 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-// A directory of ordinary files stands in for cgroup v2. The drivers' tests use the host's cgroups.
+// A directory of ordinary files simulates cgroup v2. The drivers' tests use the host's cgroups.
 func TestCgroupV2(t *testing.T) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "creto-sandbox", "one")

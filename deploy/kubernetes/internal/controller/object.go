@@ -178,7 +178,7 @@ func (o *object) clone() *object {
 	return &c
 }
 
-// save writes changed labels and finalizers, and then a changed status, so that whoever waits for a
+// save writes changed labels and finalizers, and then a changed status, so that a client that waits for a
 // condition also sees the labels.
 func (e *editor) save(ctx context.Context) error {
 	if !equality.Semantic.DeepEqual(e.Labels, e.saved.Labels) || !equality.Semantic.DeepEqual(e.Finalizers, e.saved.Finalizers) {
