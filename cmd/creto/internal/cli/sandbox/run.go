@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// minListTimeout keeps a short --timeout, which may be meant for the command, from failing the
-	// lookup of the template.
-	minListTimeout = 5 * time.Second
+	// minCallTimeout keeps a short --timeout, which may be meant for the command, from failing the
+	// calls around it.
+	minCallTimeout = 30 * time.Second
 	// lifetimeMargin is how much longer than the command's --timeout its sandbox may run.
 	lifetimeMargin = time.Minute
 )
@@ -46,7 +46,7 @@ func newSandboxRunCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "run --template NAME -- PROGRAM [ARG…]", Short: "Run a command in a new sandbox",
 		Long: `Create a sandbox, run one command in it and kill the sandbox. Standard input and output are streamed,
 and creto exits with the command's exit code. With -o json, it prints one object with the captured
-output instead. The run is charged to the agent's account.
+output instead. If you pass --timeout, it limits the command. The run is charged to the agent's account.
 
 If "creto sandbox template list" does not show the template, the command is a batch run on a node
 that was started with a template of that name. A batch run has no input and no network. creto prints
@@ -67,7 +67,6 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 	f.StringVar(&o.class, "class", "process", "minimum isolation: process, container, userspace-kernel or vm; a template's own applies if it is stronger")
 	cmdenv.OneOf(c, "class", "process", "container", "userspace-kernel", "vm")
 	f.DurationVar(&o.wall, "wall", 30*time.Second, "wall-clock time limit; the default is for batch runs, and sandboxes get 10m, or enough for --timeout")
-	f.DurationVar(&o.timeout, "timeout", 0, "kill the command after this long; for batch runs, the time limit for submitting the run")
 	limitFlags(c, &o.limits, func(string) string { return " (default: the template's)" })
 	memory := f.Lookup("memory")
 	o.limits.Memory, memory.DefValue = "256MiB", "256MiB"
@@ -82,13 +81,14 @@ Read it again with "creto sandbox show CLAIM --addenda".`,
 // run chooses between a sandbox and a batch run.
 func (o *runOptions) run(c *cobra.Command, env *cmdenv.Env, args []string) error {
 	ctx, given := c.Context(), c.Flags().Changed
+	listTimeout := env.Settings.Timeout
+	if given("timeout") {
+		o.timeout, listTimeout = listTimeout, max(listTimeout, minCallTimeout)
+	}
 	if slices.ContainsFunc(sandboxOnlyFlags, given) {
 		return o.runSandbox(c, env, args)
 	}
-	mayBeBatch, listTimeout := strings.HasPrefix(args[0], "/"), env.Settings.Timeout
-	if mayBeBatch && given("timeout") {
-		listTimeout = max(o.timeout, minListTimeout)
-	}
+	mayBeBatch := strings.HasPrefix(args[0], "/")
 	templates, listErr := templateNames(ctx, env, listTimeout)
 	switch {
 	case slices.Contains(templates, o.sandbox.Template):
@@ -101,12 +101,6 @@ func (o *runOptions) run(c *cobra.Command, env *cmdenv.Env, args []string) error
 		}))
 		f.Hints = append(f.Hints, "for a batch run, give the program's absolute path")
 		return f
-	}
-	if given("timeout") { // for a batch run, it is the global flag
-		if o.timeout <= 0 {
-			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be positive", o.timeout))
-		}
-		env.Settings.Timeout, env.Settings.From["timeout"] = o.timeout, "--timeout"
 	}
 	body, err := o.batchClaim(args)
 	if err = cmp.Or(err, listErr); err == nil {
@@ -162,9 +156,10 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 		o.limits.Memory = ""
 	}
 	if o.timeout != 0 {
-		if o.timeout < 0 || o.timeout > time.Duration(kind.MaxWall) {
-			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be from 0s to 24h", o.timeout))
+		if o.timeout > time.Duration(kind.MaxWall) {
+			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be at most 24h", o.timeout))
 		}
+		env.Settings.Timeout = minCallTimeout
 		o.sandbox.Timeout = min(o.timeout+lifetimeMargin, time.Duration(kind.MaxWall))
 	}
 	if given("wall") {
