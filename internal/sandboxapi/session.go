@@ -71,13 +71,13 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 }
 
 // checkServed fails if waiting for a node would be in vain. The ledger reports an unknown template.
-// An agent with an open sandbox may be repeating the request that created it.
+// An agent with a sandbox of the template may be repeating the request that created it.
 func (c *caller) checkServed(st *state, name string) error {
 	t, ok := sandbox.GetTemplate(st, name)
-	if !ok || sandbox.HasOpen(st, c.token.Agent) {
+	nodes := sandbox.Nodes(st)
+	if !ok || slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Serves(&t.Body) }) || c.runs(st, nodes, name) {
 		return nil
 	}
-	nodes := sandbox.Nodes(st)
 	if !slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Accepts(kind.Container) }) {
 		return failure(codes.ResourceExhausted, kind.EndNoCapacity, "no sandbox node is running; start one with creto sandbox-node, or use creto dev --sandbox")
 	}
@@ -89,6 +89,13 @@ func (c *caller) checkServed(st *state, name string) error {
 		return failure(codes.FailedPrecondition, reason, "no node can run template %q: %s", name, strings.Join(pool.Problems, "; "))
 	}
 	return nil
+}
+
+// runs reports whether a node has a sandbox of the caller from a template.
+func (c *caller) runs(st *state, nodes []sandbox.NodeInfo, template string) bool {
+	return sandbox.HasOpen(st, c.token.Agent) && slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool {
+		return slices.ContainsFunc(sandbox.Running(st, n.ID), func(i *sandbox.Info) bool { return i.Agent == c.token.Agent && i.Template == template })
+	})
 }
 
 // await returns a session once done accepts it, or as it is after the wait. It reads this server's
