@@ -188,7 +188,7 @@ $(NPM_CLIENTS): $(wildcard cmd/creto/node/testdata/clients/package*.json)
 	-npm ci --silent --no-audit --no-fund --prefix bin/clients && touch $@
 
 $(SCHEMATHESIS): cmd/creto/node/testdata/clients/requirements.txt
-$(LITELLM): internal/litellm/testdata/requirements.txt
+$(LITELLM): internal/billing/litellm/testdata/requirements.txt
 $(PY_CLIENTS): cmd/creto/node/testdata/pyclients/requirements.txt
 $(MODEL_PYTHON): test/clients/testdata/requirements.txt
 $(PEER_PROXY): test/bench/testdata/litellm-proxy.txt

@@ -16,8 +16,8 @@ import (
 
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
-	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

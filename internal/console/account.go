@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"

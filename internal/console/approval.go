@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
-	"github.com/creto-systems/creto/internal/console/display"
 	evidence "github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 )
 
 // pageError is an error whose message is meant for the person.

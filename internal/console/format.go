@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/console/display"
+	"github.com/creto-systems/creto/internal/oversight/display"
 )
 
 var templateFuncs = template.FuncMap{

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/creto-systems/creto/internal/console/display"
+	"github.com/creto-systems/creto/internal/oversight/display"
 )
 
 // summarize returns all members of a JSON object on one line. Strings keep their quotes, so a value

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"

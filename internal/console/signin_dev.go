@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"

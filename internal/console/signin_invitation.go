@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/webauthn"
 	"github.com/creto-systems/creto/oversight/approver"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 

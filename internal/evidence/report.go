@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/chaincost"
+	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/evidence/message"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
-	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

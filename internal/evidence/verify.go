@@ -10,11 +10,11 @@ import (
 	"io"
 	"os"
 
-	"github.com/creto-systems/creto/internal/chaincost"
+	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/evidence/message"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
-	"github.com/creto-systems/creto/internal/modelcall"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 )

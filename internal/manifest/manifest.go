@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )

@@ -87,8 +87,8 @@ func TestCheckFinds(t *testing.T) {
 			cliRoot + "/meter/a.go":   imports("meter", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
 		}, []string{cliRoot + "/meter/a.go: must not import " + cliRoot + "/billing: imports run from main to cli, a command group and cmdenv"}},
 		{"a domain imports the application layer", map[string]string{
-			"meter/a.go": imports("meter", own+"internal/invoicing"),
-		}, []string{"meter/a.go: room meter must not import internal/invoicing"}},
+			"meter/a.go": imports("meter", own+"internal/billing/invoicing"),
+		}, []string{"meter/a.go: room meter must not import internal/billing/invoicing"}},
 		{"raft-wal in the ledger", map[string]string{
 			"ledger/a_test.go": imports("ledger", "github.com/hashicorp/raft-wal/metadb"),
 		}, []string{"ledger/a_test.go: room ledger must not import github.com/hashicorp/raft-wal/metadb: it stays in consensus"}},

@@ -72,7 +72,7 @@ var Rooms = []Room{
 	{Path: "sandbox/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	{Path: "messaging/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// The SDK's message encryption uses only the standard library.
-	{Path: "internal/ratchet", Own: []string{}, External: []string{}},
+	{Path: "internal/messaging/ratchet", Own: []string{}, External: []string{}},
 	// Prices are a function of a book and usage: anybody can compute an invoice again.
 	{
 		Path: "meter/price", Own: []string{}, External: []string{"github.com/cockroachdb/apd/v3"},
@@ -97,7 +97,7 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/ratchet", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/messaging/ratchet", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
 	{Path: "internal", Own: []string{"internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},

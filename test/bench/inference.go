@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"

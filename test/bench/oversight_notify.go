@@ -8,7 +8,7 @@ import (
 	"net/http/httptest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/channel"
+	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/test/cluster"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"

@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -93,7 +93,7 @@ func testRatchet(t *testing.T, py *python, s scenario) {
 
 // TestVectorEvents checks the part of the vectors that package ratchet treats as opaque bytes.
 func TestVectorEvents(t *testing.T) {
-	file, err := os.ReadFile("../../internal/ratchet/testdata/python.json")
+	file, err := os.ReadFile("../../internal/messaging/ratchet/testdata/python.json")
 	check(t, err)
 	var vectors []struct {
 		Event    struct{ Ledger, Tenant, Agent, Link, Account []byte }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
-	"github.com/creto-systems/creto/internal/ingest"
+	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"

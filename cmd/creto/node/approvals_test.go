@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"

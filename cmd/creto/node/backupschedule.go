@@ -12,7 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/consensus"
-	"github.com/creto-systems/creto/internal/backups"
+	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/ledger/backup"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

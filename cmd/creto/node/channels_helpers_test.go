@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
-	"github.com/creto-systems/creto/internal/channel"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"

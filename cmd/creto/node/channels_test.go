@@ -17,8 +17,8 @@ import (
 
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"github.com/creto-systems/creto/internal/approvalapi"
-	"github.com/creto-systems/creto/internal/channel"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger/outbox"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

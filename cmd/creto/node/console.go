@@ -11,9 +11,9 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/body"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/approvalapi"
 	"github.com/creto-systems/creto/internal/console"
-	"github.com/creto-systems/creto/internal/notify"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/notify"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"

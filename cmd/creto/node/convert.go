@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 
-	"github.com/creto-systems/creto/internal/messageapi"
+	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/creto-systems/creto/internal/messageapi"
+	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/creto-systems/creto/internal/sandboxapi"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/oauth2-proxy/mockoidc"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/approvers"
+	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/webauthn"

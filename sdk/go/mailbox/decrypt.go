@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"

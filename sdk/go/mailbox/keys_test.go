@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -1,7 +1,7 @@
 package mailbox
 
 import (
-	"github.com/creto-systems/creto/internal/ratchet"
+	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/doctor"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/test/lane"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/creto-systems/creto/internal/certs"
+	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
 

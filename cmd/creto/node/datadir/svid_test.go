@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/certs"
+	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/notify"
+	"github.com/creto-systems/creto/internal/oversight/notify"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/outbox"

@@ -3,7 +3,7 @@ package domains
 import (
 	"sync"
 
-	"github.com/creto-systems/creto/internal/chaincost"
+	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/creto-systems/creto/internal/ingest"
+	"github.com/creto-systems/creto/internal/metering/ingest"
 )
 
 // isBinaryMode reports whether a request has a CloudEvent's attributes in ce- headers and only its

@@ -8,7 +8,7 @@ import (
 	"mime"
 	"net/http"
 
-	"github.com/creto-systems/creto/internal/ingest"
+	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ingest"
+	"github.com/creto-systems/creto/internal/metering/ingest"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

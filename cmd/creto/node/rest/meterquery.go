@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ingest"
+	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

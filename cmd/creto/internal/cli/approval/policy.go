@@ -9,7 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"

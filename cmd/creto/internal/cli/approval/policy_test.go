@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 )
 
 // TestPolicyPage holds the examples of docs/guides/policies.md against the check that publishing makes.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/policy"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 )
 
 // starterAgents are the commands that create an agent for each starter policy in "creto dev".

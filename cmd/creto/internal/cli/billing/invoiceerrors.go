@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/invoicing"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/invoicecsv"
-	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/billing/invoicecsv"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/invoice/pdf"
 	"github.com/creto-systems/creto/meter/price"

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/invoicing"
 )
 
 func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {

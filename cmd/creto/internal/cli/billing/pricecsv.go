@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/pricesheet"
+	"github.com/creto-systems/creto/internal/billing/pricesheet"
 	"github.com/creto-systems/creto/meter/price"
 )
 

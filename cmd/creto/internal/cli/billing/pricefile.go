@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/trace"
 	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/trace"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/channel"
+	"github.com/creto-systems/creto/internal/oversight/channel"
 )
 
 const maxSecret = 8 << 10

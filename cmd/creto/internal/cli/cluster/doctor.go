@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/doctor"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

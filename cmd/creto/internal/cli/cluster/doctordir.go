@@ -22,8 +22,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
-	"github.com/creto-systems/creto/internal/backups"
-	"github.com/creto-systems/creto/internal/doctor"
+	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/doctor"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/internal/suites"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/certs"
+	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
 

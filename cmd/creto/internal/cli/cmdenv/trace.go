@@ -3,7 +3,7 @@ package cmdenv
 import (
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/trace"
+	"github.com/creto-systems/creto/internal/metering/trace"
 )
 
 // ReadTrace reads recorded LLM traffic from a file, or from stdin for "-", and reports what it

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/trace"
+	"github.com/creto-systems/creto/internal/metering/trace"
 )
 
 func TestThousands(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/trace"
 	"github.com/creto-systems/creto/internal/suites"
-	"github.com/creto-systems/creto/internal/trace"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/invoicing"
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"

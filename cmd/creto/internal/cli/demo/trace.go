@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/creto-systems/creto/internal/trace"
+	"github.com/creto-systems/creto/internal/metering/trace"
 )
 
 // traceFile finds the recorded traffic: CRETO_DATA names its folder, else it lies in ../shared/data beside the repository

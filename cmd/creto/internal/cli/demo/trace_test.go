@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/internal/trace"
+	"github.com/creto-systems/creto/internal/metering/trace"
 	"github.com/creto-systems/creto/test/shared"
 )
 

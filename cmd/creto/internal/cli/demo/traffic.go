@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/creto-systems/creto/internal/trace"
+	"github.com/creto-systems/creto/internal/metering/trace"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"

@@ -17,7 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/audit"
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )

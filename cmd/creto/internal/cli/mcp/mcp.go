@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/mcpgate"
+	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 
 // maxMessage is above the SDK's default, because results can contain whole media files.

@@ -17,7 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/messagesidecar"
+	"github.com/creto-systems/creto/internal/messaging/messagesidecar"
 	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"
 	creto "github.com/creto-systems/creto/sdk/go"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/messagesidecar"
+	"github.com/creto-systems/creto/internal/messaging/messagesidecar"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sdk/go/mailbox"

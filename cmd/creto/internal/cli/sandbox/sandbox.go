@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	bundle "github.com/creto-systems/creto/internal/update"
+	bundle "github.com/creto-systems/creto/internal/ops/update"
 	"github.com/creto-systems/creto/ledger/update"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/creto-systems/creto/internal/messageapi"
+	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/messaging"
 	"github.com/creto-systems/creto/meter"

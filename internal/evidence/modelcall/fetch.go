@@ -1,0 +1,185 @@
+package modelcall
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const pollInterval = 50 * time.Millisecond
+
+// FetchOptions configure Fetch.
+type FetchOptions struct {
+	Wait      time.Duration // for a running call to be settled
+	Witnessed bool          // use checkpoints that the witnesses have cosigned
+	Names     bool          // include the names that the caller can read
+}
+
+// Fetch downloads the evidence of a call and returns it with the call's status. It needs only the
+// read access that the agent role has to its own calls. It does not verify the evidence.
+func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id uint64, o FetchOptions) (*Evidence, Status, error) {
+	leaf, err := getReservation(ctx, conn, tenant, id)
+	if err != nil {
+		return nil, "", err
+	}
+	prove := func(index uint64) ([]byte, error) {
+		r, err := cretov1.NewLedgerServiceClient(conn).GetProof(ctx, &cretov1.GetProofRequest{Tenant: tenant[:], Index: index, Wait: true, Witnessed: o.Witnessed})
+		return r.GetFile(), err
+	}
+	e := new(Evidence)
+	if e.Reservation, err = prove(id); err != nil {
+		return nil, "", err
+	}
+	proof, err := verify.DecodeEventProof(e.Reservation)
+	if err != nil {
+		return nil, "", err
+	}
+	reserved, err := decodeReservation(proof.Payload)
+	if err != nil {
+		return nil, "", fmt.Errorf("read call %d: %w", id, err)
+	}
+	if e.Book, err = fetchBook(ctx, conn, tenant, id, reserved.Book); err != nil {
+		return nil, "", err
+	}
+	if o.Names {
+		e.Names = fetchNames(ctx, conn, proof)
+	}
+	end, err := awaitEnd(ctx, conn, tenant, leaf, o.Wait)
+	if err != nil || end == nil {
+		return e, Open, err
+	}
+	if end.leaf.Kind == kind.CallResolved {
+		e.Resolution = end.payload
+	}
+	e.Settlement, err = prove(end.leaf.Index)
+	return e, statusOf(end.leaf, end.body), err
+}
+
+func fetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, call uint64, hash nhi.Digest) ([]byte, error) {
+	r, err := cretov1.NewInvoiceServiceClient(conn).GetBookText(ctx, &cretov1.GetBookTextRequest{Tenant: tenant[:], Sha256: hash[:], Call: call})
+	if err != nil {
+		return nil, fmt.Errorf("read price book %x: %w", hash, err)
+	}
+	if sha256.Sum256([]byte(r.GetText())) != hash {
+		return nil, fmt.Errorf("the server returned a text that does not match price book %x", hash)
+	}
+	book, err := price.ParseBook([]byte(r.GetText()))
+	if err != nil {
+		return nil, fmt.Errorf("read price book %x: %w", hash, err)
+	}
+	return invoicing.PackBook(book), nil
+}
+
+// fetchNames returns the names of the chain's identities and of the gateway. It omits those that
+// it cannot read, because the evidence is complete without them.
+func fetchNames(ctx context.Context, conn grpc.ClientConnInterface, p *verify.EventProof) []Name {
+	var ids []nhi.ID
+	if leaf, err := verify.DecodeLeaf(p.Leaf); err == nil {
+		ids = append(ids, leaf.Agent)
+	}
+	for _, body := range p.Links {
+		if link, err := registry.DecodeLink(body); err == nil {
+			ids = append(ids, link.Issuer)
+		}
+	}
+	rpc := cretov1.NewIdentityServiceClient(conn)
+	if p.Evidence != nil {
+		key, err := rpc.GetKey(ctx, &cretov1.GetKeyRequest{Tenant: p.Tenant[:], KeyId: p.Evidence.KeyID[:]})
+		if err == nil && len(key.GetOwner()) == len(nhi.ID{}) {
+			ids = append(ids, nhi.ID(key.GetOwner()))
+		}
+	}
+	var out []Name
+	for _, id := range ids {
+		r, err := rpc.GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: p.Tenant[:], Id: id[:]})
+		if err != nil {
+			continue
+		}
+		name, err := names.FetchName(ctx, conn, p.Tenant, r.GetIdentity().GetRegisteredIndex(), id)
+		if err == nil && name != "" && len(name) <= maxName {
+			out = append(out, Name{ID: id, Name: name})
+		}
+	}
+	return out
+}
+
+// ending is a leaf that settles or resolves a call, or reports it as unresolved.
+type ending struct {
+	leaf    *verify.Leaf
+	payload []byte
+	body    *kind.CallSettleBody
+}
+
+// awaitEnd returns the leaf that ended a call, or else the last one that reports it as unresolved.
+// It returns nil if there is neither after the wait. A finished call has no row in the ledger, so
+// this reads the agent's later settlements.
+func awaitEnd(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, reserve *verify.Leaf, wait time.Duration) (*ending, error) {
+	var filters []*cretov1.EventFilter
+	for _, name := range []string{kind.CallResolved, kind.CallSettle} { // resolutions are rare, so they go first
+		filters = append(filters, &cretov1.EventFilter{Kind: name, Agent: reserve.Agent[:], FromIndex: reserve.Index + 1})
+	}
+	for deadline := time.Now().Add(wait); ; {
+		for _, f := range filters {
+			if end, err := findEnd(ctx, conn, tenant, reserve.Index, f); err != nil || end != nil {
+				return end, err
+			}
+		}
+		if !time.Now().Before(deadline) {
+			return nil, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// findEnd searches the leaves that f selects, and advances f past those that it has read.
+func findEnd(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, call uint64, f *cretov1.EventFilter) (*ending, error) {
+	var last *ending
+	req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: f, WithPayload: true, PageSize: 100}
+	next := f.FromIndex
+	for {
+		page, err := cretov1.NewEventServiceClient(conn).ListEvents(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range page.GetEvents() {
+			next = v.GetIndex() + 1
+			leaf, err := verify.DecodeLeaf(v.GetLeaf())
+			if err != nil {
+				return nil, err
+			}
+			if !leaf.Outcome.Code.Accepted() {
+				continue
+			}
+			body, err := kind.ReadCallUsage(leaf, v.GetPayload())
+			if err != nil {
+				return nil, err
+			}
+			if body.Call != call {
+				continue
+			}
+			if last = (&ending{leaf, v.GetPayload(), body}); !body.Unresolved {
+				return last, nil
+			}
+		}
+		if req.Cursor = page.GetNextCursor(); req.Cursor == "" {
+			f.FromIndex = next
+			return last, nil
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package modelcall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// ErrAboveHold means that a resolution costs more than the call reserved.
+var ErrAboveHold = errors.New("more than the call reserved")
+
+// Resolution says what an open call used. Without Reserved or Usage, the call was not billed.
+type Resolution struct {
+	Reserved bool              // charge the whole hold
+	Usage    []verify.Quantity // priced with the call's book
+	// Dims selects among the model's prices. The model and provider are always the call's. The
+	// prompt size follows from Usage unless it is given.
+	Dims   map[string]string
+	Reason string
+	// Force allows resolving a call that is still running, or charging more than it reserved.
+	Force bool
+}
+
+// Resolve returns the body of the inference.resolve event that ends an open call.
+func Resolve(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, call *cretov1.OpenCall, r Resolution) (*kind.CallSettleBody, error) {
+	if !call.GetUnresolved() && !r.Force {
+		deadline := time.Unix(0, call.GetDeadlineNs()).UTC().Format(time.RFC3339)
+		return nil, fmt.Errorf("call %d is %w: its gateway has until %s to settle it", call.GetId(), ErrRunning, deadline)
+	}
+	var book *price.Book
+	if len(r.Usage) > 0 {
+		var hash nhi.Digest
+		copy(hash[:], call.GetBookSha256())
+		var err error
+		if book, err = invoicing.FetchBook(ctx, conn, tenant, hash); err != nil {
+			return nil, err
+		}
+	}
+	return r.body(call, book)
+}
+
+func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSettleBody, error) {
+	b := &kind.CallSettleBody{Call: call.GetId(), RequestID: call.GetRequestId(), Reason: r.Reason}
+	amount, err := price.Parse(call.GetMaxCost())
+	if err != nil {
+		return nil, fmt.Errorf("maximum cost of call %d: %w", b.Call, err)
+	}
+	held, err := money.Units(amount)
+	if err != nil {
+		return nil, fmt.Errorf("maximum cost of call %d: %w", b.Call, err)
+	}
+	switch {
+	case r.Reserved:
+		b.Quantities, b.Cost, b.Dims = heldTokens(call.GetBounds()), held, callDims(call, nil, nil)
+	case len(r.Usage) > 0:
+		b.Quantities = make(map[string]uint64)
+		for _, q := range r.Usage {
+			b.Quantities[q.Meter] = q.N
+		}
+		b.Dims = callDims(call, b.Quantities, r.Dims)
+		if err := b.Check(); err != nil {
+			return nil, err
+		}
+		if b.Cost, err = money.Cost(book, b.Quantities, b.Dims); err != nil {
+			return nil, fmt.Errorf("price call %d with book %q: %w (token meters are %s, %s and others)", b.Call, book.ID, err, kind.TokensInput, kind.TokensOutput)
+		}
+		if b.Cost > held && !r.Force {
+			currency := call.GetCurrency()
+			return nil, fmt.Errorf("this usage costs %s, which is %w (%s)", money.Format(b.Cost, currency), ErrAboveHold, money.Format(held, currency))
+		}
+	}
+	return b, b.Check()
+}
+
+// heldTokens returns the quantities for charging a whole hold. The other bounds, such as cached or
+// reasoning tokens, are alternatives to these two, so invoices would count them twice.
+func heldTokens(bounds map[string]uint64) map[string]uint64 {
+	return map[string]uint64{kind.TokensInput: bounds[kind.TokensInput], kind.TokensOutput: bounds[kind.TokensOutput]}
+}
+
+// promptMeters count toward the prompt size that selects long-context prices.
+var promptMeters = []string{
+	kind.TokensInput, kind.TokensAudioInput, kind.TokensImageInput, kind.TokensVideoInput,
+	kind.TokensCacheRead, kind.TokensCacheReadAudio, kind.TokensCacheReadImage,
+	kind.TokensCacheWrite, kind.TokensCacheWriteHour, kind.TokensCacheWrite12Hours,
+}
+
+func callDims(call *cretov1.OpenCall, quantities map[string]uint64, given map[string]string) map[string]string {
+	c := genai.Call{Provider: call.GetProvider(), Model: call.GetModel()}
+	for _, meter := range promptMeters {
+		c.LongestPrompt += min(quantities[meter], 1<<32) // above every threshold, and cannot overflow
+	}
+	dims := make(map[string]string)
+	for _, d := range c.Dims() {
+		dims[d.Name] = d.Value
+	}
+	for name, value := range given {
+		if name != kind.DimModel && name != kind.DimProvider {
+			dims[name] = value
+		}
+	}
+	maps.DeleteFunc(dims, func(_, value string) bool { return value == "" })
+	return dims
+}

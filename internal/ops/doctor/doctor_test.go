@@ -1,0 +1,166 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+var now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+
+func in(d time.Duration) int64 { return now.Add(d).UnixNano() }
+
+// healthy returns three nodes, a, b and c. Node a leads.
+func healthy() (nodes []Node) {
+	var members []*cretov1.Member
+	var clocks []*cretov1.ClockState
+	for _, id := range []string{"a", "b", "c"} {
+		members = append(members, &cretov1.Member{NodeId: id, Voter: true, Leader: id == "a", Known: true, Healthy: true})
+		clocks = append(clocks, &cretov1.ClockState{NodeId: id, State: "agrees", Leap: "smear"})
+	}
+	for _, m := range members {
+		nodes = append(nodes, Node{ID: m.NodeId, Addr: m.NodeId + ":7401", Status: &cretov1.StatusResponse{
+			NodeId: m.NodeId, LeaderId: "a", Members: members, FailureTolerance: 1, Version: "v1", ActiveLevel: 3, SupportedLevel: 3,
+			SystemTimeNs: in(0), Time: &cretov1.TimeStatus{Clocks: clocks, OwnMaxErrorNs: int64(100 * time.Millisecond)},
+			DiskFreeBytes: 50 << 30, DiskReserveBytes: 8 << 30,
+			CertificateIssuedNs: in(-14 * day), CertificateExpiresNs: in(16 * day), CaExpiresNs: in(900 * day), HasCa: true,
+			Backup: &cretov1.BackupStatus{EveryNs: int64(day), LastNs: in(-day), Keyring: true},
+		}})
+	}
+	return nodes
+}
+
+// problems returns "level check node" for each finding that is not OK, and requires a fix for it.
+func problems(t *testing.T, r *Report) (out []string) {
+	t.Helper()
+	for _, f := range r.Findings {
+		if f.Level == OK {
+			continue
+		}
+		out = append(out, strings.TrimSpace(fmt.Sprint(f.Level, " ", f.Check, " ", f.Node)))
+		if !strings.Contains(f.Fix, "`") {
+			t.Errorf("%+v names no command or setting", f)
+		}
+		if _, err := os.Stat("../../../docs/runbooks/" + f.Runbook + ".md"); f.Runbook != "" && err != nil {
+			t.Error(err)
+		}
+	}
+	return out
+}
+
+func TestCheckCluster(t *testing.T) {
+	type nodes = []Node
+	all := func(edit func(*cretov1.StatusResponse)) func(nodes) {
+		return func(ns nodes) {
+			for _, n := range ns {
+				edit(n.Status)
+			}
+		}
+	}
+	unreachable := errors.New("connection refused")
+	for _, tt := range []struct {
+		name string
+		edit func(nodes)
+		want string
+	}{
+		{"healthy", func(nodes) {}, ""},
+		{"no leader", all(func(s *cretov1.StatusResponse) { s.LeaderId = "" }), "failure quorum"},
+		{"no ledger yet", all(func(s *cretov1.StatusResponse) { s.ActiveLevel = 0 }), "failure quorum"},
+		{"no certified time yet", all(func(s *cretov1.StatusResponse) { s.TimeQuality = "CARRIED" }), "failure clock"},
+		{"cut off", func(n nodes) { n[1].Status.LeaderId = "" }, "failure node b"},
+		{"down", func(n nodes) {
+			n[0].Status.FailureTolerance, n[0].Status.Members[2].Healthy = 0, false
+			n[2].Status, n[2].Err = nil, unreachable
+		}, "warning quorum, failure node c"},
+		{"unreachable from here only", func(n nodes) { n[2].Status, n[2].Err = nil, unreachable }, "warning node c"},
+		{"refused", func(n nodes) {
+			for i := range n {
+				n[i].Status, n[i].Err = nil, status.Error(codes.PermissionDenied, "denied")
+			}
+		}, "failure access"},
+		{"lagging", func(n nodes) { n[0].Status.Members[1].Healthy = false }, "warning node b"},
+		{"drained", func(n nodes) { n[1].Status.Draining = true }, "warning node b"},
+		{"other ledger", func(n nodes) { n[2].Status.LedgerId = []byte{1} }, "failure node c"},
+		{"version skew", func(n nodes) { n[1].Status.Version = "v2" }, "warning version"},
+		{"not finalized", all(func(s *cretov1.StatusResponse) { s.ActiveLevel = 2 }), "warning version"},
+		{"older binaries", all(func(s *cretov1.StatusResponse) {
+			s.SystemTimeNs, s.DiskReserveBytes, s.CertificateIssuedNs, s.CaExpiresNs, s.HasCa, s.Backup = 0, 0, 0, 0, false, nil
+		}), ""},
+		{"outvoted clock", func(n nodes) { n[0].Status.Time.Clocks[1].State = "outvoted" }, "failure clock b"},
+		{"replaced key, seen by the leader", func(n nodes) { n[0].Status.Time.Clocks[1].State = "wrong_key" }, "failure key b"},
+		{"replaced key, seen by the node", func(n nodes) {
+			n[1].Status.Time.Clocks = []*cretov1.ClockState{{NodeId: "b", State: "wrong_key"}}
+		}, "failure key b"},
+		{"unsynchronized clock", func(n nodes) { n[1].Status.Time.OwnMaxErrorNs = int64(16 * time.Second) }, "warning clock b"},
+		{"clock offset", func(n nodes) { n[2].ClockOffset = -time.Minute }, "warning clock c"},
+		{"mixed leap modes", func(n nodes) { n[0].Status.Time.Clocks[1].Leap = "step" }, "failure clock"},
+		{"disk filling", func(n nodes) { n[0].Status.DiskFreeBytes = 15 << 30 }, "warning disk a"},
+		{"disk full", func(n nodes) { n[0].Status.DiskFreeBytes = 0 }, "failure disk a"},
+		{"renewal overdue", func(n nodes) { n[1].Status.CertificateExpiresNs = in(3 * day) }, "warning certificate b"},
+		{"certificate about to expire", func(n nodes) { n[1].Status.CertificateExpiresNs = in(time.Hour) }, "failure certificate b"},
+		{"short-lived certificate", func(n nodes) {
+			n[1].Status.CertificateIssuedNs, n[1].Status.CertificateExpiresNs = in(-time.Minute), in(4*time.Minute)
+		}, ""},
+		{"nothing renews", all(func(s *cretov1.StatusResponse) { s.HasCa = false }), "warning renewal"},
+		{"Workload API", all(func(s *cretov1.StatusResponse) { s.HasCa, s.CaExpiresNs = false, 0 }), ""},
+		{"CA expiring", all(func(s *cretov1.StatusResponse) { s.CaExpiresNs = in(100 * day) }), "warning ca"},
+		{"API certificate expired", func(n nodes) { n[0].Status.ApiCertificateExpiresNs = in(-time.Second) }, "failure api_tls a"},
+		{"no schedule", all(func(s *cretov1.StatusResponse) { s.Backup = nil }), "warning backup"},
+		{"schedule on one node", func(n nodes) { n[0].Status.Backup, n[1].Status.Backup = nil, nil }, ""},
+		{"first backup running", func(n nodes) { n[0].Status.Backup.LastNs = 0 }, "warning backup a"},
+		{"one failed backup", func(n nodes) { n[0].Status.Backup.Error = "full" }, "warning backup a"},
+		{"backups never worked", func(n nodes) { n[0].Status.Backup.Error, n[0].Status.Backup.LastNs = "full", 0 }, "failure backup a"},
+		{"old backup", func(n nodes) { n[0].Status.Backup.LastNs = in(-37 * time.Hour) }, "failure backup a"},
+		{"no keyring", func(n nodes) { n[0].Status.Backup.Keyring = false }, "warning keyring a"},
+		{"overdue keyring", func(n nodes) { n[0].Status.Backup.OverdueKeyrings = 1 }, "failure keyring a"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r, cluster := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}, healthy()
+			tt.edit(cluster)
+			r.CheckCluster(cluster, nil)
+			if got := strings.Join(problems(t, r), ", "); got != tt.want {
+				t.Errorf("got %q, want %q: %+v", got, tt.want, r.Findings)
+			}
+		})
+	}
+}
+
+func TestStatusProblemsHaveFixes(t *testing.T) {
+	var reported []Problem
+	for _, remedies := range []map[string]remedy{clusterProblems, nodeProblems} {
+		for runbook := range remedies {
+			reported = append(reported, Problem{runbook, runbook})
+		}
+	}
+	r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return reported }}
+	r.CheckCluster(healthy(), nil)
+	if got, want := len(problems(t, r)), len(clusterProblems)+3*len(nodeProblems); got != want {
+		t.Errorf("got %d problems, want %d", got, want)
+	}
+}
+
+func TestSurvey(t *testing.T) {
+	members := []*cretov1.Member{{NodeId: "a", GrpcAddr: "a:1"}, {NodeId: "b", GrpcAddr: "b:1"}, {NodeId: "c"}}
+	ask := func(_ context.Context, addr string) (*cretov1.StatusResponse, error) {
+		id := map[string]string{"a:1": "a", "balancer:1": "a", "b:1": "b"}[addr]
+		return &cretov1.StatusResponse{NodeId: id, Members: members, SystemTimeNs: time.Now().Add(-time.Hour).UnixNano()}, nil
+	}
+	var got []string
+	for _, n := range Survey(t.Context(), []string{"a:1", "balancer:1"}, time.Minute, ask) {
+		got = append(got, fmt.Sprintf("%s %s %v %v", n.ID, n.Addr, n.ClockOffset.Round(time.Hour), n.Err))
+	}
+	want := []string{"c  0s no responding node knows its gRPC address", "a a:1 -1h0m0s <nil>", "b b:1 -1h0m0s <nil>"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

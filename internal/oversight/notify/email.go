@@ -1,0 +1,173 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	netmail "net/mail"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/wneessen/go-mail"
+
+	"github.com/creto-systems/creto/internal/oversight/channel"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// implicitTLSPort is the SMTP port that starts with TLS. Other ports use STARTTLS.
+const implicitTLSPort = 465
+
+type recipient struct {
+	id      nhi.ID // a human, or a keyed hash of a fixed address
+	address string // empty if the human has none
+}
+
+// mac returns a keyed hash of strings under the channel's secret.
+func (e *endpoint) mac(parts ...string) []byte {
+	h := hmac.New(sha256.New, []byte(e.Secrets.SigningSecret))
+	fmt.Fprintf(h, "%q", parts)
+	return h.Sum(nil)
+}
+
+// recipients returns those who have not received a notice yet. Fixed recipients get the notices that
+// are addressed to nobody.
+func (e *endpoint) recipients(n *notice) (out []recipient) {
+	for _, p := range n.people {
+		out = append(out, recipient{p.id, bareAddress(p.GetEmail())})
+	}
+	for _, to := range e.Settings.To {
+		if id := nhi.ID(e.mac("recipient", to)); len(n.Message.To) == 0 && !slices.Contains(n.Message.Reached, id) {
+			out = append(out, recipient{id, bareAddress(to)})
+		}
+	}
+	return out
+}
+
+// bareAddress returns "" for an invalid address.
+func bareAddress(text string) string {
+	if a, err := netmail.ParseAddress(text); err == nil {
+		return a.Address
+	}
+	return ""
+}
+
+// sendEmail sends each recipient their own mail over one connection.
+func (s *Service) sendEmail(ctx context.Context, e *endpoint, n *notice) (report outbox.Report, err error) {
+	recipients := e.recipients(n)
+	switch {
+	case len(recipients) > 0:
+	case n.Message.Topic == outbox.KindTest:
+		return report, permanent(errors.New("the test has no recipient; name an approver, or give the channel fixed recipients"))
+	case asksForVotes(n.Message.Topic) && !n.obsolete() && len(n.Message.Reached) == 0:
+		return report, permanent(errors.New("none of the approvers is active"))
+	default:
+		return outbox.Report{Skipped: true}, nil
+	}
+	client, err := s.dialSMTP(ctx, e)
+	if err != nil {
+		return report, cmp.Or(ctx.Err(), err)
+	}
+	defer client.Close()
+	var rejected, deferred error
+	for _, to := range recipients {
+		m, err := s.compose(e, n, to)
+		if err != nil {
+			rejected = fmt.Errorf("approver %s has no valid e-mail address; set one with creto approver set", to.id)
+			continue
+		}
+		err = client.Send(m)
+		failure, _ := errors.AsType[*mail.SendError](err)
+		switch {
+		case err == nil || m.IsDelivered():
+			report.Reached = append(report.Reached, to.id)
+		case failure != nil && failure.ErrorCode()/100 == 5:
+			rejected = err
+		default:
+			deferred = cmp.Or(ctx.Err(), err)
+		}
+	}
+	if deferred == nil && rejected != nil {
+		return report, permanent(rejected)
+	}
+	return report, deferred
+}
+
+// dialSMTP returns a connection that is closed when ctx ends. It requires TLS except on loopback.
+func (s *Service) dialSMTP(ctx context.Context, e *endpoint) (*mail.Client, error) {
+	host, portText, _ := net.SplitHostPort(e.Settings.SMTP) // checked by openEndpoint
+	port, _ := strconv.Atoi(portText)
+	policy := mail.TLSMandatory
+	if channel.IsLoopback(host) || port == implicitTLSPort {
+		policy = mail.NoTLS
+	}
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		raw, err := s.cfg.Dialer.DialContext(ctx, "tcp", e.Settings.SMTP)
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, func() { raw.Close() })
+		conn := limitedConn{raw, io.LimitReader(raw, maxResponse)}
+		if port == implicitTLSPort {
+			return tls.Client(conn, &tls.Config{ServerName: host}), nil
+		}
+		return conn, nil
+	}
+	options := []mail.Option{mail.WithPort(port), mail.WithTLSPolicy(policy), mail.WithDialContextFunc(dial), mail.WithoutNoop()}
+	if e.Settings.Username != "" {
+		options = append(options, mail.WithUsername(e.Settings.Username), mail.WithPassword(e.Secrets.Password),
+			mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin))
+	}
+	client, err := mail.NewClient(host, options...)
+	if err != nil {
+		return nil, err
+	}
+	return client, client.DialWithContext(ctx)
+}
+
+// compose writes a plain-text mail. It has no parameters and none of the agent's prose, because
+// mail is stored and scanned outside the tenant's control, and mail programs turn text into links.
+func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, error) {
+	m := mail.NewMsg(mail.WithNoDefaultUserAgent())
+	if err := errors.Join(m.From(e.Settings.From), m.To((&netmail.Address{Address: to.address}).String())); err != nil || to.address == "" {
+		return nil, errors.New("invalid address")
+	}
+	from := bareAddress(e.Settings.From)
+	domain := from[strings.LastIndexByte(from, '@'):]
+	m.SetMessageIDWithValue(fmt.Sprintf("%x.%s%s", n.Message.ID, to.id, domain))
+	m.Subject("[Creto] " + n.title)
+	m.SetGenHeader("Auto-Submitted", "auto-generated")
+	m.SetGenHeader("X-Auto-Response-Suppress", "All")
+	var body strings.Builder
+	body.WriteString(defang(n.summary) + "\n")
+	if r := n.request; r != nil {
+		m.SetGenHeader(mail.HeaderReferences, fmt.Sprintf("<request.%x%s>", r.RequestDigest[:16], domain))
+		body.WriteString("\n")
+		for _, f := range r.facts() {
+			fmt.Fprintf(&body, "%-12s%s\n", f.Label+":", defang(f.Value))
+		}
+		if link := r.detail.GetConsoleUrl(); link != "" {
+			fmt.Fprintf(&body, "\nReview the request:\n%s\n", link)
+		} else {
+			fmt.Fprintf(&body, "\nReview the request with: creto approval show %d\n", r.ID)
+		}
+		if r.pending() && s.cfg.Origin != "" && r.accepts(to.id, kind.AssuranceEmail) {
+			fmt.Fprintf(&body, "\nTo decide without signing in, open\n%s%s/%d/%s\nand enter the code %s. Do not forward this mail.\n",
+				s.cfg.Origin, channel.CallbackPath(channel.Email, e.tenant, e.name), r.ID, to.id, e.decisionCode(r, to))
+		}
+		body.WriteString("\nOpening a link or replying to this mail decides nothing.\n")
+	}
+	m.SetBodyString(mail.TypeTextPlain, body.String())
+	return m, nil
+}
+
+// defang keeps mail programs from showing names and resources as links.
+var defang = strings.NewReplacer("://", "[:]//", "www.", "www[.]").Replace

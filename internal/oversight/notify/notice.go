@@ -1,0 +1,213 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/meter"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// notice is a delivery with the current state of what it is about.
+type notice struct {
+	*outbox.Delivery
+	position
+	request   *request             // nil for thresholds and tests
+	threshold *meterkind.Threshold // nil for other topics
+	people    []person             // the recipients who still need it
+
+	// title is safe for subjects and previews. summary can hold names.
+	title, summary string
+}
+
+type person struct {
+	id nhi.ID
+	*cretov1.Approver
+}
+
+func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
+	m, n := &d.Message, &notice{Delivery: d}
+	switch m.Topic {
+	case outbox.KindTest:
+		n.title, n.summary = "Test message", "The notification channel "+d.Channel.Name+" works."
+	case TopicThreshold:
+		if err := canon.Unmarshal(m.Data, &n.threshold); err != nil {
+			return nil, err
+		}
+		n.describeThreshold(state)
+	default:
+		var err error
+		if n.request, err = readRequest(state, m.Subject); err != nil {
+			return nil, err
+		}
+		if err := canon.Unmarshal(m.Data, &n.position); err != nil {
+			return nil, err
+		}
+		n.title, n.summary = n.request.title(), cmp.Or(summaries[m.Topic], "The request is "+n.request.State.String()+".")
+	}
+	for _, id := range m.To {
+		if slices.Contains(m.Reached, id) || asksForVotes(m.Topic) && !slices.Contains(n.request.Eligible, id) {
+			continue
+		}
+		if entry, ok := state.Approver(id); ok && entry.GetStatus() == "active" {
+			n.people = append(n.people, person{id, entry})
+		}
+	}
+	return n, nil
+}
+
+var summaries = map[string]string{
+	oversight.TopicRequested:  "An agent needs your approval.",
+	oversight.TopicEscalated:  "This request was escalated and needs your approval.",
+	oversight.TopicReminded:   "Reminder: this request still needs your approval.",
+	oversight.TopicAnswered:   "The agent added a comment. Earlier approvals must be given again.",
+	oversight.TopicBreakGlass: "This request was approved by break-glass, without its quorum. It needs a review.",
+}
+
+// obsolete reports whether the notice asks for votes that none of its recipients can still cast.
+func (n *notice) obsolete() bool {
+	return asksForVotes(n.Message.Topic) && !slices.ContainsFunc(n.Message.To, func(id nhi.ID) bool { return slices.Contains(n.request.Eligible, id) })
+}
+
+func (n *notice) describeThreshold(state *approvalapi.State) {
+	t := n.threshold
+	noun, used, limit := "Quota", strconv.FormatUint(t.Used, 10), strconv.FormatUint(t.Limit, 10)+" "+t.Meter
+	if currency, ok := money.Currency(t.Meter); ok {
+		noun, used, limit = "Budget", money.Format(t.Used, currency), money.Format(t.Limit, currency)
+	}
+	n.title = fmt.Sprintf("%s reached %d%%", noun, t.Percent)
+	n.summary = oneLine(fmt.Sprintf("Account %s has used %s of %s (period: %s).", accountName(state, t.Account), used, limit, t.Period))
+}
+
+func accountName(state *approvalapi.State, id nhi.ID) string {
+	var personal names.Personal
+	if account, ok := meter.LookupAccount(state.View, id); ok && id != state.Tenant().ID {
+		personal = state.PersonalAt(account.Created)
+	}
+	return cmp.Or(personal.Name, id.String())
+}
+
+// request is an approval request as messages show it.
+type request struct {
+	*oversight.Approval
+	detail *cretov1.ApprovalDetail
+}
+
+func readRequest(state *approvalapi.State, id uint64) (*request, error) {
+	detail, err := state.Detail(id, nhi.ID{})
+	if err != nil {
+		return nil, err
+	}
+	a, _ := oversight.GetApproval(state.View, id)
+	return &request{a, detail}, nil
+}
+
+func (r *request) pending() bool { return r.State == kind.StatePending }
+
+func (r *request) title() string { return fmt.Sprintf("Approval request %d (%s)", r.ID, r.ShortCode) }
+
+func (r *request) name(id string) string { return cmp.Or(r.detail.GetNames()[id], id) }
+
+// accepts reports whether every chain that asks a human accepts an assurance.
+func (r *request) accepts(human nhi.ID, assurance kind.Assurance) bool {
+	return !slices.ContainsFunc(r.Chains, func(c oversight.ChainStatus) bool {
+		return kind.HasID(c.Asked(len(c.Steps)-1), human) && c.Minimum() > assurance
+	})
+}
+
+// outcome says how a request ended and who decided it.
+func (r *request) outcome() string {
+	var deciders []string
+	for _, v := range r.Votes {
+		approved := v.Choice == kind.Approve || v.Choice == kind.BreakGlass
+		if v.Counted && v.Withdrawn == 0 && v.Choice != kind.Abstain && approved != (r.State == kind.StateDenied) {
+			deciders = append(deciders, r.name(v.Human.String()))
+		}
+	}
+	by := oneLine(strings.Join(deciders, ", "))
+	switch r.State {
+	case kind.StateDenied:
+		return cmp.Or(map[string]string{"edited": "Changes suggested by ", "responded": "Answered by "}[r.Outcome()], "Denied by ") + by + "."
+	case kind.StateApproved, kind.StateClaimed:
+		return "Approved by " + by + "."
+	case kind.StateExecuted:
+		return "Approved by " + by + ". The action ran."
+	case kind.StateFailed:
+		return "Approved by " + by + ". The action failed."
+	case kind.StateUnknown:
+		return "Approved by " + by + ". The agent did not report a result."
+	case kind.StateLapsed:
+		return "Approved, but not used in time."
+	case kind.StateExpired:
+		return "Expired without a decision."
+	case kind.StateWithdrawn:
+		return "The approval was withdrawn."
+	}
+	return "The request is " + r.State.String() + "."
+}
+
+// fact is a labelled line of plain text.
+type fact struct{ Label, Value string }
+
+func (r *request) facts() []fact {
+	var delegation, reserved []string
+	for _, id := range r.detail.GetDelegation() {
+		delegation = append(delegation, r.name(id))
+	}
+	for _, one := range r.Reserve {
+		amount := fmt.Sprintf("%d %s", one.Amount, one.Meter)
+		if currency, ok := money.Currency(one.Meter); ok {
+			amount = money.Format(one.Amount, currency)
+		}
+		reserved = append(reserved, amount)
+	}
+	facts := []fact{
+		{"Agent", r.name(r.Agent.String())}, {"Operation", r.Action.Operation}, {"Resource", r.Action.Resource},
+		{"Delegation", strings.Join(delegation, " > ")}, {"Rule", strings.Join(r.Policies, ", ")}, {"Reserves", strings.Join(reserved, ", ")},
+	}
+	if r.pending() {
+		facts = append(facts, fact{"Decide by", time.Unix(0, r.Deadline).UTC().Format("2006-01-02 15:04 MST")})
+	}
+	for i := range facts {
+		facts[i].Value = oneLine(facts[i].Value)
+	}
+	return slices.DeleteFunc(facts, func(f fact) bool { return f.Value == "" })
+}
+
+// agentComment returns the comment that started the current revision.
+func (r *request) agentComment() (text string) {
+	for _, c := range r.detail.GetComments() {
+		if c.GetFromAgent() {
+			text = c.GetText()
+		}
+	}
+	return text
+}
+
+// oneLine spells out line breaks, control characters and invisible characters, such as those that
+// reverse the direction of text.
+func oneLine(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if unicode.IsControl(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp) {
+			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,150 @@
+// Package notify delivers the outbox's messages by e-mail, Slack and webhook, and records the
+// decisions that come back through those channels.
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/channel"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Config names the service's dependencies.
+type Config struct {
+	Approvals *approvalapi.Service
+	// Commit signs an outbox event as the node. A refusal is a *approvalapi.Refusal.
+	Commit func(ctx context.Context, tenant nhi.ID, body outbox.Body) (index uint64, err error)
+	Dialer *Dialer
+	// Origin is where browsers and providers reach the api listener, or "" if that is unknown.
+	Origin string
+	// MayReadSettings reports whether the caller of an RPC may see addresses.
+	MayReadSettings func(context.Context) bool
+	Logger          *slog.Logger
+}
+
+// Service sends messages, serves callbacks and implements cretov1.ChannelServiceServer.
+type Service struct {
+	cretov1.UnsafeChannelServiceServer
+	cfg  Config
+	http *http.Client
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg, http: cfg.Dialer.httpClient()} }
+
+// Close closes idle connections.
+func (s *Service) Close() { s.http.CloseIdleConnections() }
+
+// endpoint is a channel with its decrypted configuration.
+type endpoint struct {
+	channel.Config
+	tenant nhi.ID
+	name   string
+}
+
+func openEndpoint(state *approvalapi.State, c outbox.Channel) (*endpoint, error) {
+	e := &endpoint{tenant: state.Tenant().ID, name: c.Name}
+	// The configuration is checked again because the ledger cannot read addenda.
+	if json.Unmarshal(state.Addendum(c.Index, c.Config), &e.Config) != nil || e.Check(c.Type) != nil {
+		return nil, errors.New("the channel's configuration was erased or is invalid; add the channel again")
+	}
+	return e, nil
+}
+
+func permanent(err error) error { return &outbox.SendError{Err: err, Permanent: true} }
+
+// Send makes one delivery attempt. It is the outbox worker's Send.
+func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.Report, err error) {
+	var e *endpoint
+	var n *notice
+	var unusable error
+	// The take has just been applied on this node, so its state is current.
+	err = s.cfg.Approvals.Read(ctx, d.Tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) error {
+		if e, unusable = openEndpoint(state, d.Channel); unusable == nil {
+			n, unusable = readNotice(state, d)
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return report, err
+	case unusable != nil:
+		return report, permanent(unusable)
+	case d.Channel.Type == channel.Webhook:
+		err = s.sendWebhook(ctx, e, n)
+	case d.Channel.Type == channel.Slack:
+		report, err = s.sendSlack(ctx, e, n)
+	default:
+		report, err = s.sendEmail(ctx, e, n)
+	}
+	return report, redact(err, e, n)
+}
+
+// redact removes secrets and e-mail addresses, which providers can echo, from an error.
+func redact(err error, e *endpoint, n *notice) error {
+	if err == nil {
+		return nil
+	}
+	out := outbox.SendError{Permanent: errors.Is(err, errForbiddenAddress)}
+	if classified, ok := errors.AsType[*outbox.SendError](err); ok {
+		out = *classified
+	}
+	private := []string{e.Secrets.Password, e.Secrets.BotToken, e.Secrets.SigningSecret}
+	for _, r := range e.recipients(n) {
+		private = append(private, r.address)
+	}
+	text := err.Error()
+	for _, value := range private {
+		if value != "" {
+			text = strings.ReplaceAll(text, value, "[redacted]")
+		}
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		text = "no answer within " + outbox.SendTimeout.String()
+	}
+	out.Err = errors.New(oneLine(text))
+	return &out
+}
+
+// ListChannels returns a tenant's channels without their secrets.
+func (s *Service) ListChannels(ctx context.Context, req *cretov1.ListChannelsRequest) (*cretov1.ListChannelsResponse, error) {
+	tenant, resp := nhi.ID(req.GetTenant()), new(cretov1.ListChannelsResponse)
+	return resp, s.cfg.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
+		resp.Read = state.Info
+		for _, c := range outbox.Channels(state.View) {
+			status := outbox.GetStatus(state.View, c.Name)
+			out := &cretov1.Channel{
+				Name: c.Name, Type: c.Type, Index: c.Index, Backlog: status.Backlog, Dropped: status.Dropped, LastDeliveryNs: status.LastDelivery,
+				LastFailureNs: status.LastFailure, LastError: status.LastError, TestIndex: status.Test, TestError: status.TestError,
+			}
+			resp.Channels = append(resp.Channels, out)
+			e, err := openEndpoint(state, c)
+			if err != nil {
+				out.LastError = err.Error()
+				continue
+			}
+			if c.Type != channel.Email {
+				out.CallbackUrl = s.cfg.Origin + channel.CallbackPath(c.Type, tenant, c.Name)
+			}
+			if c.Type == channel.Webhook {
+				out.PublicKey = e.WebhookPublicKey()
+			}
+			if s.cfg.MayReadSettings(ctx) {
+				settings, err := json.Marshal(e.Settings)
+				if err != nil {
+					return err
+				}
+				out.Settings = string(settings)
+			}
+		}
+		return nil
+	})
+}

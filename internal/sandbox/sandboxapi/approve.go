@@ -1,0 +1,140 @@
+package sandboxapi
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	approval "github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// ApproveEgress asks for approval of a connection or request in the name of the token that created
+// the sandbox. Calls about the same action share one request until a call uses its approval.
+func (s *Service) ApproveEgress(ctx context.Context, req *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
+	node, ok := s.cfg.Peer(ctx)
+	if !ok {
+		return nil, errNotNode
+	}
+	var token *registry.Token
+	var key string
+	err := s.read(ctx, nhi.ID(req.GetTenant()), current, func(st *state) (err error) {
+		if token, err = s.creatorToken(st, node, req.GetClaim()); err != nil {
+			return err
+		}
+		action, err := egressAction(token.Agent, req)
+		if err != nil {
+			return status.Error(codes.InvalidArgument, err.Error())
+		}
+		key = approvalKey(st, req.GetClaim(), action)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	cfg := s.cfg.Approvals
+	cfg.Token = func(context.Context, nhi.ID) (*registry.Token, error) { return token, nil }
+	cfg.Caller = func(context.Context, nhi.ID) nhi.ID { return token.Agent }
+	return useApproval(ctx, approvalapi.New(cfg), req, key)
+}
+
+// creatorToken returns the token that created a sandbox, if the sandbox runs on that node.
+func (s *Service) creatorToken(st *state, node nhi.ID, claim uint64) (*registry.Token, error) {
+	i, ok := sandbox.Get(st, claim)
+	if !ok || i.Session == nil || i.Node != node || i.Session.Receipt == 0 {
+		return nil, errNoSandbox(claim)
+	}
+	if end := s.cfg.Sandbox.MustEnd(st, claim, s.cfg.Now()); end != "" {
+		return nil, errEnded(claim, end, "")
+	}
+	if i.Session.Token == (nhi.Digest{}) {
+		return nil, failure(codes.FailedPrecondition, "denied", "sandbox %d was created with a key; create it with a token to use approvals", claim)
+	}
+	return registry.ResolveToken(ledger.RegistryView(st), i.Session.Token, st.NextIndex())
+}
+
+func egressAction(agent nhi.ID, req *cretov1.ApproveEgressRequest) (*approval.Action, error) {
+	if req.GetAction() != kind.ActionConnect && req.GetAction() != kind.ActionRequest {
+		return nil, fmt.Errorf("the action must be %s or %s", kind.ActionConnect, kind.ActionRequest)
+	}
+	action, err := approval.NewAction(agent, req.GetAction(), req.GetResource(), "", json.RawMessage(req.GetParameters()))
+	if err != nil {
+		return nil, err
+	}
+	if fields, _ := action.Check(); fields[authz.KeySandbox] != int64(req.GetClaim()) || fields["host"] != req.GetResource() {
+		return nil, errors.New("the parameters must name the sandbox, and the resource as the host")
+	}
+	return action, nil
+}
+
+// approvalKey returns the idempotency key of the request that decides an action now. It skips the
+// requests that were used or have ended undecided. A denial stands, so that a sandbox that retries
+// cannot wear its approvers down. A change of the soft policies or chains voids approvals, so it
+// starts a new series.
+func approvalKey(st *state, claim uint64, action *approval.Action) string {
+	bundle := oversight.CurrentPolicy(st).Bundle
+	series, digest := authz.Bundle{Soft: bundle.Soft, Chains: bundle.Chains}.Digest(), action.Digest()
+	for n := 0; ; n++ {
+		key := fmt.Sprintf("sandbox %d %x %d", claim, series, n)
+		id, ok := oversight.FindRequest(st.View, action.Agent, sha256.Sum256([]byte(key)), digest)
+		if !ok {
+			return key
+		}
+		request, ok := oversight.GetApproval(st.View, id)
+		if ok && slices.Contains([]approval.State{approval.StatePending, approval.StateApproved, approval.StateDenied}, request.State) {
+			return key
+		}
+	}
+}
+
+// useApproval opens or finds a request, waits for its decision, and claims and reports an approval.
+func useApproval(ctx context.Context, approvals *approvalapi.Service, req *cretov1.ApproveEgressRequest, key string) (*cretov1.ApproveEgressResponse, error) {
+	tenant := req.GetTenant()
+	action := &cretov1.ApprovalAction{Operation: req.GetAction(), Resource: req.GetResource(), Parameters: req.GetParameters()}
+	opened, err := approvals.RequestApproval(ctx, &cretov1.RequestApprovalRequest{Tenant: tenant, Action: action, IdempotencyKey: key})
+	if err != nil {
+		return nil, err
+	}
+	if opened.GetAllowed() { // by a policy that the node has not seen yet
+		return &cretov1.ApproveEgressResponse{Approved: true}, nil
+	}
+	id := opened.GetDetail().GetApproval().GetRequestId()
+	decided, err := approvals.DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{
+		Tenant: tenant, RequestId: id, WaitMs: req.GetWaitMs(), KnownComments: uint32(len(opened.GetDetail().GetComments())),
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp := &cretov1.ApproveEgressResponse{RequestId: id, State: decided.GetDetail().GetApproval().GetState()}
+	if resp.GetState() != approval.StateApproved.String() || decided.GetRead().GetTimeNs() < decided.GetDetail().GetNotBeforeNs() {
+		return resp, nil
+	}
+	claimed, err := approvals.ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{Tenant: tenant, RequestId: id, Action: action, ExecutionId: rand.Text()})
+	if err != nil {
+		return nil, err
+	}
+	// The node acts as soon as it has the answer. If the report fails, the approval is used all the
+	// same, and the ledger marks its outcome as unknown.
+	resp.Approved, resp.State = true, approval.StateClaimed.String()
+	if reported, err := approvals.ReportApproval(ctx, &cretov1.ReportApprovalRequest{
+		Tenant: tenant, RequestId: id, FencingToken: claimed.GetFencingToken(), Result: approval.StateExecuted.String(),
+	}); err == nil {
+		resp.State = reported.GetState()
+	}
+	return resp, nil
+}
