@@ -10,10 +10,11 @@ package level
 const (
 	V1 = 1 // released
 	V2 = 2 // released
-	V3 = 3
+	V3 = 3 // released
+	V4 = 4 // unreleased; it has no features yet
 
 	// Supported is the highest level that this binary can apply. New clusters start at it.
-	Supported = V3
+	Supported = V4
 )
 
 // Features of level 2.

@@ -43,7 +43,7 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 	}
 	for _, e := range []edit{
 		{"Dir string", "Dir, Name string", ""},
-		{"= 2", "= 3", ""},
+		{"= 2", "= 4", ""},
 		{"= 2", "= 1", "SupportedLevel"},
 		{"= 2", "uint32 = 3", "SupportedLevel"},
 		{"= 10", "= 11", "MaxBatch"},
@@ -57,7 +57,7 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 }
 
 func goBreaks(released, current *apidiff.Module) (breaks []string) {
-	const allowed = "./ledger.SupportedLevel: value changed from 2 to 3"
+	const allowed = "./ledger.SupportedLevel: value changed from 2 to 4"
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
 		if !c.Compatible && c.Message != allowed {
 			breaks = append(breaks, c.Message)

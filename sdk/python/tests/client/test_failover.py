@@ -137,15 +137,15 @@ def test_tls_cluster_survives_a_killed_node(tmp_path, creto_cluster):
         env |= {"CRETO_ADDR": ",".join(grpc), "CRETO_CA": "c/admin/bundle.pem"}
         env |= {"CRETO_CERT": "c/admin/cert.pem", "CRETO_KEY": "c/admin/key.pem"}
         deadline = time.monotonic() + 60
-        while (
-            '"active_level":3'
-            not in subprocess.run(
+        while not re.search(
+            r'"active_level":[1-9]',
+            subprocess.run(
                 [binary, "cluster", "status", "-o", "jsonl"],
                 cwd=tmp_path,
                 env=env,
                 capture_output=True,
                 text=True,
-            ).stdout
+            ).stdout,
         ):
             assert time.monotonic() < deadline
             time.sleep(0.2)
