@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/test/clitest"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
@@ -86,7 +87,7 @@ func TestScripts(t *testing.T) {
 				for _, name := range cli.EnvNames {
 					for _, s := range cmdenv.SettingTable {
 						if s.Name == name {
-							ts.Setenv(s.Env, cmdenv.ReadySettings(r)[name])
+							ts.Setenv(s.Env, cmdenv.ReadySettings((*readyfile.File)(r))[name])
 						}
 					}
 				}

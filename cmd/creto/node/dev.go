@@ -25,6 +25,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -40,7 +41,7 @@ import (
 const DefaultDevPort = 7400
 
 // DevPrefix begins the names of directories that development clusters make in the system's temporary one, and delete at their end.
-const DevPrefix = "creto-dev-"
+const DevPrefix = readyfile.DirPrefix
 
 // Raft's timers of a development cluster: its nodes are one process, so one that is silent waits for a processor, and another leader would not help.
 // The first election does not wait for them (campaign).

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/readyfile"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -31,7 +31,7 @@ type Options struct {
 type Cluster struct {
 	Bin     string
 	Dir     string // has the data directory, the configuration and the logs
-	Ready   *node.ReadyFile
+	Ready   *readyfile.File
 	Process *Process
 
 	args   []string
@@ -86,7 +86,7 @@ func (c *Cluster) launch() (err error) {
 		return err
 	}
 	_ = poll(func() error {
-		if c.Ready, err = node.ReadReady(c.ReadyFile()); c.Process.Exited() {
+		if c.Ready, err = readyfile.Read(c.ReadyFile()); c.Process.Exited() {
 			return nil
 		}
 		return err

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/ledger/verify"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -256,7 +256,7 @@ func hintOfFile(err error) string {
 // ofEndedDev reports whether a path lies in the directory of a development cluster that was deleted when the cluster ended.
 func ofEndedDev(path string) bool {
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if strings.HasPrefix(filepath.Base(dir), node.DevPrefix) {
+		if strings.HasPrefix(filepath.Base(dir), readyfile.DirPrefix) {
 			_, err := os.Lstat(dir)
 			return errors.Is(err, fs.ErrNotExist)
 		}

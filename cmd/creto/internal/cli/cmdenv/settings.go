@@ -1,7 +1,6 @@
 package cmdenv
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
@@ -46,7 +45,7 @@ type Settings struct {
 
 	ConfigFile string
 	ReadyFile  string
-	Ready      *node.ReadyFile
+	Ready      *readyfile.File
 	Bad        error             // values that are not valid, of commands with showsBad
 	From       map[string]string // setting → where its value came from
 	Values     map[string]string
@@ -281,26 +280,17 @@ func parseClientConfig(b []byte) (map[string]string, error) {
 	return values, nil
 }
 
-func ReadReady(path string) (*node.ReadyFile, error) {
-	b, err := textfile.Read(path, MaxConfig)
+// ReadReady reads a ready file, and explains a missing one.
+func ReadReady(path string) (*readyfile.File, error) {
+	r, err := readyfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, LocalError(fmt.Errorf("read ready file: %w", err), "the file exists only while the cluster runs: is `creto dev --ready "+ShellQuote(path)+"` running?")
+		return nil, LocalError(err, "the file exists only while the cluster runs: is `creto dev --ready "+ShellQuote(path)+"` running?")
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read ready file: %w", err)
-	}
-	r := new(node.ReadyFile)
-	if err := json.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("read ready file %s: %w", path, err)
-	}
-	if len(r.GRPC) == 0 {
-		return nil, fmt.Errorf("read ready file %s: no gRPC address", path)
-	}
-	return r, nil
+	return r, err
 }
 
 // ReadySettings returns what a ready file says about the settings.
-func ReadySettings(r *node.ReadyFile) map[string]string {
+func ReadySettings(r *readyfile.File) map[string]string {
 	m := map[string]string{
 		"addr": strings.Join(r.GRPC, ","), "ca": r.CA, "cert": r.AdminCert, "key": r.AdminKey, "token": r.ReadToken,
 		"tenant": r.Tenant, "trust": r.Trust, "authority": r.AuthorityKey, "admin": r.AdminSigner,
