@@ -1,12 +1,14 @@
 package rest
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/creto-systems/creto/internal/refusal/refusaltest"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -14,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/clitest"
 )
 
 // Whatever keeps usage from counting is said in a status, in words, and with what to do about it.
@@ -42,6 +45,13 @@ func TestOutcomes(t *testing.T) {
 			t.Errorf("%s: got %d, %q, %q, want %d, %q, %q", name, status, reason, hint, c.status, c.reason, c.hint)
 		}
 	}
+}
+
+func TestRefusals(t *testing.T) {
+	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, []string{kind.Usage}, func(c refusaltest.Case) refusaltest.Answer {
+		p := worst([]*cretov1.Result{c.Result()})
+		return refusaltest.Answer{Codes: fmt.Sprintf("%d kind=%s", p.Status, p.Kind), Text: p.Detail + "\nhint: " + p.Hint}
+	}))
 }
 
 // Accounts in bodies are read as people write them, and as answers have them.
