@@ -64,6 +64,8 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata",
 		RequireExplicitExec: true,
 		Setup: func(e *testscript.Env) error {
+			// The default is /no-home, which only root can create and which all scripts would share.
+			e.Setenv("HOME", t.TempDir())
 			e.Setenv("CRETO_HEADS", filepath.Join(e.WorkDir, "heads"))
 			e.Setenv("GOGC", os.Getenv("GOGC"))
 			if bin != "" {
