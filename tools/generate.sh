@@ -18,8 +18,8 @@ mkdir -p bin/tools
 protovalidate=github.com/bufbuild/protovalidate@v1.2.2
 go -C tools mod download $protovalidate
 validate=$(go -C tools list -m -f '{{.Dir}}' $protovalidate)/proto/protovalidate
-go build -C tools -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
-go build -o bin/tools/ $(go list tool | grep /protoc-gen-)
+go build -C tools -ldflags=-s -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
+tools/pinned.sh go . $(go list tool | grep /protoc-gen-)
 
 # emit FILE COMMAND... writes the command's output to FILE, or compares them with --check.
 emit() {
@@ -38,7 +38,7 @@ if [[ -z $mode ]]; then
 	deps=proto/.deps/protovalidate/buf/validate
 	mkdir -p "$deps"
 	install -m 644 "$validate/buf/validate/validate.proto" "$deps/"
-	go build -C tools -o ../bin/tools/buf github.com/bufbuild/buf/cmd/buf
+	tools/pinned.sh go tools github.com/bufbuild/buf/cmd/buf
 	(cd proto && ../bin/tools/buf lint --path creto)
 fi
 

@@ -12,7 +12,8 @@ if [[ -z $commands ]]; then
 	exit 1
 fi
 
-# `go install` must not replace the user's own binary.
+# `go install` must not replace the user's own binary. Only go runs in the checkout, so that the
+# other commands leave no files there.
 GOBIN=$(mktemp -d)
 trap 'rm -rf "$GOBIN"' EXIT
 export GOBIN PATH=$GOBIN:$PATH
@@ -26,4 +27,9 @@ while IFS= read -r line; do
 	*) printf '%s\n' "$line" >>"$script" ;;
 	esac
 done <<<"$commands"
+export checkout=$PWD CRETO_DATA=${CRETO_DATA:-$PWD/../shared/data}
+go() { command go -C "$checkout" "$@"; }
+export -f go
+mkdir "$GOBIN/work"
+cd "$GOBIN/work"
 bash -veuo pipefail "$script" </dev/null

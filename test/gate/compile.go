@@ -9,57 +9,92 @@ import (
 	"slices"
 )
 
-// compile builds the test binaries and returns their paths. The go command does not link one again
-// that an earlier lane left and that is up to date. A package that does not compile has no file at
-// its path, so its tests fail and the others still run.
-func (r *runner) compile(targets []target) (map[target]string, error) {
+// withoutRace lists third-party arithmetic that the race build compiles without instrumentation.
+// It starts no goroutines, and instrumenting it makes a signature six times slower.
+var withoutRace = []string{
+	"github.com/cloudflare/circl/...",
+	"filippo.io/edwards25519/...",
+	"github.com/oasisprotocol/curve25519-voi/...",
+	"crypto/internal/fips140/edwards25519/...",
+	"crypto/internal/fips140/nistec/...",
+	"crypto/internal/fips140/mlkem",
+	"crypto/internal/fips140/bigmod",
+	"golang.org/x/crypto/scrypt",
+}
+
+// compile builds the test binaries and returns their paths. They stay after the run, because the
+// go command caches no linked binary but leaves one alone that is up to date. A package that does
+// not compile has no file at its path.
+func (r *runner) compile(tests []test) (map[target]string, error) {
 	// One "go test -c" builds many packages, provided that their base names differ.
 	type group struct {
 		module string
 		race   bool
 		round  int
 	}
-	groups := map[group][]target{}
-	for _, t := range targets {
-		g := group{t.module, t.race, r.round(t)}
-		groups[g] = append(groups[g], t)
-	}
-
+	var groups []group
+	members := map[group][]target{}
 	binaries := map[target]string{}
-	for g, members := range groups {
-		out := filepath.Join(r.out, "binaries", fmt.Sprintf("%d-race-%t", g.round, g.race)) + string(filepath.Separator)
-		args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", out}
-		if g.race {
-			args = append(args, "-race", "-tags="+raceTags)
-		}
-		for _, t := range members {
-			rel, err := filepath.Rel(t.module, t.dir)
-			if err != nil {
-				return nil, err
-			}
-			args = append(args, "./"+filepath.ToSlash(rel))
-			binaries[t] = out + path.Base(t.dir) + ".test"
-		}
-		build := func() error {
-			cmd := r.goCommand(g.module, args...)
-			if g.race {
-				cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
-			}
-			return cmd.Run()
-		}
-		if build() == nil {
+	outDir := func(g group) string {
+		return filepath.Join(r.out, "binaries", fmt.Sprintf("%d-race-%t", g.round, g.race)) + string(filepath.Separator)
+	}
+	for _, t := range tests {
+		if binaries[t.target] != "" {
 			continue
 		}
-		// A failed build leaves the previous binary in place, and that must not run.
-		if err := os.RemoveAll(out); err != nil {
-			return nil, err
+		g := group{t.module, t.race, r.round(t.target)}
+		if members[g] == nil {
+			groups = append(groups, g)
 		}
-		fmt.Fprintln(r.log, "compile tests:", build())
+		members[g] = append(members[g], t.target)
+		binaries[t.target] = outDir(g) + path.Base(t.dir) + ".test"
+	}
+
+	done := 0
+	for _, g := range groups {
+		for targets := range slices.Chunk(members[g], 40) {
+			fmt.Fprintf(r.log, "== compile test binaries %d to %d of %d\n", done+1, done+len(targets), len(binaries))
+			done += len(targets)
+			if r.build(outDir(g), targets) == nil {
+				continue
+			}
+			// A failed build leaves the previous binary in place, and that must not run.
+			for _, t := range targets {
+				if err := os.RemoveAll(binaries[t]); err != nil {
+					return nil, err
+				}
+			}
+			fmt.Fprintln(r.log, "compile tests:", r.build(outDir(g), targets))
+		}
 	}
 	return binaries, nil
 }
 
-// round numbers the packages that have the same base name, in the same way for every lane.
+// build compiles test binaries of one module and build into a directory.
+func (r *runner) build(out string, targets []target) error {
+	module, race := targets[0].module, targets[0].race
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", out}
+	if race {
+		args = append(args, "-race", "-tags="+raceTags)
+		for _, pattern := range withoutRace {
+			args = append(args, "-gcflags="+pattern+"=-race=false -dwarf=false")
+		}
+	}
+	for _, t := range targets {
+		rel, err := filepath.Rel(module, t.dir)
+		if err != nil {
+			return err
+		}
+		args = append(args, "./"+filepath.ToSlash(rel))
+	}
+	cmd := r.goCommand(module, args...)
+	if race {
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
+	return cmd.Run()
+}
+
+// round numbers the packages that have the same base name, in the same way for every selection.
 func (r *runner) round(t target) int {
 	earlier := map[string]bool{}
 	for _, other := range r.all {
@@ -70,14 +105,18 @@ func (r *runner) round(t target) int {
 	return len(earlier)
 }
 
-// removeUnshared deletes the binaries that no later lane of the gate runs.
-func (r *runner) removeUnshared(binaries map[target]string) {
-	later := gateOrder[slices.Index(gateOrder, r.lane)+1:]
-	for t, binary := range binaries {
-		if r.lane == "long" || !slices.ContainsFunc(r.all, func(o test) bool { return o.target == t && slices.Contains(later, o.lane) }) {
-			_ = os.Remove(binary) // it is missing if the package did not compile
+// withoutBinary separates the tests of packages that did not compile, grouped by binary.
+func withoutBinary(tests []test, binaries map[target]string) (compiled []test, broken []batch) {
+	for _, t := range tests {
+		if _, err := os.Stat(binaries[t.target]); err == nil {
+			compiled = append(compiled, t)
+		} else if i := slices.IndexFunc(broken, func(b batch) bool { return b[0].target == t.target }); i >= 0 {
+			broken[i] = append(broken[i], t)
+		} else {
+			broken = append(broken, batch{t})
 		}
 	}
+	return compiled, broken
 }
 
 func (r *runner) goCommand(dir string, args ...string) *exec.Cmd {

@@ -25,11 +25,15 @@ type target struct {
 	race        bool
 }
 
-// test is a top-level test, fuzz target or runnable example.
+// test is a top-level test, fuzz target or runnable example, or one subtest of a test in subtestFiles.
 type test struct {
 	target
 	name, lane string
+	file       string // its Go file, or the file that the subtest runs
+	subtest    string
 }
+
+func (t test) fullName() string { return path.Join(t.name, t.subtest) }
 
 var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 
@@ -37,13 +41,8 @@ var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 func findTests(tree fs.FS) ([]test, error) {
 	var tests []test
 	concurrent := map[string]bool{} // by directory
-	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && ignored(name):
-			return fs.SkipDir
-		case d.IsDir() || !strings.HasSuffix(name, "_test.go"):
+	err := walkGoFiles(tree, func(name string) (err error) {
+		if !strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
 		dir := path.Dir(name)
@@ -53,10 +52,57 @@ func findTests(tree fs.FS) ([]test, error) {
 			}
 		}
 		found, err := testsInFile(tree, name, concurrent[dir])
-		tests = append(tests, found...)
+		for _, t := range found {
+			tests = append(tests, subtests(tree, t)...)
+		}
 		return err
 	})
 	return tests, err
+}
+
+func walkGoFiles(tree fs.FS, visit func(name string) error) error {
+	return fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && ignored(name):
+			return fs.SkipDir
+		case d.IsDir() || path.Ext(name) != ".go":
+			return nil
+		}
+		return visit(name)
+	})
+}
+
+// subtestFiles lists the tests that have one independent subtest per file, named like the file
+// without its extension. The gate selects and repeats those subtests one by one.
+var subtestFiles = map[string][]string{
+	"cmd/creto TestScripts": {"cmd/creto/testdata/*.txt"},
+	"test/docs TestGuides":  {"README.md", "docs/guides/*.md"},
+}
+
+// subtests returns the subtests of a test in subtestFiles, and any other test as it is.
+func subtests(tree fs.FS, t test) []test {
+	var tests []test
+	for _, pattern := range subtestFiles[t.dir+" "+t.name] {
+		files, _ := fs.Glob(tree, pattern) // fails only for a malformed pattern
+		for _, file := range files {
+			tests = append(tests, test{t.target, t.name, t.lane, file, strings.TrimSuffix(path.Base(file), path.Ext(file))})
+		}
+	}
+	if len(tests) == 0 {
+		return []test{t}
+	}
+	return tests
+}
+
+func isSubtestFile(file string) bool {
+	for _, patterns := range subtestFiles {
+		if matchAny(file, patterns) {
+			return true
+		}
+	}
+	return false
 }
 
 var concurrency = regexp.MustCompile(`(?m)^\s*go \S|\.Go\(|AfterFunc\(|\bchan\b|"sync(/atomic)?"|"net/http/httptest"`)
@@ -100,12 +146,12 @@ func testsInFile(tree fs.FS, name string, concurrent bool) ([]test, error) {
 	var tests []test
 	dir := path.Dir(name)
 	module := moduleOf(tree, dir)
-	add := func(name, lane string, race bool) {
+	add := func(function, lane string, race bool) {
 		race = race || lanes[lane].race && (lane != "unit" || concurrent)
 		if inPlain != inRace { // a build constraint leaves no choice
 			race = inRace
 		}
-		tests = append(tests, test{target{module, dir, race}, name, lane})
+		tests = append(tests, test{target: target{module, dir, race}, name: function, lane: lane, file: name})
 	}
 	for _, decl := range file.Decls {
 		fn, ok := decl.(*ast.FuncDecl)

@@ -45,15 +45,15 @@ func TestEveryTestGetsOneLaneAndBuild(t *testing.T) {
 	}))
 	plain, race := target{".", "a", false}, target{".", "a", true}
 	want := []test{
-		{race, "TestUnit", "unit"},
-		{plain, "TestBinary", "e2e"},
-		{race, "TestMount", "system"},
-		{race, "FuzzParse", "unit"},
-		{race, "ExampleRun", "unit"},
-		{race, "TestHSM", "system"},
-		{plain, "TestOff", "unit"},
-		{target{".", "c", false}, "TestSequential", "unit"},
-		{target{"m", "m/b", false}, "TestUnit", "volume"},
+		{race, "TestUnit", "unit", "a/a_test.go", ""},
+		{plain, "TestBinary", "e2e", "a/a_test.go", ""},
+		{race, "TestMount", "system", "a/a_test.go", ""},
+		{race, "FuzzParse", "unit", "a/a_test.go", ""},
+		{race, "ExampleRun", "unit", "a/a_test.go", ""},
+		{race, "TestHSM", "system", "a/hsm_test.go", ""},
+		{plain, "TestOff", "unit", "a/off_test.go", ""},
+		{target{".", "c", false}, "TestSequential", "unit", "c/c_test.go", ""},
+		{target{"m", "m/b", false}, "TestUnit", "volume", "m/b/b_test.go", ""},
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
@@ -69,16 +69,33 @@ func TestTwoLanesAreRejected(t *testing.T) {
 	}
 }
 
-func TestRunReportsEveryOutcome(t *testing.T) {
-	lane.E2E(t)
+const header = `package p; import ("os"; "testing"; "m/lane")` + "\n"
+
+// inModule changes to a new module with the files and package lane. It returns a runner and its log.
+func inModule(t *testing.T, files map[string]string) (*runner, *strings.Builder) {
+	t.Helper()
 	source, err := os.ReadFile("../lane/lane.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	const header = `package p; import ("os"; "testing"; "m/lane")` + "\n"
-	fsys := tree(map[string]string{
-		"go.mod":       "module m\ngo 1.26\n",
-		"lane/lane.go": string(source),
+	files["go.mod"], files["lane/lane.go"] = "module m\ngo 1.26\n", string(source)
+	t.Chdir(t.TempDir())
+	t.Setenv(lane.RequireAllEnv, "")
+	t.Setenv("MAKEFLAGS", "")
+	if err := os.CopyFS(".", tree(files)); err != nil {
+		t.Fatal(err)
+	}
+	tests, err := findTests(tree(files))
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := new(strings.Builder)
+	return &runner{options: options{jobs: 2}, all: tests, out: t.TempDir(), cache: t.TempDir(), log: log}, log
+}
+
+func TestRunReportsEveryOutcome(t *testing.T) {
+	lane.E2E(t)
+	r, log := inModule(t, map[string]string{
 		"a/p/p_test.go": header + `
 			func TestPass(t *testing.T) { lane.E2E(t); t.Log("noise") }
 			func TestFail(t *testing.T) { lane.E2E(t); t.Error("wrong total") }
@@ -95,31 +112,21 @@ func TestRunReportsEveryOutcome(t *testing.T) {
 			func TestLeak(t *testing.T) { lane.E2E(t) }`,
 		"broken/p_test.go": header + `func TestBroken(t *testing.T) { lane.E2E(t); undefined() }`,
 	})
-	t.Chdir(t.TempDir())
-	t.Setenv(lane.RequireAllEnv, "")
-	if err := os.CopyFS(".", fsys); err != nil {
-		t.Fatal(err)
-	}
-	tests, err := findTests(fsys)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var log strings.Builder
-	r := runner{lane: "e2e", all: tests, jobs: 2, out: t.TempDir(), log: &log}
-	rep, err := r.run(tests)
+	r.keepGoing = true
+	rep, err := r.run(r.all)
 	if err != nil {
 		t.Fatal(err, log.String())
 	}
 	got := log.String() + rep.summary()
 	for _, want := range []string{
-		"2 passed, 1 skipped, 7 failed",
+		"total: 2 passed, 7 failed, 1 skipped",
 		"FAIL a/p TestFail", "wrong total",
 		"FAIL a/p TestExit",
 		"FAIL a/p TestHidden", "declare the lane once",
 		"SKIP a/p TestSkip/optional: p_test.go:9: no-such-tool is not installed",
 		"FAIL a/p TestSkip/required",
 		"FAIL b/p TestMain",
-		"FAIL broken TestBroken",
+		"FAIL broken (package): does not compile",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("output lacks %q:\n%s", want, got)
@@ -130,6 +137,98 @@ func TestRunReportsEveryOutcome(t *testing.T) {
 	}
 	if strings.Contains(got, "noise") {
 		t.Errorf("output includes the log of a passing test:\n%s", got)
+	}
+	wantFailures(t, r, nil, "TestExit", "TestFail", "TestHidden", "TestSkip", "TestLeak", "TestBroken")
+}
+
+// wantFailures checks what `make test-failed` would repeat.
+func wantFailures(t *testing.T, r *runner, checks []string, tests ...string) {
+	t.Helper()
+	last, err := readFailures(r.out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, test := range last.among(slices.Clone(r.all)) {
+		got = append(got, test.fullName())
+	}
+	slices.Sort(got)
+	slices.Sort(tests)
+	if !slices.Equal(got, tests) || !slices.Equal(last.Checks, checks) {
+		t.Errorf("got failed checks %v and tests %v, want %v and %v", last.Checks, got, checks, tests)
+	}
+}
+
+func TestFailedCheckOrCompilationStopsTheRun(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "make")
+	r, log := inModule(t, map[string]string{
+		"Makefile":         "bad:\n\tfalse\ngood:\n\ttrue\n",
+		"a/p_test.go":      header + `func TestPass(t *testing.T) { lane.E2E(t); os.Getpid() }`,
+		"broken/p_test.go": header + `func TestBroken(t *testing.T) { lane.E2E(t); undefined() }`,
+	})
+	run := func(want string, checks ...string) {
+		t.Helper()
+		r.checks, r.failures = checks, failures{}
+		rep, err := r.run(r.all)
+		if err != nil {
+			t.Fatal(err, log)
+		}
+		if got, _ := rep.totals(""); got != want || rep.stopped == r.keepGoing {
+			t.Errorf("checks %v: got %s, stopped %t, want %s\n%s", checks, got, rep.stopped, want, log)
+		}
+	}
+	run("0 passed, 1 failed, 0 skipped", "bad", "good")
+	wantFailures(t, r, []string{"bad"})
+	run("1 passed, 1 failed, 0 skipped", "good")
+	wantFailures(t, r, nil, "TestBroken")
+	r.keepGoing = true
+	run("2 passed, 2 failed, 0 skipped", "bad", "good")
+	wantFailures(t, r, []string{"bad"}, "TestBroken")
+}
+
+func TestScriptsAreSelectedAndRepeatedOneByOne(t *testing.T) {
+	lane.E2E(t)
+	t.Setenv("USER_HOME", os.Getenv("HOME"))
+	r, log := inModule(t, map[string]string{
+		"cmd/creto/testdata/good.txt": "", "cmd/creto/testdata/bad.txt": "",
+		"cmd/creto/p_test.go": header + `func TestScripts(t *testing.T) {
+			lane.E2E(t)
+			t.Run("good", func(t *testing.T) {
+				if os.Getenv("HOME") == os.Getenv("USER_HOME") { t.Error("the test has the user's HOME") }
+			})
+			t.Run("bad", func(t *testing.T) { t.Fail() })
+			t.Run("unlisted", func(t *testing.T) { t.Skip("reached") })
+		}`,
+	})
+	rep, err := r.run(r.all)
+	if err != nil || !strings.Contains(rep.summary(), "TestScripts/unlisted") {
+		t.Fatalf("got %v, want every subtest to run\n%s", err, log)
+	}
+	wantFailures(t, r, nil, "TestScripts/bad")
+
+	r.failures = failures{}
+	rep, err = r.run(slices.DeleteFunc(slices.Clone(r.all), func(t test) bool { return t.subtest != "good" }))
+	if err != nil {
+		t.Fatal(err, log)
+	}
+	if got, _ := rep.totals(""); got != "1 passed, 0 failed, 0 skipped" {
+		t.Errorf("got %s, want only one script to run\n%s", got, log)
+	}
+	wantFailures(t, r, nil)
+}
+
+func TestQueueStartsTheLongestBatchFirst(t *testing.T) {
+	p := target{".", "p", false}
+	var got []string
+	for _, b := range queue([]test{
+		{target: p, name: "TestA", lane: "unit"}, {target: p, name: "TestShort", lane: "e2e"},
+		{target: p, name: "TestNew", lane: "e2e"}, {target: p, name: "TestB", lane: "unit"},
+	}, durations{"p TestA": 20, "p TestB": 20, "p TestShort": 1}) {
+		got = append(got, fmt.Sprint(b[0].name, "×", len(b)))
+	}
+	if want := []string{"TestA×2", "TestNew×1", "TestShort×1"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -1,9 +1,9 @@
-// Gate runs one lane of the test suite, from the repository root:
+// Gate runs the static checks and the tests, from the repository root. Use it through make.
 //
-//	go run ./test/gate [-list] [-run REGEXP] LANE [DIR...]
+//	go run ./test/gate [FLAGS] LANE[,LANE...] [DIR...]
 //
-// It reads each test's lane from the source (see package lane), compiles the test binaries, and
-// only then runs them. It ends with a report of the slowest, skipped and failed tests.
+// It reads each test's lane from the source (see package lane), makes the programs that the tests
+// need, compiles the test binaries, and then runs all lanes from one queue, longest test first.
 package main
 
 import (
@@ -25,91 +25,142 @@ type laneConfig struct {
 	batch   int           // tests per process
 	timeout time.Duration // per process; 0 means none
 	serial  bool          // one process at a time
+	binary  bool          // its tests may run the built programs
+	typical float64       // seconds assumed for a test that has never run
 }
 
 // Tests outside the unit lane take seconds each, so one process per test keeps all cores busy.
 var lanes = map[string]laneConfig{
-	"unit":        {race: true, batch: 32, timeout: 15 * time.Minute},
-	"integration": {race: true, batch: 1, timeout: 10 * time.Minute},
-	"volume":      {batch: 1, timeout: 15 * time.Minute},
-	"e2e":         {batch: 1, timeout: 15 * time.Minute},
-	"system":      {batch: 1, timeout: 15 * time.Minute},
-	"long":        {batch: 1, serial: true},
+	"unit":        {race: true, batch: 32, timeout: 15 * time.Minute, typical: 0.05},
+	"integration": {race: true, batch: 1, timeout: 10 * time.Minute, typical: 3},
+	"volume":      {batch: 1, timeout: 15 * time.Minute, typical: 5},
+	"e2e":         {batch: 1, timeout: 15 * time.Minute, binary: true, typical: 10},
+	"system":      {batch: 1, timeout: 15 * time.Minute, binary: true, typical: 10},
+	"long":        {batch: 1, serial: true, binary: true},
 }
 
-// gateOrder is the order in which .ci/run runs the lanes.
-var gateOrder = []string{"unit", "integration", "volume", "e2e", "system"}
+// laneOrder is the order of the lanes in reports.
+var laneOrder = []string{"unit", "integration", "volume", "e2e", "system", "long"}
+
+// options are the command's arguments.
+type options struct {
+	lanes, dirs, checks              []string
+	pattern                          *regexp.Regexp
+	jobs                             int
+	base                             string
+	list, changed, failed, keepGoing bool
+}
 
 func main() {
-	if err := run(); err != nil {
+	o, err := parseFlags()
+	if err == nil {
+		err = run(o)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "gate:", err)
 		os.Exit(1)
 	}
 }
 
-func run() error {
-	list := flag.Bool("list", false, "print the lane's tests without running them")
-	pattern := flag.String("run", "", "run only tests that match this regular expression")
+func parseFlags() (options, error) {
+	var o options
+	flag.BoolVar(&o.list, "list", false, "print the selected tests without running them")
+	flag.BoolVar(&o.changed, "changed", false, "select what uncommitted and unpushed changes can affect")
+	flag.StringVar(&o.base, "base", "", "with -changed, the `commit` to compare with (default: the upstream branch)")
+	flag.BoolVar(&o.failed, "failed", false, "select the checks and tests that failed in the last run")
+	flag.BoolVar(&o.keepGoing, "keep-going", false, "run the tests even if a static check or the compiler fails")
 	// Cluster tests wait for elections and disks about as long as they compute.
-	jobs := flag.Int("j", min(2*runtime.GOMAXPROCS(0), 8), "test processes to run at once")
+	flag.IntVar(&o.jobs, "j", min(2*runtime.GOMAXPROCS(0), 8), "test processes to run at once")
+	checks := flag.String("checks", "", "make `targets` to run before the tests, separated by spaces")
+	pattern := flag.String("run", "", "select only tests that match this `regexp`")
 	flag.Parse()
-	name := flag.Arg(0)
-	config, ok := lanes[name]
-	if !ok {
-		return fmt.Errorf("unknown lane %q: use unit, integration, volume, e2e, system or long", name)
-	}
-	if *jobs < 1 {
-		return errors.New("-j must be at least 1")
-	}
-	if config.serial {
-		*jobs = 1
-	}
-	match, err := regexp.Compile(*pattern)
-	if err != nil {
-		return fmt.Errorf("-run: %w", err)
-	}
 
-	all, err := findTests(os.DirFS("."))
-	if err != nil {
-		return err
+	o.checks, o.lanes = strings.Fields(*checks), laneOrder
+	if flag.NArg() > 0 || !o.failed {
+		o.lanes, o.dirs = strings.Split(flag.Arg(0), ","), flag.Args()[min(1, flag.NArg()):]
 	}
-	tests := slices.DeleteFunc(slices.Clone(all), func(t test) bool {
-		return t.lane != name || !match.MatchString(t.name) || !under(t.dir, flag.Args()[1:])
-	})
-	if len(tests) == 0 {
-		return fmt.Errorf("no test of the %s lane matches", name)
-	}
-	if *list {
-		for _, t := range tests {
-			fmt.Println(t.dir, t.name)
+	for _, name := range o.lanes {
+		if _, ok := lanes[name]; !ok {
+			return o, fmt.Errorf("unknown lane %q: use one of %s", name, strings.Join(laneOrder, ", "))
 		}
-		return nil
 	}
+	if o.jobs < 1 {
+		return o, errors.New("-j must be at least 1")
+	}
+	var err error
+	if o.pattern, err = regexp.Compile(*pattern); err != nil {
+		return o, fmt.Errorf("-run: %w", err)
+	}
+	return o, nil
+}
 
+func run(o options) error {
 	out, err := filepath.Abs(filepath.Join("bin", "test"))
 	if err != nil {
 		return err
 	}
-	r := runner{lane: name, all: all, jobs: *jobs, out: out, log: os.Stdout}
+	tree := os.DirFS(".")
+	all, err := findTests(tree)
+	if err != nil {
+		return err
+	}
+	tests := slices.Clone(all)
+	switch {
+	case o.failed:
+		last, err := readFailures(out)
+		if err != nil {
+			return err
+		}
+		o.checks, tests = last.Checks, last.among(tests)
+		if len(o.checks)+len(tests) == 0 {
+			fmt.Println("nothing failed in the last run")
+			return nil
+		}
+	case o.changed:
+		if tests, err = selectChanged(tree, tests, o, os.Stderr); err != nil {
+			return err
+		}
+	}
+	tests = slices.DeleteFunc(tests, func(t test) bool {
+		return !slices.Contains(o.lanes, t.lane) || !o.pattern.MatchString(t.name) || !under(t.dir, o.dirs)
+	})
+	if len(tests) == 0 && !o.changed && !o.failed {
+		return fmt.Errorf("no test in %s matches", strings.Join(o.lanes, ", "))
+	}
+	if o.list {
+		for _, t := range tests {
+			fmt.Println(t.dir, t.fullName())
+		}
+		return nil
+	}
+
+	cache, err := cacheDir()
+	if err != nil {
+		return err
+	}
+	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout, prepare: prerequisites(tests)}
 	rep, err := r.run(tests)
 	if err != nil {
 		return err
 	}
 	fmt.Print(rep.slowest(10), rep.summary())
-	// tools/steps.sh repeats the summaries of all lanes at the end of its output.
-	if err := os.WriteFile(filepath.Join(out, name+".txt"), []byte(rep.summary()), 0o644); err != nil {
+	// .ci/run repeats this file at the end of its output.
+	if err := os.WriteFile(filepath.Join(out, "summary.txt"), []byte(rep.summary()), 0o644); err != nil {
 		return err
 	}
-	if rep.count(failed) > 0 {
-		return fmt.Errorf("the %s lane failed", name)
+	switch {
+	case rep.stopped:
+		return errors.New("no test ran; fix the errors above, or set KEEP_GOING=1 to run the tests anyway")
+	case slices.ContainsFunc(rep.results, result.failed):
+		return errors.New("failed; `make test-failed` repeats only the failures")
 	}
 	return nil
 }
 
-// under reports whether dir is in one of the given trees. An empty list selects everything.
-func under(dir string, trees []string) bool {
+// under reports whether name is in one of the given trees. An empty list selects everything.
+func under(name string, trees []string) bool {
 	return len(trees) == 0 || slices.ContainsFunc(trees, func(tree string) bool {
 		tree = filepath.ToSlash(filepath.Clean(tree))
-		return tree == "." || strings.HasPrefix(dir+"/", tree+"/")
+		return tree == "." || strings.HasPrefix(name+"/", tree+"/")
 	})
 }

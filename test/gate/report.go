@@ -20,9 +20,9 @@ const (
 
 // result is the outcome of a top-level test, or of a subtest that did not pass.
 type result struct {
-	dir, name, outcome, reason string
-	seconds                    float64
-	output                     []string // the lines that a failed test printed
+	lane, dir, name, outcome, reason string
+	seconds                          float64
+	output                           []string // the lines that a failed test printed
 }
 
 func (r result) failed() bool { return r.outcome == failed }
@@ -34,7 +34,8 @@ type event struct {
 }
 
 // parseEvents returns the results of one test process and its output, less that of tests that
-// passed or were skipped. A test in names that reported no result has failed.
+// passed or were skipped. A test in names that reported no result has failed. A subtest in names
+// may be absent, as long as its parent finished.
 func parseEvents(dir string, names []string, stream []byte, exitErr error) ([]result, string) {
 	var results []result
 	var printed []event
@@ -71,7 +72,7 @@ func parseEvents(dir string, names []string, stream []byte, exitErr error) ([]re
 		}
 	}
 	for _, name := range names {
-		if outcomes[name] == "" {
+		if parent, _, _ := strings.Cut(name, "/"); outcomes[name] == "" && outcomes[parent] == "" {
 			// A crash or timeout is printed under the subtest that was running.
 			var output []string
 			for _, test := range slices.Sorted(maps.Keys(lines)) {
@@ -96,25 +97,25 @@ func parseEvents(dir string, names []string, stream []byte, exitErr error) ([]re
 	return results, output.String()
 }
 
-// report holds the results of a lane.
+// report holds the results of a run.
 type report struct {
-	lane                 string
-	compileTime, runTime time.Duration
-	results              []result
+	makeTime, compileTime, runTime time.Duration
+	results                        []result
+	stopped                        bool // before the tests, by a failed check or compilation
 }
 
-func (r *report) count(outcome string) int {
-	n := 0
+// totals counts the results of a lane, or of all lanes if lane is empty.
+func (r *report) totals(lane string) (text string, ran bool) {
+	n := map[string]int{}
 	for _, res := range r.results {
-		if res.outcome == outcome {
-			n++
+		if lane == "" || res.lane == lane {
+			n[res.outcome]++
 		}
 	}
-	return n
+	return fmt.Sprintf("%d passed, %d failed, %d skipped", n[passed], n[failed], n[skipped]), len(n) > 0
 }
 
-// summary gives the totals and lists every test that failed or was skipped. It ends with
-// the failure messages, because CI keeps only the end of the output.
+// summary lists every test that failed or was skipped, then the failure messages and the totals.
 func (r *report) summary() string {
 	var lines []string
 	for _, res := range r.results {
@@ -128,9 +129,20 @@ func (r *report) summary() string {
 		lines = append(lines, line+"\n")
 	}
 	slices.Sort(lines)
-	return fmt.Sprintf("%s: %d passed, %d skipped, %d failed (compiled in %.0fs, ran in %.0fs)\n%s",
-		r.lane, r.count(passed), r.count(skipped), r.count(failed),
-		r.compileTime.Seconds(), r.runTime.Seconds(), strings.Join(lines, "")+r.excerpts())
+	var b strings.Builder
+	b.WriteString("== summary\n" + strings.Join(lines, "") + r.excerpts())
+	for _, lane := range append([]string{checksLane}, laneOrder...) {
+		if text, ok := r.totals(lane); ok {
+			fmt.Fprintf(&b, "  %-12s %s\n", lane, text)
+		}
+	}
+	if !r.stopped {
+		fmt.Fprintf(&b, "  checks and tools took %.0f s, compiling %.0f s, tests %.0f s\n",
+			r.makeTime.Seconds(), r.compileTime.Seconds(), r.runTime.Seconds())
+	}
+	text, _ := r.totals("")
+	fmt.Fprintf(&b, "total: %s\n", text)
+	return b.String()
 }
 
 // Limits of the failure messages in a summary.
@@ -171,7 +183,7 @@ func (r *report) slowest(n int) string {
 		return cmp.Compare(b.seconds, a.seconds)
 	})
 	var b strings.Builder
-	b.WriteString("slowest tests:\n")
+	b.WriteString("== slowest\n")
 	for _, res := range sorted[:min(n, len(sorted))] {
 		fmt.Fprintf(&b, "  %6.1fs %s %s\n", res.seconds, res.dir, res.name)
 	}

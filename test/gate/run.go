@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,85 +17,171 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// runner runs tests of one lane.
+// runner runs static checks and tests.
 type runner struct {
-	lane string
-	all  []test // of every lane
-	jobs int
-	out  string // absolute path of the directory for binaries
-	log  io.Writer
+	options
+	prepare []string // make targets that the tests need
+	all     []test   // selected or not
+	out     string   // absolute path of the directory for binaries and reports
+	cache   string   // absolute path of the directory that checkouts share
+	log     io.Writer
+
+	goEnv    map[string]string // the go command's directories
+	failures failures
 }
 
+// batch is the tests that one process runs. They have the same binary and lane.
+type batch []test
+
 func (r *runner) run(tests []test) (*report, error) {
-	var targets []target
-	names := map[target][]string{}
-	for _, t := range tests {
-		if names[t.target] == nil {
-			targets = append(targets, t.target)
-		}
-		names[t.target] = append(names[t.target], t.name)
+	env, err := exec.Command("go", "env", "-json", "GOCACHE", "GOMODCACHE", "GOPATH", "GOENV").Output()
+	if err != nil {
+		return nil, fmt.Errorf("go env: %w", err)
+	}
+	if err := json.Unmarshal(env, &r.goEnv); err != nil {
+		return nil, fmt.Errorf("go env: %w", err)
+	}
+	if cacheIsCold(r.goEnv["GOCACHE"]) {
+		fmt.Fprint(r.log, coldCacheNotice)
 	}
 
+	rep := &report{}
+	stop := func() (*report, error) {
+		rep.stopped = true
+		return rep, r.saveFailures()
+	}
 	start := time.Now()
-	if err := os.MkdirAll(r.out, 0o755); err != nil {
-		return nil, err
+	for _, check := range r.checks {
+		if !r.make(rep, check) && !r.keepGoing {
+			return stop()
+		}
 	}
-	dir, err := os.MkdirTemp(r.out, r.lane)
-	if err != nil {
-		return nil, err
+	if len(r.prepare) > 0 && !r.make(rep, r.prepare...) && !r.keepGoing {
+		return stop()
 	}
-	defer os.RemoveAll(dir)
-	test2json := filepath.Join(dir, "test2json")
+	rep.makeTime = time.Since(start)
+
+	start = time.Now()
+	test2json := filepath.Join(r.out, "binaries", "test2json")
 	if err := r.goCommand(".", "build", "-o", test2json, "cmd/test2json").Run(); err != nil {
 		return nil, fmt.Errorf("build test2json: %w", err)
 	}
-	binaries, err := r.compile(targets)
+	binaries, err := r.compile(tests)
 	if err != nil {
 		return nil, err
 	}
-	defer r.removeUnshared(binaries)
-	rep := &report{lane: r.lane, compileTime: time.Since(start)}
+	rep.compileTime = time.Since(start)
+	tests, broken := withoutBinary(tests, binaries)
+	for _, b := range broken {
+		res := []result{{lane: b[0].lane, dir: b[0].dir, name: "(package)", outcome: failed, reason: "does not compile"}}
+		rep.results = append(rep.results, res...)
+		r.failures.add(b, res)
+	}
+	if len(broken) > 0 && !r.keepGoing {
+		return stop()
+	}
 
 	start = time.Now()
-	var mu sync.Mutex // guards rep and r.log
-	var running sync.WaitGroup
-	slots := make(chan struct{}, r.jobs)
-	for _, t := range targets {
-		for batch := range slices.Chunk(names[t], lanes[r.lane].batch) {
-			slots <- struct{}{}
-			running.Go(func() {
-				defer func() { <-slots }()
-				results, text := r.runBatch(test2json, binaries[t], t.dir, batch)
-				mu.Lock()
-				defer mu.Unlock()
-				rep.results = append(rep.results, results...)
-				fmt.Fprint(r.log, text)
-			})
-		}
-	}
-	running.Wait()
+	times := readDurations(r.cache)
+	r.runQueue(rep, queue(tests, times), test2json, binaries)
 	rep.runTime = time.Since(start)
-	return rep, nil
+	if err := times.save(r.cache, rep.results); err != nil {
+		fmt.Fprintln(r.log, "save test durations:", err)
+	}
+	return rep, r.saveFailures()
 }
 
-// runBatch runs the named tests in one process. It returns their results and the text to print.
-func (r *runner) runBatch(test2json, binary, dir string, names []string) ([]result, string) {
+func (r *runner) saveFailures() error {
+	return writeJSON(filepath.Join(r.out, failuresFile), r.failures)
+}
+
+// queue divides the tests into batches, longest first. Short tests then fill the cores while the
+// long ones wait, and no long test is left running alone at the end.
+func queue(tests []test, times durations) []batch {
+	type key struct {
+		target
+		lane, parent string
+	}
+	var batches []batch
+	open := map[key]int{} // index of the batch that takes more tests
+	for _, t := range tests {
+		k, limit := key{target: t.target, lane: t.lane}, lanes[t.lane].batch
+		if t.subtest != "" { // subtests share what their parent starts
+			k.parent, limit = t.name, len(tests)
+		}
+		i, ok := open[k]
+		if !ok || len(batches[i]) == limit {
+			i = len(batches)
+			open[k], batches = i, append(batches, nil)
+		}
+		batches[i] = append(batches[i], t)
+	}
+	seconds := func(b batch) (sum float64) {
+		for _, t := range b {
+			sum += times.of(t)
+		}
+		return sum
+	}
+	slices.SortStableFunc(batches, func(a, b batch) int { return cmp.Compare(seconds(b), seconds(a)) })
+	return batches
+}
+
+func (r *runner) runQueue(rep *report, batches []batch, test2json string, binaries map[target]string) {
+	if slices.ContainsFunc(batches, func(b batch) bool { return lanes[b[0].lane].serial }) {
+		r.jobs = 1
+	}
+	fmt.Fprintf(r.log, "== run %d test processes, %d at a time\n", len(batches), r.jobs)
+	var mu sync.Mutex // guards rep, r.failures and r.log
+	var running sync.WaitGroup
+	slots := make(chan struct{}, r.jobs)
+	for _, b := range batches {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			results, text := r.runBatch(test2json, binaries[b[0].target], b)
+			mu.Lock()
+			defer mu.Unlock()
+			rep.results = append(rep.results, results...)
+			fmt.Fprint(r.log, text)
+			if slices.ContainsFunc(results, result.failed) {
+				r.failures.add(b, results)
+				_ = r.saveFailures() // in case of an interrupt; the last save reports errors
+			}
+		})
+	}
+	running.Wait()
+}
+
+// runBatch runs tests in one process. It returns their results and the text to print.
+func (r *runner) runBatch(test2json, binary string, b batch) ([]result, string) {
+	dir, laneName := b[0].dir, b[0].lane
+	names := make([]string, len(b))
+	for i, t := range b {
+		names[i] = t.fullName()
+	}
 	cmd := exec.Command(test2json, "-t", binary, "-test.v=test2json", "-test.paniconexit0",
-		"-test.shuffle=on", "-test.timeout="+lanes[r.lane].timeout.String(),
-		fmt.Sprint("-test.parallel=", max(r.jobs, 2)), "-test.run=^("+strings.Join(names, "|")+")$")
+		"-test.shuffle=on", "-test.timeout="+lanes[laneName].timeout.String(),
+		fmt.Sprint("-test.parallel=", max(r.jobs, 2)), "-test.run="+r.runPattern(b))
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), lane.Env+"="+r.lane,
-		"GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"), // the default is a second
-		"GOGC=400", // a short command otherwise spends a fifth of its time collecting garbage
-		// Compile each Python module once, outside the source tree.
-		"PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(r.out, "pycache"))
+
 	start := time.Now()
-	events, err := cmd.CombinedOutput()
+	var events []byte
+	home, err := os.MkdirTemp("", "creto-home-")
+	if err == nil {
+		defer os.RemoveAll(home)
+		cmd.Env = append(cmd.Environ(), r.testEnv(laneName, home)...)
+		events, err = cmd.CombinedOutput()
+	}
 	results, output := parseEvents(dir, names, events, err)
+	for i := range results {
+		results[i].lane = laneName
+	}
 
 	label := names[0]
-	if len(names) > 1 {
-		label = fmt.Sprintf("(%d tests)", len(names))
+	if len(b) > 1 && b[0].subtest != "" {
+		label = fmt.Sprintf("%s (%d subtests)", b[0].name, len(b))
+	} else if len(b) > 1 {
+		label = fmt.Sprintf("(%d tests)", len(b))
 	}
 	var cpu time.Duration // includes the child processes that the test waited for
 	if state := cmd.ProcessState; state != nil {
@@ -103,4 +192,40 @@ func (r *runner) runBatch(test2json, binary, dir string, names []string) ([]resu
 		return results, output + "FAIL " + line
 	}
 	return results, "ok   " + line
+}
+
+// runPattern returns the value of -test.run that selects a batch. If the batch has all the known
+// subtests of a test, the test runs unfiltered, so that a subtest without a file still runs.
+func (r *runner) runPattern(b batch) string {
+	var names []string
+	for _, t := range b {
+		names = append(names, regexp.QuoteMeta(cmp.Or(t.subtest, t.name)))
+	}
+	pattern := "^(" + strings.Join(names, "|") + ")$"
+	if b[0].subtest == "" {
+		return pattern
+	}
+	parent := "^" + b[0].name + "$"
+	if slices.ContainsFunc(r.all, func(t test) bool { return t.dir == b[0].dir && t.name == b[0].name && !slices.Contains(b, t) }) {
+		return parent + "/" + pattern
+	}
+	return parent
+}
+
+// testEnv gives a test process an empty home directory, so that it cannot read or change the
+// user's configuration, keys or development cluster. The caches stay where they are.
+func (r *runner) testEnv(laneName, home string) []string {
+	env := []string{
+		lane.Env + "=" + laneName,
+		"GORACE=atexit_sleep_ms=0 " + os.Getenv("GORACE"), // the default is a second
+		"GOGC=400", // a short command otherwise spends a fifth of its time collecting garbage
+		// Compile each Python module once, outside the source tree.
+		"PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=" + filepath.Join(r.out, "pycache"),
+		"HOME=" + home, "XDG_CACHE_HOME=" + filepath.Dir(r.cache),
+		"XDG_CONFIG_HOME=", "XDG_DATA_HOME=", "XDG_STATE_HOME=", "XDG_RUNTIME_DIR=",
+	}
+	for name, value := range r.goEnv {
+		env = append(env, name+"="+value)
+	}
+	return env
 }

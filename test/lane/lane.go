@@ -2,7 +2,7 @@
 //
 // Call one lane function as the first statement of a top-level test. The gate reads that call
 // from the source, so it must not be in a helper or a subtest. A test without one is a unit test:
-// it needs only Go, and the gate runs it under the race detector.
+// it needs only Go, and the gate runs it under the race detector if its package uses concurrency.
 //
 //	func TestUpgrade(t *testing.T) {
 //		lane.E2E(t)
@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// Env is the environment variable in which the gate names the lane that it is running.
+	// Env is the environment variable in which the gate names the lane of a test process.
 	Env = "CRETO_LANE"
 	// RequireAllEnv is the environment variable that turns a missing prerequisite into a failure.
 	RequireAllEnv = "CRETO_REQUIRE_ALL"

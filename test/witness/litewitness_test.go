@@ -23,6 +23,7 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/ports"
 )
@@ -52,25 +53,17 @@ func (b *syncBuffer) Write(p []byte) (int, error) {
 }
 func (b *syncBuffer) String() string { b.mu.Lock(); defer b.mu.Unlock(); return b.b.String() }
 
-// buildTools builds the pinned litewitness and witnessctl and returns their directory.
-var buildTools = sync.OnceValues(func() (string, error) {
-	dir, err := filepath.Abs("../../bin/tools")
-	if err != nil {
-		return "", err
-	}
-	if out, err := exec.Command("go", "build", "-C", "testdata/tools", "-o", dir+"/", "tool").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build litewitness: %w\n%s", err, out)
-	}
-	return dir, nil
-})
-
+// tool returns the path of the pinned litewitness or witnessctl.
 func tool(t *testing.T, name string) string {
 	t.Helper()
-	dir, err := buildTools()
-	if err != nil {
-		t.Fatal(err)
+	path, err := filepath.Abs(filepath.Join("../../bin/tools", name))
+	if err == nil {
+		_, err = os.Stat(path)
 	}
-	return filepath.Join(dir, name)
+	if err != nil {
+		lane.Missing(t, "%s is not installed; run make e2e-deps", name)
+	}
+	return path
 }
 
 // newLitewitness makes a witness that does not run yet and knows no log.

@@ -31,10 +31,8 @@ func startMock(t *testing.T) (url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-C", filepath.Join(root, "tools"), "-o", binary, "github.com/stripe/stripe-mock")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as everything is built that is not watched for races
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build stripe-mock: %v\n%s", err, out)
+	if _, err := os.Stat(binary); err != nil {
+		lane.Missing(t, "stripe-mock is not installed; run make system-tools")
 	}
 	cmd := exec.CommandContext(t.Context(), binary, "-http-port", "0")
 	out, err := cmd.StdoutPipe()

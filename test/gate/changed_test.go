@@ -1,0 +1,139 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func repository(t *testing.T) (fs.FS, []test, *importGraph) {
+	t.Helper()
+	tree := os.DirFS("../..")
+	tests, err := findTests(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, err := readImports(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tree, tests, g
+}
+
+func TestChangesSelectTheTestsTheyCanAffect(t *testing.T) {
+	lane.Volume(t)
+	_, tests, g := repository(t)
+	for _, tt := range []struct {
+		file            string
+		selects, spares []string // patterns of test files
+	}{
+		{
+			"internal/billing/invoicing/new.go",
+			[]string{"internal/billing/invoiceapi", scripts + "monthend.txt", guides + "billing.md", "test/arch", "test/compat/goapi_test.go"},
+			[]string{"ledger/publish", "test/sim", "test/messaging", "internal/sandboxd", scripts + "message.txt", serverPackage + "/join_test.go"},
+		},
+		{"internal/inference/wire/new.go", []string{"internal/inference/*_test.go", "test/inference"}, []string{scripts + "bill.txt"}},
+		{"internal/console/templates/new.html", []string{"internal/console/*_test.go", "test/console"}, []string{"test/inference"}},
+		{"internal/oversight/policy/starters/mcp/README.md", []string{"internal/oversight/policy", scripts + "starters.txt"}, nil},
+		{"ledger/new.go", []string{"test/sim", "test/messaging", "test/python", serverPackage + "/*_test.go", scripts + "*.txt"}, []string{"nhi/keyfile"}},
+		{"proto/creto/v1/new.proto", []string{"test/compat", "test/cluster", guides + "*.md"}, []string{"consensus/fsm_test.go"}},
+		{"test/fakes/provider/new.go", []string{"test/inference", "test/clients"}, []string{"test/sim"}},
+		{"ledger/new_test.go", []string{"ledger/*_test.go"}, []string{"ledger/publish", "test/cluster"}},
+		{scripts + "cost.txt", []string{scripts + "cost.txt"}, []string{scripts + "bill.txt"}},
+		{guides + "usage.md", []string{guides + "usage.md", "test/docs/docs_test.go", serverPackage + "/http_test.go"}, []string{guides + "mcp.md"}},
+		{"ledger/DESIGN.md", []string{"test/docs/docs_test.go"}, []string{"ledger/*_test.go"}},
+		{"sdk/python/creto/new.py", []string{"test/python", "test/compat"}, []string{"test/cluster"}},
+		{"go.mod", []string{"."}, nil},
+		{"Makefile", []string{"."}, nil},
+		{"test/vectors/ledger.json", []string{"."}, nil},
+	} {
+		selected := map[test]bool{}
+		for _, test := range classify([]string{tt.file}, g).affected(tests, g) {
+			selected[test] = true
+		}
+		for _, test := range tests {
+			if matchAny(test.file, tt.selects) && !selected[test] || matchAny(test.file, tt.spares) && selected[test] {
+				t.Errorf("a change to %s: got selected = %t for %s in %s", tt.file, selected[test], test.fullName(), test.file)
+			}
+		}
+	}
+	if got := classify(nil, g).affected(tests, g); len(got) > 0 {
+		t.Errorf("no change: got %d tests, want none", len(got))
+	}
+}
+
+func TestTablesMatchTheTree(t *testing.T) {
+	lane.Volume(t)
+	tree, tests, _ := repository(t)
+	patterns := slices.Concat(programs, everything, coreTests, allProducts)
+	for _, p := range products {
+		patterns = slices.Concat(patterns, p.code, p.tests)
+	}
+	for _, r := range readers {
+		patterns = slices.Concat(patterns, r.files, r.tests)
+	}
+	for dir := range slowPrerequisites {
+		patterns = append(patterns, dir)
+	}
+	for _, pattern := range patterns {
+		for _, alternative := range expand(pattern) {
+			if found, err := fs.Glob(tree, alternative); len(found) == 0 {
+				t.Errorf("%s matches no file (%v); update products.go", alternative, err)
+			}
+		}
+	}
+
+	// A test file that names a page or an SDK's file by a relative path must be among its readers.
+	relative := regexp.MustCompile(`"(?:\.\./)+((?:docs|sdk|deploy)/[\w./-]*\w)`)
+	seen := map[string]bool{}
+	for _, test := range tests {
+		if seen[test.file] || test.subtest != "" || test.dir == "test/gate" {
+			continue
+		}
+		seen[test.file] = true
+		src, err := fs.ReadFile(tree, test.file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range relative.FindAllSubmatch(src, -1) {
+			if !reads(test, string(m[1])) {
+				t.Errorf("%s reads %s; add it to readers in products.go", test.file, m[1])
+			}
+		}
+	}
+}
+
+func TestChangedFilesAreUncommittedOrUnpushed(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "git")
+	t.Chdir(t.TempDir())
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	script := `commit() { git add -A && git -c user.name=test -c user.email=test@example.com commit -qm test; }
+		git init -q --bare origin && git clone -q origin work && cd work
+		echo ignored >.gitignore && touch pushed edited deleted && echo text >old && commit && git push -qu origin HEAD
+		touch unpushed && commit
+		echo more >edited && rm deleted && git mv old new && touch 'not tracked' ignored`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Chdir("work")
+	for base, want := range map[string]string{
+		"":     "deleted,edited,new,not tracked,old,unpushed",
+		"HEAD": "deleted,edited,new,not tracked,old",
+	} {
+		files, _, err := changedFiles(base)
+		slices.Sort(files)
+		if got := strings.Join(files, ","); err != nil || got != want {
+			t.Errorf("base %q: got %s, %v, want %s", base, got, err, want)
+		}
+	}
+	if _, _, err := changedFiles("no-such-branch"); err == nil || !strings.Contains(err.Error(), "no-such-branch") {
+		t.Errorf("got %v, want an error that names the unknown base", err)
+	}
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// checksLane labels the results of static checks and other make targets in a report.
+const checksLane = "checks"
+
+// slowPrerequisites are make targets that take long and that few tests need, by package directory.
+// Each lane's LANE-deps target makes the rest.
+var slowPrerequisites = map[string][]string{
+	"test/packages": {"test-dist"},
+	"test/deploy":   {"test-dist"},
+}
+
+// prerequisites returns the make targets that build or install what the tests run. Making them
+// first keeps the compiler from starving running clusters.
+func prerequisites(tests []test) []string {
+	var targets []string
+	for _, t := range tests {
+		if lanes[t.lane].binary {
+			targets = append(append(targets, t.lane+"-deps"), slowPrerequisites[t.dir]...)
+		} else if t.lane == "unit" {
+			targets = append(targets, "unit-deps")
+		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets)
+}
+
+// make runs make and adds its result to the report. It reports whether make succeeded.
+func (r *runner) make(rep *report, targets ...string) bool {
+	name := strings.Join(targets, " ")
+	fmt.Fprintln(r.log, "== make", name)
+	cmd := exec.Command("make", append([]string{"--keep-going"}, targets...)...)
+	cmd.Stdout, cmd.Stderr = r.log, r.log
+	start := time.Now()
+	res := result{lane: checksLane, dir: "make", name: name, outcome: passed}
+	if err := cmd.Run(); err != nil {
+		res.outcome, res.reason = failed, err.Error()
+		r.failures.Checks = append(r.failures.Checks, targets...)
+	}
+	res.seconds = time.Since(start).Seconds()
+	rep.results = append(rep.results, res)
+	return !res.failed()
+}
+
+// coldCacheNotice repeats the figures in test/README.md.
+const coldCacheNotice = `The Go build cache is empty, so this run first downloads the modules and compiles everything,
+with and without the race detector. On two cores, "make test" then takes about 30 minutes and
+needs about 12 GB of disk, in the Go caches, ~/.cache/creto and bin/. Later runs take a third of
+that time, and "make check" runs only what a change can affect.
+`
+
+// cacheIsCold estimates the size of the build cache from one of its 256 directories. A full run
+// leaves hundreds of files in each; building only creto leaves about 30.
+func cacheIsCold(goCache string) bool {
+	files, _ := os.ReadDir(filepath.Join(goCache, "00"))
+	return len(files) < 60
+}
