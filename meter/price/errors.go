@@ -36,6 +36,11 @@ type UnpricedError struct {
 	Reason string
 }
 
+const reasonAmbiguous = "several providers list this model at different prices; record the provider dimension"
+
+// Ambiguous reports whether several providers list the model, and the usage names none of them.
+func (e *UnpricedError) Ambiguous() bool { return e.Reason == reasonAmbiguous }
+
 func (e *UnpricedError) Error() string {
 	var of []string
 	for name, value := range e.Of {

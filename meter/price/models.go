@@ -253,7 +253,7 @@ func (t *ModelTable) find(meter string, of map[string]string) (n int, reason str
 		return -1, ""
 	}
 	if m == nil {
-		return -1, "several providers list this model at different prices; record the provider dimension"
+		return -1, reasonAmbiguous
 	}
 	var rate *Rate
 	for i := range m.Rates {
