@@ -54,7 +54,7 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	}
 	var refused *wire.Error
 	if a.grant, refused = g.reserve(x.r.Context(), x, t); refused != nil {
-		return &failure{Error: refused, final: refused.Code == "ledger_unavailable" || refused.Code == "invalid_api_key"}
+		return &failure{Error: refused, final: refused.Code == "ledger_unavailable" || refused.Code == "invalid_api_key" || refused.Code == "kill_switch"}
 	}
 	x.attempts++
 	a.observed.Reserve = time.Since(a.observed.Start)
@@ -138,7 +138,7 @@ func (a *attempt) rejected(resp *http.Response, key string) *failure {
 	status := resp.StatusCode
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorResponse)) // the status decides
 	a.settleUnknown(!a.target.unbilled(status), fmt.Sprintf("the provider answered with status %d", status))
-	f := &failure{Error: refusal(http.StatusBadGateway, "upstream_error", "Deployment %q answered with status %d. Its operator must check its URL, key and credit, and that it serves %s.",
+	f := &failure{Error: permanent(http.StatusBadGateway, "upstream_error", "Deployment %q answered with status %d. Its operator must check its URL, key and credit, and that it serves %s.",
 		a.target.Name, status, a.api.Path())}
 	misconfigured := status < 400 || status == http.StatusUnauthorized || status == http.StatusPaymentRequired || status == http.StatusForbidden
 	noSuchPath := status == http.StatusNotFound && !json.Valid(text)

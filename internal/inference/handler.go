@@ -97,7 +97,7 @@ func (g *Gateway) dispatch(x *exchange) *failure {
 			}
 		}
 	}
-	return &failure{Error: refusal(http.StatusNotFound, "not_found",
+	return &failure{Error: permanent(http.StatusNotFound, "not_found",
 		"The gateway serves GET /v1/models and POST /v1/chat/completions, /v1/responses, /v1/embeddings, /v1/messages and /v1/messages/count_tokens. "+
 			"The base URL ends in /v1 for OpenAI clients, but not for Anthropic clients.")}
 }
@@ -135,7 +135,7 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 }
 
 func (g *Gateway) tooLarge() *wire.Error {
-	return refusal(http.StatusRequestEntityTooLarge, "request_too_large", "The request is larger than %d bytes.", g.config.MaxRequestBytes)
+	return permanent(http.StatusRequestEntityTooLarge, "request_too_large", "The request is larger than %d bytes.", g.config.MaxRequestBytes)
 }
 
 // readRequest fills in the data class, body and parsed request.
@@ -144,19 +144,19 @@ func (g *Gateway) readRequest(x *exchange) *wire.Error {
 	for _, name := range x.r.Header.Values("Creto-Data-Class") {
 		class, err := kind.ParseDataClass(name)
 		if err != nil {
-			return refusal(http.StatusBadRequest, "invalid_request", "Creto-Data-Class: %v.", err)
+			return permanent(http.StatusBadRequest, "invalid_request", "Creto-Data-Class: %v.", err)
 		}
 		x.class = max(x.class, class)
 	}
 	if encoding := x.r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
-		return refusal(http.StatusBadRequest, "invalid_request", "Compressed requests are not supported.")
+		return permanent(http.StatusBadRequest, "invalid_request", "Compressed requests are not supported.")
 	}
 	body := bytes.NewBuffer(make([]byte, 0, max(x.r.ContentLength, 0)+bytes.MinRead))
 	_, err := body.ReadFrom(http.MaxBytesReader(x.w, x.r.Body, g.config.MaxRequestBytes))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return g.tooLarge()
 	} else if err != nil {
-		return refusal(http.StatusBadRequest, "invalid_request", "The request body is incomplete.")
+		return permanent(http.StatusBadRequest, "invalid_request", "The request body is incomplete.")
 	}
 	x.body = body.Bytes()
 	x.request, err = wire.Parse(x.api, x.body)
@@ -168,14 +168,14 @@ func asAPIError(err error) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok || err == nil {
 		return e
 	}
-	return refusal(http.StatusBadRequest, "invalid_request", "The request cannot be read.")
+	return permanent(http.StatusBadRequest, "invalid_request", "The request cannot be read.")
 }
 
 // route tries the request's targets until one gives the caller a response.
 func (g *Gateway) route(x *exchange) *failure {
 	targets := g.router.targets(x.api, x.request.Model, func(t target) bool { return x.caller.recentlyDenied(denial{t, x.class}) })
 	if len(targets) == 0 {
-		e := refusal(http.StatusNotFound, "model_not_found", "No deployment serves model %.128q for this API. See /v1/models.", x.request.Model)
+		e := permanent(http.StatusNotFound, "model_not_found", "No deployment serves model %.128q for this API. See /v1/models.", x.request.Model)
 		e.Param = "model"
 		return &failure{Error: e}
 	}

@@ -25,7 +25,7 @@ type rates struct{ input, output price.Decimal }
 func (b *book) quote(t target, req *wire.Request, caller http.Header) (*kind.CallReserveBody, *wire.Error) {
 	bounds := req.Bounds(t.limitsFor(caller))
 	if len(bounds.Unbounded) > 0 && t.Allowance == "" {
-		return nil, refusal(http.StatusBadRequest, "unbounded_request",
+		return nil, permanent(http.StatusBadRequest, "unbounded_request",
 			"The cost of %s has no upper bound. Remove it, or ask the gateway's operator to list it in allow_fields or to set an allowance for deployment %q.",
 			strings.Join(bounds.Unbounded, ", "), t.Name)
 	}
@@ -48,7 +48,7 @@ func (b *book) quote(t target, req *wire.Request, caller http.Header) (*kind.Cal
 		amount = amount.Add(money.Amount(t.allowed))
 	}
 	if r.MaxCost, err = money.Units(amount); err != nil || max(bounds.Input, bounds.Output) > kind.MaxAmount {
-		return nil, refusal(http.StatusBadRequest, "invalid_request", "The output limit is too large.")
+		return nil, permanent(http.StatusBadRequest, "invalid_request", "The output limit is too large.")
 	}
 	r.Bounds = make(map[string]uint64, len(bounds.InputMeters)+len(bounds.OutputMeters))
 	for _, meter := range bounds.InputMeters {
@@ -63,11 +63,11 @@ func (b *book) quote(t target, req *wire.Request, caller http.Header) (*kind.Cal
 func (b *book) notPriced(t target, err error) *wire.Error {
 	cause := err.Error()
 	if e, ok := errors.AsType[*price.UnpricedError](err); ok {
-		if cause = "it has no price for " + e.Meter; strings.HasPrefix(e.Reason, "several providers") {
+		if cause = "it has no price for " + e.Meter; e.Ambiguous() {
 			cause = "several providers list that name. Remove a prefix such as openai/, or set the deployment's provider (--upstream-provider in creto dev)"
 		}
 	}
-	e := refusal(http.StatusBadRequest, "model_not_priced",
+	e := permanent(http.StatusBadRequest, "model_not_priced",
 		"Price book %q cannot price model %q: %s. Use a model from /v1/models, or add its prices to the book.", b.ID, t.model, cause)
 	e.Param = "model"
 	return e

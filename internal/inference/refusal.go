@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	calls "github.com/creto-systems/creto/meter/inference"
@@ -19,14 +20,14 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// refusal returns an error that clients must not retry.
-func refusal(status int, code, format string, args ...any) *wire.Error {
+// permanent returns an error that clients must not retry.
+func permanent(status int, code, format string, args ...any) *wire.Error {
 	return &wire.Error{Status: status, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 // temporary returns an error that clients may retry.
 func temporary(status int, code, format string, args ...any) *wire.Error {
-	e := refusal(status, code, format, args...)
+	e := permanent(status, code, format, args...)
 	e.Retry = true
 	return e
 }
@@ -48,34 +49,46 @@ func (g *Gateway) warnLedger(err error) {
 	}
 }
 
-// explain converts a refused reservation to an API error. detail is nil unless the meter refused it.
-func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kind.CallReserveBody, r *creto.Result, detail *kind.Refusal) *wire.Error {
+// explain converts a refused reservation to an API error.
+func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kind.CallReserveBody, r *creto.Result, why *refusal.Refusal) *wire.Error {
 	switch {
-	case r.Outcome == verify.OutcomeQuotaExhausted && detail != nil:
+	case why.Cause == refusal.Quota:
 		tokens := fmt.Sprintf("%d input and %d output tokens", asked.Bounds[kind.TokensInput], asked.Bounds[kind.TokensOutput])
 		if asked.Bounds[kind.TokensInput] == t.limitsFor(x.r.Header).ContextWindow {
 			tokens += "; files, images and stored state count as the deployment's whole context_window"
 		}
-		return g.exhausted(detail, r.Time, x.caller, tokens)
-	case r.Outcome == verify.OutcomeDenied || r.Outcome == verify.OutcomeNeedsApproval:
+		return g.exhausted(why.Meter, r.Time, x.caller, tokens)
+	case why.Cause == refusal.KillSwitch:
+		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
+	case why.Cause == refusal.Policy:
 		x.caller.noteDenial(denial{t, x.class})
-		return refusal(http.StatusForbidden, "policy_denied", "The tenant's policy does not allow sending %s data to model %q on deployment %q.", x.class, t.model, t.Name)
-	case r.Outcome == verify.OutcomeTimeQuality || detail != nil && detail.Hint == calls.HintBook:
+		return permanent(http.StatusForbidden, "policy_denied",
+			"The tenant's policy does not allow sending %s data to model %q on deployment %q: %s.", x.class, t.model, t.Name, why.Text())
+	case why.Outcome == verify.OutcomeTimeQuality, refusedBy(why, calls.HintBook):
 		return g.unavailable(r.Err())
-	case detail != nil && detail.Hint == calls.HintDisabled:
-		return refusal(http.StatusServiceUnavailable, "no_deployment",
+	case refusedBy(why, calls.HintDisabled):
+		return permanent(http.StatusServiceUnavailable, "no_deployment",
 			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits or change its revision.", t.Name, t.model)
-	case detail != nil && detail.Hint == meter.HintCurrency:
-		return refusal(http.StatusForbidden, "permission_denied",
+	case refusedBy(why, meter.HintCurrency):
+		return permanent(http.StatusForbidden, "permission_denied",
 			"Calls are priced in %s, but one of the budgets that apply to this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
-	case detail != nil && detail.Hint != "":
-		return refusal(http.StatusForbidden, "permission_denied", "The ledger refused the call: %s.", detail.Hint)
 	}
-	if _, e := g.lookUpCaller(ctx, x.caller.token); e != nil && !e.Retry {
-		return e
+	if why.Meter == nil {
+		if _, e := g.lookUpCaller(ctx, x.caller.token); e != nil && !e.Retry {
+			return e
+		}
 	}
-	return refusal(http.StatusForbidden, "permission_denied",
-		"The ledger refused the call (%s). The agent's delegation must allow inference.* on its account.", cmp.Or(r.Reason, r.Outcome.String()))
+	e := permanent(http.StatusForbidden, "permission_denied", "The ledger refused the call: %s.", cmp.Or(r.Reason, why.Text()))
+	if why.OutsideScope() {
+		e.Message += " The agent's delegation must allow inference.* on its account."
+	}
+	return e
+}
+
+// refusedBy reports whether a rule of the meter refused an event. The log identifies such a rule
+// only by its hint, which is a constant of the meter.
+func refusedBy(why *refusal.Refusal, rule string) bool {
+	return why.Meter != nil && why.Meter.Hint == rule
 }
 
 // exhausted explains a budget or quota without room. The status is 400, the only one that no
@@ -130,7 +143,7 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])
 		}
-		e = refusal(http.StatusBadRequest, code, "%s Shorten the request, lower its output limit, or %s.", &message, advice)
+		e = permanent(http.StatusBadRequest, code, "%s Shorten the request, lower its output limit, or %s.", &message, advice)
 	}
 	e.Details = details
 	return e

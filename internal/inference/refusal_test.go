@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/internal/refusal/refusaltest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -50,8 +51,8 @@ func TestRefusals(t *testing.T) {
 
 	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, []string{kind.CallReserve}, func(c refusaltest.Case) refusaltest.Answer {
 		x := &exchange{r: &http.Request{}, caller: new(caller), class: kind.DataRestricted}
-		detail, _ := kind.DecodeRefusal(c.Detail)
-		e := g.explain(ctx, x, to, asked, &creto.Result{State: creto.StateSequenced, Outcome: c.Outcome, Detail: c.Detail}, detail)
+		why := refusal.Decode(c.Kind, c.Outcome, c.Detail)
+		e := g.explain(ctx, x, to, asked, &creto.Result{State: creto.StateSequenced, Outcome: c.Outcome, Detail: c.Detail}, why)
 		return refusaltest.Answer{
 			Codes: fmt.Sprintf("%d %s retry=%t avoid_target=%t details=%v", e.Status, e.Code, e.Retry, x.caller.recentlyDenied(denial{to, x.class}), e.Details),
 			Text:  e.Message,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
@@ -42,28 +43,28 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target) (*grant, *
 			return &grant{id: r.Index, book: b, maxCost: body.MaxCost, free: body.MaxCost == 0 && len(r.Detail) == 0}, nil
 		}
 		x.caller.noteRefusal()
-		detail, _ := kind.DecodeRefusal(r.Detail) // nil for refusals by policy or authority
+		why := refusal.Decode(kind.CallReserve, r.Outcome, r.Detail)
 		switch {
-		case detail != nil && detail.Hint == calls.HintBook:
+		case refusedBy(why, calls.HintBook):
 			if err := g.refreshBook(ctx, started); err != nil {
 				return nil, g.unavailable(err)
 			}
 			if g.books.current.Load() != b {
 				continue
 			}
-		case r.Outcome == verify.OutcomeTimeQuality, detail != nil && g.blockedByRunningCalls(detail):
+		case r.Outcome == verify.OutcomeTimeQuality, why.Cause == refusal.Quota && g.blockedByRunningCalls(why.Meter):
 		default:
-			return nil, g.explain(ctx, x, t, body, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, why)
 		}
 		left := time.Until(x.deadline)
 		if left <= 0 {
-			return nil, g.explain(ctx, x, t, body, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, why)
 		}
 		select {
 		case <-g.freed:
 		case <-time.After(min(pause, left)):
 		case <-ctx.Done():
-			return nil, g.explain(ctx, x, t, body, r, detail)
+			return nil, g.explain(ctx, x, t, body, r, why)
 		}
 	}
 }

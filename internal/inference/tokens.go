@@ -150,7 +150,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 		g.callers.forget(id)
 		return nil, invalidKey(strings.TrimSuffix(t.GetStatus()+": "+t.GetReason(), ": "))
 	case len(t.GetAccount()) == 0 || !(&registry.Token{Actions: t.GetActions()}).Covers(kind.CallReserve):
-		return nil, refusal(http.StatusForbidden, "permission_denied",
+		return nil, permanent(http.StatusForbidden, "permission_denied",
 			"The API key must be bound to an account and allow inference.*. Issue one with `creto agent create` or `creto agent renew`.")
 	}
 	c := &caller{attribution: attributionOf(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
@@ -160,5 +160,5 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 const unknownKey = "missing or invalid. Use an agent's Creto token, not a provider's key"
 
 func invalidKey(why string) *wire.Error {
-	return refusal(http.StatusUnauthorized, "invalid_api_key", "The API key is %s.", why)
+	return permanent(http.StatusUnauthorized, "invalid_api_key", "The API key is %s.", why)
 }

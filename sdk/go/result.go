@@ -2,9 +2,9 @@ package creto
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 	approval "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -104,13 +105,23 @@ func (e *RefusedError) Error() string {
 
 // killSwitchHint returns "" unless a kill switch refused the event.
 func (e *RefusedError) killSwitchHint() string {
+	if e.Result.Outcome == verify.OutcomeFrozen { // oversight checks requests and claims itself
+		if why, err := approval.DecodeRefusal(e.Result.Detail); err == nil && why.Reason == approval.ReasonStopped {
+			return approval.KillSwitchHint([]string{approval.KillSwitchPolicy})
+		}
+	}
+	return approval.KillSwitchHint(e.forbiddingPolicies())
+}
+
+// forbiddingPolicies returns the policies that a denial names.
+func (e *RefusedError) forbiddingPolicies() []string {
 	var refusal struct {
 		Policies []string `cbor:"2,keyasint,omitempty"`
 	}
 	if e.Result.Outcome != verify.OutcomeDenied || canon.Unmarshal(e.Result.Detail, &refusal) != nil {
-		return ""
+		return nil
 	}
-	return approval.KillSwitchHint(refusal.Policies)
+	return refusal.Policies
 }
 
 // Hint says what can be done.
@@ -123,6 +134,9 @@ func (e *RefusedError) Hint() string {
 	case e.Result.State == StateInvalid:
 		return "fix the event; resending it unchanged will fail again"
 	}
+	if hint := e.killSwitchHint(); hint != "" {
+		return hint
+	}
 	switch e.Result.Outcome {
 	case verify.OutcomeNeedsApproval:
 		if e.Kind == approval.Claim {
@@ -132,7 +146,15 @@ func (e *RefusedError) Hint() string {
 	case verify.OutcomeQuotaExhausted:
 		return "wait for the period to end, or have the limit raised with `creto quota set`"
 	case verify.OutcomeDenied:
-		return cmp.Or(e.killSwitchHint(), "no policy permits it, or a policy reads an attribute that the event lacks: see `creto policy show`")
+		if policies := e.forbiddingPolicies(); len(policies) > 0 {
+			return "forbidden by policies " + strings.Join(policies, ", ") + "; see `creto policy show`"
+		}
+		return "no policy permits it, or a policy reads an attribute that the event lacks: see `creto policy show`"
+	case verify.OutcomeUnauthorized:
+		var why registry.Refusal
+		if canon.Unmarshal(e.Result.Detail, &why) == nil && why.Code == registry.CodeDenied {
+			return "the delegation's scope does not allow it; see `creto delegation show`"
+		}
 	case verify.OutcomeExpired, verify.OutcomeRevoked:
 		return "check the delegation's status with `creto delegation show`"
 	}

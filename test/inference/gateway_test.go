@@ -41,6 +41,7 @@ var parallelCases = []testCase{
 	{"BadRequestsReserveNothing", badRequestsReserveNothing, 0},
 	{"UnboundedRequestNeedsAllowance", unboundedRequestNeedsAllowance, 0},
 	{"InvalidTokensAreRefused", invalidTokensAreRefused, 0},
+	{"KillSwitchIsNamed", killSwitchIsNamed, 0},
 	{"StoredResponsesBelongToOneAgent", storedResponsesBelongToOneAgent, 0},
 	{"ProviderKeyIsReloaded", providerKeyIsReloaded, 0},
 	{"RedirectsAreNotFollowed", redirectsAreNotFollowed, 0},

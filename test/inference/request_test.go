@@ -95,6 +95,26 @@ func invalidTokensAreRefused(t *testing.T, s *scenario) {
 	s.checkNothingSent()
 }
 
+func killSwitchIsNamed(t *testing.T, s *scenario) {
+	g, _, _, _ := regions(s)
+	a := s.newAgent(dollar, "--data-class", "public")
+	s.run(t, "kill-switch", "set", a.name, "--reason", "drill")
+	for _, api := range []string{chat, messages} {
+		text := string(g.fail(a, request{api: api, model: "smart"}, http.StatusForbidden, "kill_switch").body)
+		if !strings.Contains(text, "a kill switch stops this agent") || !strings.Contains(text, "creto kill-switch clear") || strings.Contains(text, "polic") {
+			t.Errorf("got %s, want the kill switch and its remedy, and no policy", text)
+		}
+	}
+	s.checkNothingSent()
+
+	// The gateway tries no fallback, so each request adds one refusal to the log.
+	events := s.run(t, "event", "list", "--agent", a.id.String(), "--kind", "inference.reserve", "-q")
+	equal(t, "refused reservations", len(strings.Fields(events)), 2)
+
+	s.run(t, "kill-switch", "clear", a.name)
+	equal(t, "deployment", g.succeed(a, smart).Header.Get("Creto-Deployment"), "eu")
+}
+
 func storedResponsesBelongToOneAgent(t *testing.T, s *scenario) {
 	first, second := s.newProvider(), s.newProvider()
 	config := object{

@@ -174,7 +174,7 @@ func TestApprovalsWithToken(t *testing.T) {
 	// The kill switch stops claims and reservations, but usage that has happened is still recorded.
 	a.relay(0, &kind.StopBody{Agent: a.bot.id, By: a.by(0)})
 	claim("500", "3", 403, "kind=stopped")
-	a.want(bot, "POST /reservations", reservation("r", "0.10", "EUR"), 403, "detail=quota.reserve refused: blocked by policies kill-switch; "+
+	a.want(bot, "POST /reservations", reservation("r", "0.10", "EUR"), 403, "detail=quota.reserve refused: a kill switch stops this agent; "+
 		"see `creto kill-switch list`; whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)")
 	a.want(a.other.token, "POST /reservations", reservation("r", "0.10", "EUR"), 200)
 	a.want(bot, "POST /usage", `{"usage": [{"id": "u", "quantities": [{"meter": "tokens", "n": 1}]}]}`, 200, "results.0.outcome=accepted")

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/internal/billing/invoiceapi"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -65,19 +67,19 @@ func (g *gatewayService) issueInvoice(ctx context.Context, tenant nhi.ID, token 
 		return nil, err
 	}
 	outcome := verify.OutcomeCode(r.GetOutcomeCode())
-	refusal := &Error{Kind: KindDenied, Message: fmt.Sprintf("invoice.issue refused: %s: %s", r.GetOutcome(), r.GetReason())}
-	if why, err := kind.DecodeRefusal(r.GetDetail()); err == nil && why.Hint != "" {
-		refusal.Message = "invoice.issue refused: " + why.Hint
+	refused := &Error{Kind: KindDenied, Message: fmt.Sprintf("invoice.issue refused: %s: %s", r.GetOutcome(), r.GetReason())}
+	if why := refusal.Decode(kind.InvoiceIssue, outcome, r.GetDetail()); why != nil && why.Message != "" {
+		refused.Message = "invoice.issue refused: " + cmp.Or(r.GetReason(), why.Text())
 	}
 	switch state := r.GetState(); {
 	case state == cretov1.Result_STATE_STALE:
-		refusal.Kind = KindUnavailable
+		refused.Kind = KindUnavailable
 	case state != cretov1.Result_STATE_SEQUENCED && state != cretov1.Result_STATE_DUPLICATE:
-		refusal.Kind = KindInvalid
+		refused.Kind = KindInvalid
 	case outcome.Accepted():
 		return r, nil
 	case outcome == verify.OutcomeConflict || outcome == verify.OutcomeNotFound:
-		refusal.Kind = KindConflict
+		refused.Kind = KindConflict
 	}
-	return nil, refusal
+	return nil, refused
 }

@@ -2,7 +2,9 @@ package messageapi
 
 import (
 	"fmt"
+	"strings"
 
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -11,19 +13,19 @@ import (
 // Reason describes why a messaging rule or a quota refused a messaging event. It returns "" for
 // other events and other refusals.
 func Reason(name string, outcome verify.OutcomeCode, detail []byte) string {
-	if why := kind.ReasonOf(detail); why != "" {
-		return why.Error()
-	}
-	if name != kind.Send {
+	if !strings.HasPrefix(name, "message.") && !strings.HasPrefix(name, "mailbox.") {
 		return ""
 	}
-	quota, err := meterkind.DecodeRefusal(detail)
+	why := refusal.Decode(name, outcome, detail)
 	switch {
-	case err != nil:
+	case why == nil, why.Messaging == "" && (why.Meter == nil || name != kind.Send):
 		return ""
-	case outcome != verify.OutcomeQuotaExhausted || quota.Meter == "":
-		return quota.Hint
+	case why.Cause != refusal.Quota:
+		return why.Text()
+	case why.Meter.Meter == "":
+		return why.Hint
 	}
+	quota := why.Meter
 	if _, money := meterkind.MoneyCurrency(quota.Meter); money {
 		return fmt.Sprintf("the message costs more than is left of the sender's %s budget", quota.Meter)
 	}

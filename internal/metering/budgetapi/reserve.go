@@ -84,7 +84,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 func (s *service) spender(ctx context.Context, tenant nhi.ID, action string) (*registry.Token, error) {
 	token, err := s.Token(ctx, tenant)
 	if err == nil && !(token.Covers(action) && token.Covers(kind.Close)) {
-		return nil, refusal(codes.PermissionDenied, "denied", "reservations require a token for quota.reserve and quota.close",
+		return nil, failure(codes.PermissionDenied, "denied", "reservations require a token for quota.reserve and quota.close",
 			"get a new token with creto agent renew, or with creto token create --kind quota.reserve --kind quota.close")
 	}
 	return token, err

@@ -165,7 +165,7 @@ func (s *service) change(ctx context.Context, req budgetKey, q *kind.QuotaBody) 
 	}
 	// A wildcard does not count, so that tokens made before this method existed gain no authority.
 	if !slices.Contains(token.Actions, kind.Set) {
-		return 0, refusal(codes.PermissionDenied, "denied", "changing a budget requires a service token for quota.set",
+		return 0, failure(codes.PermissionDenied, "denied", "changing a budget requires a service token for quota.set",
 			"create one with creto token create --agent SERVICE --under LINK --kind quota.set")
 	}
 	if q.Period, q.Last, err = money.ParsePeriod(req.GetPeriod()); err != nil {

@@ -81,7 +81,7 @@ func (a *agent) submit(ctx context.Context, e Event, encode func() ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	return r, resultError(r)
+	return r, resultError(e.Kind, r)
 }
 
 func (a *agent) action(p *cretov1.ApprovalAction) (*kind.Action, error) {

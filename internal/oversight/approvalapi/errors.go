@@ -2,17 +2,12 @@ package approvalapi
 
 import (
 	"cmp"
-	"strings"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
-	meterkind "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -44,61 +39,41 @@ func (r *Refusal) GRPCStatus() *status.Status {
 	if r.Reason == kind.ReasonNoRequest {
 		code = codes.NotFound
 	}
-	st := status.New(code, r.Hint)
-	if detailed, err := st.WithDetails(&errdetails.ErrorInfo{Reason: string(r.Reason), Domain: "creto"}); err == nil {
-		return detailed
-	}
-	return st
+	return refusal.Status(code, r.Hint, refusal.Info(string(r.Reason), ""))
 }
 
 // refusalOf returns nil for an accepted event. explanation replaces the message if it is set.
-func refusalOf(outcome verify.OutcomeCode, detail []byte, explanation string) error {
-	if outcome.Accepted() {
+func refusalOf(name string, outcome verify.OutcomeCode, detail []byte, explanation string) error {
+	why := refusal.Decode(name, outcome, detail)
+	if why == nil {
 		return nil
 	}
 	r := &Refusal{Outcome: outcome, Refusal: kind.Refusal{Reason: kind.Reason(outcome.String())}}
-	var policy ledger.PolicyRefusal
-	var rule registry.Refusal
-	if own, err := kind.DecodeRefusal(detail); err == nil {
-		r.Refusal = *own
-	} else if quota, err := meterkind.DecodeRefusal(detail); err == nil {
-		r.Hint = "cannot reserve " + quota.Meter + ": " + quota.Hint
-	} else if canon.Unmarshal(detail, &rule) == nil {
-		r.Hint = "the token or its delegation does not allow this (" + rule.Name + "); both must allow approval.*"
-	} else if canon.Unmarshal(detail, &policy) == nil {
-		r.Hint = policyMessage(outcome, policy.Policies)
+	if why.Oversight != nil {
+		r.Refusal = *why.Oversight
 	}
-	if r.Hint == "" && r.State != 0 {
-		r.Hint = "the request is already " + r.State.String()
-	}
-	if r.Reason == kind.ReasonScope {
-		r.Hint += "; name the operation in the agent's scope with creto agent renew --scope"
-	}
-	if r.Reason == kind.ReasonNoRequest {
-		r.Hint = "the approval request does not exist"
-	}
-	r.Hint = cmp.Or(explanation, r.Hint, outcome.String())
+	r.Hint = cmp.Or(explanation, refusalText(why))
 	return r
 }
 
-func policyMessage(outcome verify.OutcomeCode, policies []string) string {
+func refusalText(why *refusal.Refusal) string {
 	switch {
-	case outcome == verify.OutcomeNeedsApproval:
+	case why.OutsideScope():
+		return why.Message + "; both must allow approval.*"
+	case why.Policy != nil && why.Outcome == verify.OutcomeNeedsApproval:
 		return "the policy changed after this request was opened; request a new approval"
-	case kind.KillSwitchHint(policies) != "":
-		return "a kill switch stops this agent; " + kind.KillSwitchHint(policies)
-	case len(policies) == 0:
-		return "no policy permits this action, or a rule read a parameter that is missing or has another type " +
+	case why.Policy != nil && len(why.Policy.Policies) == 0:
+		return why.Message + ", or a rule read a parameter that is missing or has another type " +
 			"(fractions are strings, so send amounts as integers); see creto policy explain"
 	}
-	return "forbidden by policies " + strings.Join(policies, ", ")
+	return why.Text()
 }
 
 // resultError returns nil for an accepted event of a token, and otherwise the error that explains it.
-func resultError(r *cretov1.Result) error {
+func resultError(name string, r *cretov1.Result) error {
 	switch r.GetState() {
 	case cretov1.Result_STATE_SEQUENCED, cretov1.Result_STATE_DUPLICATE:
-		return refusalOf(verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail(), r.GetReason())
+		return refusalOf(name, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail(), r.GetReason())
 	case cretov1.Result_STATE_CONFLICT:
 		return &Refusal{verify.OutcomeConflict, kind.Refusal{Reason: "conflict", Hint: "the key or execution ID was used for something else"}}
 	case cretov1.Result_STATE_INVALID:

@@ -12,6 +12,6 @@ import (
 func TestRefusals(t *testing.T) {
 	kinds := []string{kind.Claim, kind.Request, kind.Stop, outbox.KindTake}
 	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, kinds, func(c refusaltest.Case) refusaltest.Answer {
-		return refusaltest.StatusAnswer(resultError(c.Result()))
+		return refusaltest.StatusAnswer(resultError(c.Kind, c.Result()))
 	}))
 }

@@ -56,5 +56,5 @@ func ResultError(r edge.Result) error {
 	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
 		return errNotRecorded
 	}
-	return refusalOf(r.Outcome, r.Detail, "")
+	return refusalOf(r.Kind, r.Outcome, r.Detail, "")
 }

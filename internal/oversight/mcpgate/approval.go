@@ -34,7 +34,7 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 	}
 	account, err := g.tokenAccount(ctx)
 	if err != nil {
-		return nil, refusal(err)
+		return nil, explainError(err)
 	}
 	action := &cretov1.ApprovalAction{Operation: operation(g.Name, c.tool), Resource: "account:" + account, Parameters: parameters}
 	id := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", account, action.GetOperation(), parameters)))
@@ -52,7 +52,7 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 		g.keys.remove(e.call, e.key)
 	}
 	g.running.Go(func() { g.report(ctx, e, false) })
-	if err = refusal(err); e.edited != nil {
+	if err = explainError(err); e.edited != nil {
 		err = fmt.Errorf("%w\n%s", err, editNote(e.edited))
 	}
 	return nil, err

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -73,8 +75,8 @@ func outcomeError(d *cretov1.ApprovalDetail) error {
 
 const checkEffect = "Check its effect first: calling the tool again requests a new approval to run it again."
 
-// refusal explains the error of an RPC. It returns other errors unchanged.
-func refusal(err error) error {
+// explainError explains the error of an RPC. It returns other errors unchanged.
+func explainError(err error) error {
 	st, ok := status.FromError(err)
 	switch reason := reasonOf(err); {
 	case !ok:
@@ -91,11 +93,16 @@ func refusal(err error) error {
 	return notRun("%s.", st.Message())
 }
 
+// usageRefusal explains usage that the ledger did not accept.
 func usageRefusal(r *cretov1.Result) error {
-	if limit, err := meterkind.DecodeRefusal(r.GetDetail()); err == nil {
-		return notRun("a quota or budget on %s refused it (%s): %s. Tell the user.", limit.Meter, r.GetOutcome(), limit.Hint)
+	why := refusal.Decode(meterkind.Usage, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
+	switch {
+	case why == nil, r.GetState() != cretov1.Result_STATE_SEQUENCED && r.GetState() != cretov1.Result_STATE_DUPLICATE:
+		return notRun("its usage was not recorded: %s.", cmp.Or(r.GetReason(), "try again"))
+	case why.Cause == refusal.Quota:
+		return notRun("a quota or budget on %s refused it (%s): %s. Tell the user.", why.Meter.Meter, why.Outcome, why.Hint)
 	}
-	return notRun("its usage was refused (%s). The agent's scope and the policy must allow usage. %s", r.GetOutcome(), r.GetReason())
+	return notRun("its usage was refused (%s): %s. Tell the user.", why.Outcome, cmp.Or(r.GetReason(), why.Text()))
 }
 
 func editNote(arguments json.RawMessage) string {

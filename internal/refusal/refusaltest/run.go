@@ -3,6 +3,7 @@ package refusaltest
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/refusal"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -19,8 +21,17 @@ type Answer struct {
 	Text  string // what people read
 }
 
-// Run asks an API to explain every case that its kinds of events can get, and returns the answers
-// for a golden file. Cases without a kind get the first one.
+// causeWords match a text that names a cause. A refusal by a domain rule names none of these.
+var causeWords = map[refusal.Cause]*regexp.Regexp{
+	refusal.KillSwitch: regexp.MustCompile(`kill switch`),
+	refusal.Policy:     regexp.MustCompile(`polic(y|ies)`),
+	refusal.Delegation: regexp.MustCompile(`its delegation|delegation (chain|must)|delegation's (scope|status)|rule: (outside scope|expired|token revoked)`),
+	refusal.Quota:      regexp.MustCompile(`quota or budget|\bleft\b`),
+}
+
+// Run asks an API to explain every case that its kinds of events can get. Cases without a kind get
+// the first one. Each answer must name the case's cause and no other. Run returns the answers, for
+// a golden file.
 func Run(t *testing.T, kinds []string, explain func(Case) Answer) string {
 	t.Helper()
 	var out strings.Builder
@@ -29,6 +40,11 @@ func Run(t *testing.T, kinds []string, explain func(Case) Answer) string {
 			continue
 		}
 		a := explain(c)
+		for cause, words := range causeWords {
+			if got, want := words.MatchString(a.Text), cause == c.Cause; got != want {
+				t.Errorf("%s: got %q; names the cause %q: %t, want %t", c.Name, a.Text, cause, got, want)
+			}
+		}
 		fmt.Fprintf(&out, "== %s (%s)\n", c.Name, c.Kind)
 		for _, line := range []string{a.Codes, a.Text} {
 			if line != "" {

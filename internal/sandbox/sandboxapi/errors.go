@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -13,28 +12,25 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/creto-systems/creto/internal/metering/budgetapi"
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
-	meterkind "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
-	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/meter/money"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 // failure returns an error with a reason that clients can act on.
 func failure(code codes.Code, reason kind.End, format string, args ...any) error {
-	details := []protoadapt.MessageV1{&errdetails.ErrorInfo{Reason: string(reason), Domain: "creto"}}
+	return failureWithHint(code, reason, fmt.Sprintf(format, args...), "")
+}
+
+// failureWithHint is failure for a reason that has several causes, which need different hints.
+func failureWithHint(code codes.Code, reason kind.End, message, hint string) error {
+	details := []protoadapt.MessageV1{refusal.Info(string(reason), hint)}
 	if reason == kind.EndNoCapacity {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(time.Second)})
 	}
-	st := status.Newf(code, format, args...)
-	if detailed, err := st.WithDetails(details...); err == nil {
-		st = detailed
-	}
-	return st.Err()
+	return refusal.Status(code, message, details...).Err()
 }
 
 func invalid(err error) error {
@@ -86,14 +82,16 @@ func resultError(name string, r *cretov1.Result) error {
 		return status.Error(codes.Unavailable, "nothing was recorded; retry the same request")
 	}
 	outcome := verify.OutcomeCode(r.GetOutcomeCode())
-	if outcome.Accepted() {
+	why := refusal.Decode(name, outcome, r.GetDetail())
+	if why == nil {
 		return nil
 	}
-	if quota, err := meterkind.DecodeRefusal(r.GetDetail()); err == nil && outcome == verify.OutcomeQuotaExhausted {
-		quota.Hint = fmt.Sprintf("a sandbox reserves %s of usage at its limits; raise the budget or lower the limits", time.Duration(kind.DepositTime))
-		return budgetapi.Exhausted(quota)
+	if why.Cause == refusal.Quota {
+		currency, _ := money.Currency(why.Meter.Meter)
+		return refusal.Exhausted(why.Meter, currency,
+			fmt.Sprintf("a sandbox reserves %s of usage at its limits; raise the budget or lower the limits", time.Duration(kind.DepositTime)))
 	}
-	code, reason := codes.PermissionDenied, kind.End("denied")
+	code, reason, hint := codes.PermissionDenied, kind.End("denied"), ""
 	switch {
 	case outcome == verify.OutcomeInvalid:
 		code, reason = codes.InvalidArgument, "invalid"
@@ -107,30 +105,20 @@ func resultError(name string, r *cretov1.Result) error {
 		code, reason = codes.NotFound, "no_template"
 	case outcome == verify.OutcomeLimit, outcome == verify.OutcomeClosed, outcome == verify.OutcomeTimeQuality:
 		code, reason = codes.FailedPrecondition, kind.End(outcome.String())
+	default:
+		hint = deniedHints[why.Cause]
 	}
-	return failure(code, reason, "%s", cmp.Or(r.GetReason(), refusalText(name, outcome, r.GetDetail())))
+	text := why.Text()
+	if why.Meter != nil {
+		text = "cannot reserve the sandbox's usage: " + text
+	} else if why.Cause == refusal.Policy || why.Message == "" {
+		text = name + " was refused: " + text
+	}
+	return failureWithHint(code, reason, cmp.Or(r.GetReason(), text), hint)
 }
 
-func refusalText(name string, outcome verify.OutcomeCode, detail []byte) string {
-	var policy ledger.PolicyRefusal
-	var rule registry.Refusal
-	if own, err := kind.DecodeRefusal(detail); err == nil {
-		return own.Hint
-	}
-	if quota, err := meterkind.DecodeRefusal(detail); err == nil {
-		return "cannot reserve the sandbox's usage: " + quota.Hint
-	}
-	switch {
-	case canon.Unmarshal(detail, &rule) == nil:
-		return fmt.Sprintf("the token or its delegation does not allow %s (%s)", name, rule.Name)
-	case canon.Unmarshal(detail, &policy) != nil:
-		return name + " was refused: " + outcome.String()
-	case outcome == verify.OutcomeNeedsApproval:
-		return name + " cannot wait for approval; exclude it from policies " + strings.Join(policy.Policies, ", ")
-	case oversight.KillSwitchHint(policy.Policies) != "":
-		return "a kill switch stops this agent; " + oversight.KillSwitchHint(policy.Policies)
-	case len(policy.Policies) == 0:
-		return "no policy permits " + name
-	}
-	return name + " is forbidden by policies " + strings.Join(policy.Policies, ", ")
+// deniedHints are for the causes of the reason "denied" that no change of scope or policy fixes.
+var deniedHints = map[refusal.Cause]string{
+	refusal.KillSwitch: "retry after the kill switch is cleared",
+	refusal.Domain:     "fix the cause, then retry",
 }

@@ -79,7 +79,8 @@ func (c *caller) checkServed(st *state, name string) error {
 		return nil
 	}
 	if !slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.Accepts(kind.Container) }) {
-		return failure(codes.ResourceExhausted, kind.EndNoCapacity, "no sandbox node is running; start one with creto sandbox-node, or use creto dev --sandbox")
+		return failureWithHint(codes.ResourceExhausted, kind.EndNoCapacity, "no sandbox node is running; start one with creto sandbox-node, or use creto dev --sandbox",
+			"on the node's host, `creto sandbox doctor` shows what a node needs")
 	}
 	if pool := c.pool(st, nodes, t); pool.Nodes == 0 && len(pool.Problems) > 0 {
 		reason := kind.EndStartFailed

@@ -6,13 +6,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/enforce"
-	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
-	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -66,26 +62,16 @@ func reasonOf(r *cretov1.Result) string {
 	if r.GetReason() != "" || statusOf(r) != http.StatusForbidden {
 		return r.GetReason()
 	}
-	outcome, detail := verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail()
-	if q, err := kind.DecodeRefusal(detail); err == nil && q.Meter != "" {
-		return (&enforce.DeniedError{Meter: q.Meter, Outcome: outcome, Refusal: *q}).Error() + fmt.Sprintf("; asked for %d", q.Want)
-	} else if err == nil && q.Hint != "" {
-		return q.Hint
+	why := refusal.Decode("", verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
+	switch {
+	case why.Cause == refusal.Quota:
+		return (&enforce.DeniedError{Meter: why.Meter.Meter, Outcome: why.Outcome, Refusal: *why.Meter}).Error() + fmt.Sprintf("; asked for %d", why.Meter.Want)
+	case why.Cause == refusal.Policy && why.Policy != nil && len(why.Policy.Policies) > 0:
+		return "blocked by policies " + strings.Join(why.Policy.Policies, ", ")
+	case why.Registry != nil:
+		return refusal.RuleText(why.Rule)
 	}
-	if outcome == verify.OutcomeDenied || outcome == verify.OutcomeNeedsApproval {
-		var p ledger.PolicyRefusal
-		if canon.Unmarshal(detail, &p) == nil && len(p.Policies) > 0 {
-			if hint := oversight.KillSwitchHint(p.Policies); hint != "" {
-				return "blocked by policies kill-switch; " + hint
-			}
-			return "blocked by policies " + strings.Join(p.Policies, ", ")
-		}
-	}
-	var why registry.Refusal
-	if canon.Unmarshal(detail, &why) == nil && why.Name != "" {
-		return "rule: " + strings.ReplaceAll(why.Name, "_", " ")
-	}
-	return outcome.String()
+	return why.Text()
 }
 
 // refusedUsage is the problem of a request of which not everything counts, with what became of each part.

@@ -6,16 +6,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	messaging "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
-	sandbox "github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
@@ -23,8 +20,10 @@ import (
 // HintOfLink says which link an event was refused under because another identity holds it, and where it came from.
 func (s *Settings) HintOfLink(err error) string {
 	r, ok := errors.AsType[*creto.RefusedError](err)
-	why := new(registry.Refusal)
-	if !ok || s.Link.IsZero() || canon.Unmarshal(r.Result.Detail, why) != nil || why.Code != registry.CodeNotHolder {
+	if !ok || s.Link.IsZero() {
+		return ""
+	}
+	if why := decodeRefusal(r); why == nil || why.Registry == nil || why.Registry.Code != registry.CodeNotHolder {
 		return ""
 	}
 	source := s.From["link"]
@@ -88,99 +87,50 @@ func ViewError(f *Failure) errorView {
 		return v
 	}
 	v.Outcome, v.Index = r.Result.Outcome.String(), Count(r.Result.Index)
-	why := new(registry.Refusal)
-	if q, err := meter.DecodeRefusal(r.Result.Detail); err == nil && q.Meter != "" {
+	switch why := decodeRefusal(r); {
+	case why == nil:
+	case why.Cause == refusal.Quota:
+		q := why.Meter
 		left := Count(q.Remaining)
 		v.Details = &errorDetails{
 			Account: IDOf(q.Account[:]), Link: HashOf(q.Link[:]), Meter: q.Meter, Period: q.Period.String(), Limit: Count(q.Limit), Remaining: &left,
 			Wanted: Count(q.Want), ResetsAt: InstantNs(q.ResetsAt),
 		}
-	} else if p := policiesOf(r); p != nil {
-		v.Details = &errorDetails{Policies: p.Policies, Chains: p.Chains}
-	} else if o, err := oversight.DecodeRefusal(r.Result.Detail); err == nil && o.Reason != "" {
-		v.Details = &errorDetails{Rule: string(o.Reason)}
-	} else if canon.Unmarshal(r.Result.Detail, why) == nil && why.Name != "" {
-		v.Details = &errorDetails{Rule: why.Name}
+	case why.Policy != nil && len(why.Policy.Policies) > 0:
+		v.Details = &errorDetails{Policies: why.Policy.Policies, Chains: why.Policy.Chains}
+	case why.Rule != "":
+		v.Details = &errorDetails{Rule: why.Rule}
 	}
 	return v
 }
 
-// policiesOf returns the policies that refused an event, nil if none is named.
-func policiesOf(r *creto.RefusedError) *ledger.PolicyRefusal {
-	p := new(ledger.PolicyRefusal)
-	if o := r.Result.Outcome; o != verify.OutcomeDenied && o != verify.OutcomeNeedsApproval || canon.Unmarshal(r.Result.Detail, p) != nil || len(p.Policies) == 0 {
-		return nil
-	}
-	return p
+func decodeRefusal(r *creto.RefusedError) *refusal.Refusal {
+	return refusal.Decode(r.Kind, r.Result.Outcome, r.Result.Detail)
 }
 
-// describeDetail puts the detail of a refusal into words. What it cannot read it leaves out: the outcome has been said.
+// describeDetail returns the hints for a refusal. It returns nil if the error's own message and hint
+// say all that is known.
 func describeDetail(r *creto.RefusedError) []string {
-	d := r.Result.Detail
-	if len(d) == 0 {
-		return nil
-	}
-	if q, err := meter.DecodeRefusal(d); err == nil && q.Meter != "" {
-		return describeQuota(q, "")
-	}
-	if p := policiesOf(r); p != nil && r.Result.Outcome == verify.OutcomeDenied {
-		if hint := oversight.KillSwitchHint(p.Policies); hint != "" {
-			return []string{hint}
+	switch why := decodeRefusal(r); {
+	case why == nil:
+	case why.Cause == refusal.Quota:
+		return describeQuota(why.Meter, "")
+	case why.Oversight != nil:
+		return describeOversight(why.Oversight)
+	case why.Cause == refusal.KillSwitch:
+		return []string{why.Hint}
+	case why.Policy != nil:
+		if why.Outcome == verify.OutcomeDenied && len(why.Policy.Policies) > 0 {
+			return []string{"forbidden by " + strings.Join(why.Policy.Policies, ", ") + "; see `creto policy show`"}
 		}
-		return []string{"forbidden by " + strings.Join(p.Policies, ", ") + "; see `creto policy show`"}
-	}
-	switch {
-	case strings.HasPrefix(r.Kind, "channel."):
-		var refusal outbox.Refusal
-		if canon.Unmarshal(d, &refusal) == nil {
-			return []string{refusal.Message}
+	case why.Registry != nil:
+		text := refusal.RuleText(why.Rule)
+		if hop := why.Registry.Hop; hop != nil {
+			text += fmt.Sprintf(" (at delegation depth %d)", *hop)
 		}
-	case strings.HasPrefix(r.Kind, "admin."), r.Kind == registry.KindErase:
-		if text := describeRetention(d); text != nil {
-			return text
-		}
-	case strings.HasPrefix(r.Kind, "approval."), strings.HasPrefix(r.Kind, "approver."), strings.HasPrefix(r.Kind, "policy."), strings.HasPrefix(r.Kind, "oversight."):
-		if o, err := oversight.DecodeRefusal(d); err == nil {
-			return describeOversight(o)
-		}
-	case strings.HasPrefix(r.Kind, "sandbox."), strings.HasPrefix(r.Kind, "attestation."):
-		if s, err := sandbox.DecodeRefusal(d); err == nil {
-			return []string{s.Hint}
-		}
-	case strings.HasPrefix(r.Kind, "quota."), strings.HasPrefix(r.Kind, "meter."), strings.HasPrefix(r.Kind, "usage"),
-		strings.HasPrefix(r.Kind, "book."), strings.HasPrefix(r.Kind, "invoice."), strings.HasPrefix(r.Kind, "customer."), strings.HasPrefix(r.Kind, "plan."), strings.HasPrefix(r.Kind, "subscription."),
-		strings.HasPrefix(r.Kind, "stripe."), strings.HasPrefix(r.Kind, "fund."):
-		if q, err := meter.DecodeRefusal(d); err == nil && q.Hint != "" {
-			if strings.HasSuffix(q.Hint, meter.Zone) {
-				return []string{"the cluster has no rules for the time zone; an admin adds them with `creto tenant add-zone ZONE`"}
-			}
-			return []string{q.Hint}
-		}
-	}
-	why := new(registry.Refusal)
-	if canon.Unmarshal(d, why) == nil && why.Name != "" {
-		s := "rule: " + strings.ReplaceAll(why.Name, "_", " ")
-		if why.Hop != nil {
-			s += fmt.Sprintf(" (at delegation depth %d)", *why.Hop)
-		}
-		return []string{s}
-	}
-	return nil
-}
-
-// describeRetention reads what legal holds and floors refuse; nil for anything else.
-func describeRetention(d []byte) []string {
-	var h ledger.HoldRefusal
-	if canon.Unmarshal(d, &h) == nil && !h.Hold.IsZero() {
-		where := "the tenant's log"
-		if h.System {
-			where = "the system log"
-		}
-		return []string{fmt.Sprintf("blocked by legal hold %s (index %d of %s); see `creto retention show`", h.Hold, h.Index, where)}
-	}
-	var f ledger.FloorRefusal
-	if canon.Unmarshal(d, &f) == nil && f.Floor != 0 {
-		return []string{fmt.Sprintf("events of class %s must be kept for at least %d days", f.Class, f.Floor)}
+		return []string{text}
+	case why.Message != "" && why.Text() != r.Result.Reason:
+		return []string{why.Text()}
 	}
 	return nil
 }

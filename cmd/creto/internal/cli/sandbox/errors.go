@@ -1,10 +1,12 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -42,20 +44,22 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrFile:                 "check the path; pass --recursive to copy a directory, and end the path with / to upload into one",
 }
 
-// causeHints replace the hint of a reason that has several causes. The message tells them apart.
-var causeHints = []struct {
-	reason        creto.SandboxReason
-	message, hint string
-}{
-	{creto.ErrNoCapacity, "no sandbox node is running", "on the node's host, `creto sandbox doctor` shows what a node needs"},
-	{creto.ErrStartFailed, kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; see `creto policy explain`"},
-	{creto.ErrStartFailed, "the node has no secret", "check the name in --secret"},
+// startHints replace the hint of ErrStartFailed. A sandbox node reports the cause only as text.
+var startHints = []struct{ message, hint string }{
+	{kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; see `creto policy explain`"},
+	{"the node has no secret", "check the name in --secret"},
 }
 
-func hintFor(e *creto.SandboxError) string {
-	for _, c := range causeHints {
-		if c.reason == e.Reason && strings.Contains(e.Message, c.message) {
-			return c.hint
+// hintFor returns the hint for e, which err wraps.
+func hintFor(e *creto.SandboxError, err error) string {
+	switch e.Reason {
+	case creto.ErrSandboxDenied, creto.ErrNoCapacity: // the server knows which of their causes applies
+		return cmp.Or(refusal.HintOf(err), reasonHints[e.Reason])
+	case creto.ErrStartFailed:
+		for _, h := range startHints {
+			if strings.Contains(e.Message, h.message) {
+				return h.hint
+			}
 		}
 	}
 	return reasonHints[e.Reason]
@@ -78,5 +82,5 @@ func explain(err error) error {
 	}
 	// The message can come from the sandbox, which must not add lines that look like creto's.
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{hintFor(e)}}
+	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{hintFor(e, err)}}
 }

@@ -1,9 +1,14 @@
 package sandbox
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/refusal"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -27,13 +32,16 @@ func TestCommandLine(t *testing.T) {
 }
 
 func TestHintsFitTheCause(t *testing.T) {
-	for message, want := range map[string]bool{"no sandbox node is running; start one": false, "sandbox 7 found no node with room in time": true} {
-		if hint := hintFor(&creto.SandboxError{Reason: creto.ErrNoCapacity, Message: message}); strings.Contains(hint, "kill other") != want {
-			t.Errorf("%s: got hint %q", message, hint)
+	for _, reason := range []creto.SandboxReason{creto.ErrNoCapacity, creto.ErrSandboxDenied} {
+		for sent, want := range map[string]string{"": reasonHints[reason], "the server's hint": "the server's hint"} {
+			err := errors.Join(&creto.SandboxError{Reason: reason}, refusal.Status(codes.PermissionDenied, "", refusal.Info(string(reason), sent)).Err())
+			if got := cmdenv.Explain(explain(err)).Hints; len(got) != 1 || got[0] != want {
+				t.Errorf("%s: got hints %q, want %q", reason, got, want)
+			}
 		}
 	}
 	denied := &creto.SandboxError{Reason: creto.ErrStartFailed, Message: "sandbox 7 could not start: no policy permits secret.use of token"}
-	if hint := hintFor(denied); !strings.Contains(hint, "permit secret.use") {
+	if hint := hintFor(denied, denied); !strings.Contains(hint, "permit secret.use") {
 		t.Errorf("got hint %q for a denied secret", hint)
 	}
 	f := flowView{Action: "egress.request", Method: "POST", Host: "git.test", Port: 443}
