@@ -2,6 +2,8 @@ import js from "@eslint/js";
 import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
+import noImportCycle from "./eslint-no-import-cycle.js";
+
 const nodeGlobals = [
   "AbortController", "AbortSignal", "Buffer", "URL", "console", "fetch", "process", "setTimeout",
 ];
@@ -24,7 +26,9 @@ export default defineConfig(
     files: ["src/**/*.ts"],
     extends: [ts.configs.strictTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
+    plugins: { creto: { rules: { "no-import-cycle": noImportCycle } } },
     rules: {
+      "creto/no-import-cycle": "error",
       "@typescript-eslint/explicit-function-return-type": ["error", { allowExpressions: true }],
       "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
     },

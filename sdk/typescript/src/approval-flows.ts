@@ -1,15 +1,26 @@
 // Whole approval flows, built on the client's public calls.
 
 import { AlreadyClaimedError, ApprovalExpiredError, errorOfApproval } from "./approval-errors.js";
-import type { Approval, AskHumanOptions, AwaitApprovalOptions, RequireApprovalOptions } from "./approval-types.js";
+import type {
+  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, RequestApprovalOptions, RequireApprovalOptions,
+} from "./approval-types.js";
 import { hasKind } from "./approvals.js";
-import type { Client } from "./client.js";
 import { ConfigurationError, InvalidRequestError } from "./errors.js";
 import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
 import { escapeNames, toArgument, toParameters, unescapeNames } from "./parameters.js";
+import type { CallOptions } from "./types.js";
+
+/** The methods of Client that the flows call. */
+interface ApprovalClient {
+  requestApproval(operation: string, parameters: object, options: RequestApprovalOptions): Promise<Approval>;
+  getApproval(approval: Approval): Promise<Approval>;
+  awaitApproval(approval: Approval, options: AwaitApprovalOptions): Promise<Approval>;
+  claimApproval(approval: Approval, parameters: object, options: CallOptions): Promise<Claim>;
+  cancelApproval(approval: Approval, options?: CallOptions): Promise<void>;
+}
 
 export function requireApproval<Args extends [object, ...unknown[]], Result>(
-  client: Client, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
+  client: ApprovalClient, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
 ): (...args: Args) => Promise<Awaited<Result>> {
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
@@ -51,7 +62,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
   };
 }
 
-export async function askHuman(client: Client, question: string, options: AskHumanOptions): Promise<string> {
+export async function askHuman(client: ApprovalClient, question: string, options: AskHumanOptions): Promise<string> {
   checkOptions(options, { ttlSeconds: "number", timeoutMs: "number", ...WRITE_OPTIONS });
   const { timeoutMs, ...request } = options;
   const asked = await client.requestApproval("ask", { question }, request);
@@ -65,7 +76,7 @@ export async function askHuman(client: Client, question: string, options: AskHum
 }
 
 /** Waits for a decision. A request that nobody can resume is cancelled if the wait ends first. */
-async function awaitDecision(client: Client, request: Approval, options: AwaitApprovalOptions, resumable: boolean): Promise<Approval> {
+async function awaitDecision(client: ApprovalClient, request: Approval, options: AwaitApprovalOptions, resumable: boolean): Promise<Approval> {
   if (request.outcome !== "pending") return request;
   let approval = await client.awaitApproval(request, options).catch(async (error: unknown) => {
     if (!resumable) await client.cancelApproval(request, { signal: AbortSignal.timeout(2000) }).catch(() => undefined);
