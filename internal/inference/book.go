@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -86,7 +86,7 @@ func (s *books) refresh(ctx context.Context, since time.Time) error {
 	}
 	hash := nhi.Digest(found.GetSha256())
 	if old := s.current.Load(); old == nil || old.hash != hash {
-		b, err := invoicing.FetchBook(ctx, s.conn, s.tenant, hash)
+		b, err := pricebook.FetchBook(ctx, s.conn, s.tenant, hash)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -42,16 +42,16 @@ func (c *bookCache) parse(text []byte) (*price.Book, error) {
 	if len(c.books) == maxCachedBooks {
 		c.books = slices.Delete(c.books, 0, 1)
 	}
-	c.books = append(c.books, &cachedBook{hash, book, sync.OnceValue(func() []byte { return invoicing.PackBook(book) })})
+	c.books = append(c.books, &cachedBook{hash, book, sync.OnceValue(func() []byte { return pricebook.PackBook(book) })})
 	return book, nil
 }
 
-// pack returns invoicing.PackBook of any book, cached or not.
+// pack returns pricebook.PackBook of any book, cached or not.
 func (c *bookCache) pack(book *price.Book) []byte {
 	if b := c.find(func(b *cachedBook) bool { return b.book == book }); b != nil {
 		return b.packed()
 	}
-	return invoicing.PackBook(book)
+	return pricebook.PackBook(book)
 }
 
 // find returns the matching entry, or nil, and marks it as the most recently used.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -27,7 +27,7 @@ func TestBookCache(t *testing.T) {
 		parse(n)
 	}
 	for _, book := range []*price.Book{used, unused} {
-		if !bytes.Equal(cache.pack(book), invoicing.PackBook(book)) {
+		if !bytes.Equal(cache.pack(book), pricebook.PackBook(book)) {
 			t.Errorf("book %s was packed wrongly", book.ID)
 		}
 	}

@@ -6,6 +6,7 @@ package invoicerun
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/invoice/pdf"
 	"github.com/creto-systems/creto/meter/price"
@@ -200,7 +202,11 @@ func (r *run) applyTaxHook(ctx context.Context, inv *invoice.Invoice) error {
 	book := r.Book
 	if book == nil {
 		if r.books[hash] == nil {
-			if r.books[hash], err = invoicing.FetchBook(ctx, r.Conn, r.Tenant, hash); err != nil {
+			r.books[hash], err = pricebook.FetchBook(ctx, r.Conn, r.Tenant, hash)
+			if errors.As(err, new(*pricebook.NotStoredError)) {
+				return invoicing.NotStored(hash)
+			}
+			if err != nil {
 				return err
 			}
 		}

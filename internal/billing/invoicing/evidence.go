@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -51,7 +52,7 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if e.head, err = verify.DecodeHeadLeaf(e.proof.Head); err != nil {
 		return nil, badEvidence(err)
 	}
-	if e.Book, err = UnpackBook(e.header.Book); err != nil {
+	if e.Book, err = pricebook.UnpackBook(e.header.Book); err != nil {
 		return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
 	}
 	// This check comes before the amounts, so that a mix-up of files is named as such.

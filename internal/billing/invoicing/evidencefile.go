@@ -12,7 +12,6 @@ import (
 	"github.com/transparency-dev/merkle/rfc6962"
 
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -27,7 +26,6 @@ const EvidenceExtension = ".creto-invoice"
 
 const (
 	maxEvidenceHeader = 16 << 20
-	maxEvidenceBook   = 64 << 20
 	maxGap            = 2 * 53 * sha256.Size
 )
 
@@ -37,23 +35,11 @@ type EvidenceHeader struct {
 	Proof []byte `cbor:"1,keyasint"`
 	// Issued says that Proof is that of the issue record. For a draft it is that of the last entry.
 	Issued bool `cbor:"2,keyasint,omitempty"`
-	// Book is the result of PackBook.
+	// Book is the result of pricebook.PackBook.
 	Book []byte `cbor:"3,keyasint"`
 	// Zone is the tenant's time zone. Rules has the TZif data of the zones that the records use.
 	Zone  string            `cbor:"4,keyasint"`
 	Rules map[string][]byte `cbor:"5,keyasint,omitempty"`
-}
-
-// PackBook encodes a price book for an EvidenceHeader.
-func PackBook(book *price.Book) []byte { return compress(book.Canonical()) }
-
-// UnpackBook decodes the result of PackBook.
-func UnpackBook(packed []byte) (*price.Book, error) {
-	text, err := decompress(packed, maxEvidenceBook)
-	if err != nil {
-		return nil, err
-	}
-	return price.ParseBook(text)
 }
 
 // AppendEvidenceHeader appends the start of an evidence file to dst.

@@ -2,18 +2,15 @@ package invoicing
 
 import (
 	"bytes"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"slices"
-	"sync"
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/gzipbytes"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
@@ -68,24 +65,9 @@ func FetchDocument(ctx context.Context, conn grpc.ClientConnInterface, tenant nh
 	return Parse([]byte(r.GetDocument()))
 }
 
-// FetchBook downloads a stored price book and checks it against its hash.
-func FetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, hash nhi.Digest) (*price.Book, error) {
-	r, err := cretov1.NewInvoiceServiceClient(conn).GetBookText(ctx, &cretov1.GetBookTextRequest{Tenant: tenant[:], Sha256: hash[:]})
-	if creto.NotFound(err) {
-		return nil, NotStored(hash)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if sha256.Sum256([]byte(r.GetText())) != hash {
-		return nil, fmt.Errorf("the server returned a text that does not match price book %x", hash)
-	}
-	return price.ParseBook([]byte(r.GetText()))
-}
-
 // NotStored reports that the cluster does not have the text of a price book.
 func NotStored(hash nhi.Digest) *Error {
-	return newError(NoBook, "the cluster does not store the prices of book %x: publish its file again, or pass the file", hash)
+	return &Error{Code: NoBook, Err: &pricebook.NotStoredError{Hash: hash}}
 }
 
 // BookStored reports whether the cluster has a book's text. If so, it is at feature level 3, and
@@ -104,7 +86,7 @@ func Pack(inv *invoice.Invoice) []byte {
 	if err != nil {
 		return nil
 	}
-	if packed := compress(text); len(packed) <= nhi.MaxAddendumBytes {
+	if packed := gzipbytes.Compress(text); len(packed) <= nhi.MaxAddendumBytes {
 		return packed
 	}
 	return nil
@@ -112,7 +94,7 @@ func Pack(inv *invoice.Invoice) []byte {
 
 // Unpack decodes the addendum of an issue event. It returns nil unless that is the issued invoice.
 func Unpack(addendum []byte, record *cretov1.Invoice) *invoice.Invoice {
-	text, err := decompress(addendum, MaxDocument)
+	text, err := gzipbytes.Decompress(addendum, MaxDocument)
 	if err != nil {
 		return nil
 	}
@@ -132,28 +114,3 @@ func IsRecordOf(record *cretov1.Invoice, inv *invoice.Invoice) bool {
 
 // MaxDocument is the size limit of an invoice in the API, in bytes.
 const MaxDocument = 7 << 20
-
-// A compressor allocates about a megabyte, which is far more than most invoices have.
-var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
-
-func compress(text []byte) []byte {
-	var out bytes.Buffer
-	w := compressors.Get().(*gzip.Writer)
-	defer compressors.Put(w)
-	w.Reset(&out)
-	_, _ = w.Write(text) // writes to memory
-	_ = w.Close()
-	return out.Bytes()
-}
-
-func decompress(packed []byte, limit int64) ([]byte, error) {
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(r, limit+1))
-	if int64(len(text)) > limit {
-		return nil, errors.New("the compressed data is too large")
-	}
-	return text, err
-}

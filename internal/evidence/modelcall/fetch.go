@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -79,7 +79,7 @@ func fetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 	if err != nil {
 		return nil, fmt.Errorf("read price book %x: %w", hash, err)
 	}
-	return invoicing.PackBook(book), nil
+	return pricebook.PackBook(book), nil
 }
 
 // fetchNames returns the names of the chain's identities and of the gateway. It omits those that

@@ -32,7 +32,7 @@ type Evidence struct {
 	Settlement []byte `cbor:"2,keyasint,omitempty"`
 	// Resolution is the payload of a system.inference.resolved leaf, which event proofs omit.
 	Resolution []byte `cbor:"3,keyasint,omitempty"`
-	// Book is the result of invoicing.PackBook.
+	// Book is the result of pricebook.PackBook.
 	Book []byte `cbor:"4,keyasint"`
 	// Names are for display. Nothing proves them.
 	Names []Name `cbor:"5,keyasint,omitempty"`

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
@@ -45,7 +45,7 @@ func Resolve(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 		var hash nhi.Digest
 		copy(hash[:], call.GetBookSha256())
 		var err error
-		if book, err = invoicing.FetchBook(ctx, conn, tenant, hash); err != nil {
+		if book, err = pricebook.FetchBook(ctx, conn, tenant, hash); err != nil {
 			return nil, err
 		}
 	}

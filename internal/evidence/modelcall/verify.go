@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -182,7 +182,7 @@ func (v *verifier) checkReservation() *verify.Failure {
 
 func (v *verifier) checkBook() *verify.Failure {
 	var err error
-	switch v.book, err = invoicing.UnpackBook(v.file.Book); {
+	switch v.book, err = pricebook.UnpackBook(v.file.Book); {
 	case err != nil:
 		return fail(StepBook, verify.ClassMalformed, "the price book is damaged: %w", err)
 	case v.book.Hash() != v.reserved.Book:

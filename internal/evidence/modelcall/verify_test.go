@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
 	"github.com/creto-systems/creto/meter/kind"
@@ -114,7 +114,7 @@ func (w *world) evidence(edit func(*call)) *Evidence {
 	if edit != nil {
 		edit(&c)
 	}
-	e := &Evidence{Book: invoicing.PackBook(testBook), Names: []Name{{w.human, "ada\nstatus forged"}}}
+	e := &Evidence{Book: pricebook.PackBook(testBook), Names: []Name{{w.human, "ada\nstatus forged"}}}
 	e.Reservation = w.prove(w.forToken(w.gateway, kind.CallReserve, must(c.reserve.Encode()), nil, c.reserveLeaf))
 	if c.open {
 		return e
@@ -254,7 +254,7 @@ func TestVerifyRejectsTampering(t *testing.T) {
 		{"no gateway", settled, reservation(func(p *verify.EventProof) { p.Register = nil }), StepReservation, verify.ExitMalformed},
 		{"no event", settled, reservation(func(p *verify.EventProof) { p.Payload = nil }), StepReservation, verify.ExitMalformed},
 		{"swapped proofs", settled, func(e *Evidence) { e.Reservation, e.Settlement = e.Settlement, e.Reservation }, StepReservation, verify.ExitMalformed},
-		{"unused price", settled, func(e *Evidence) { e.Book = invoicing.PackBook(cheaper) }, StepBook, verify.ExitMalformed},
+		{"unused price", settled, func(e *Evidence) { e.Book = pricebook.PackBook(cheaper) }, StepBook, verify.ExitMalformed},
 		{"cut book", settled, func(e *Evidence) { e.Book = e.Book[:20] }, StepBook, verify.ExitMalformed},
 		{"settled usage", settled, settlement(rename), StepSettlement, verify.ExitSignature},
 		{"unsigned settlement", settled, settlement(func(p *verify.EventProof) { p.Evidence, p.Key, p.Register = nil, nil, nil }), StepSettlement, verify.ExitMalformed},

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/metering/ingest"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
@@ -88,7 +88,7 @@ func (c *Cluster) priced(ctx context.Context) (map[string][]string, error) {
 			var hash nhi.Digest
 			copy(hash[:], b.GetSha256())
 			bookCtx, cancel := context.WithTimeout(ctx, c.Timeout)
-			book, err := invoicing.FetchBook(bookCtx, c.Conn, c.Tenant, hash)
+			book, err := pricebook.FetchBook(bookCtx, c.Conn, c.Tenant, hash)
 			cancel()
 			if err != nil {
 				return nil, fmt.Errorf("read price book %s: %w", b.GetId(), err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/metering/ingest"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -82,7 +83,7 @@ func (h *handler) lagoCurrentUsage(by *reader, r *http.Request, q query) (any, e
 	if cmp.Or(hashErr, fromErr) != nil || len(hash) != len(nhi.Digest{}) {
 		return nil, errCorruptPreview
 	}
-	book, err := invoicing.FetchBook(by.ctx, h.Conn, by.tenant, nhi.Digest(hash))
+	book, err := pricebook.FetchBook(by.ctx, h.Conn, by.tenant, nhi.Digest(hash))
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
@@ -66,10 +67,10 @@ func (env *Env) LoadBook(ctx context.Context, text string) (book *price.Book, er
 				return err
 			}
 		}
-		book, err = invoicing.FetchBook(ctx, cl, nhi.ID(tenant), hash)
+		book, err = pricebook.FetchBook(ctx, cl, nhi.ID(tenant), hash)
 		return err
 	})
-	if _, ok := errors.AsType[*invoicing.Error](err); ok {
+	if isBookUnavailable(err) {
 		return nil, LocalError(err, "pass an existing file, or an ID or SHA-256 from `creto price books`")
 	}
 	return book, err
@@ -80,14 +81,19 @@ func (env *Env) ActiveBook(ctx context.Context) (book *price.Book, err error) {
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 		hash, err := invoicing.OnlyActiveBook(ctx, cl, nhi.ID(tenant))
 		if err == nil {
-			book, err = invoicing.FetchBook(ctx, cl, nhi.ID(tenant), hash)
+			book, err = pricebook.FetchBook(ctx, cl, nhi.ID(tenant), hash)
 		}
 		return err
 	})
-	if _, ok := errors.AsType[*invoicing.Error](err); ok {
+	if isBookUnavailable(err) {
 		return nil, UsageError(err, "pass a file or an ID with --book; `creto price import` creates a file")
 	}
 	return book, err
+}
+
+// isBookUnavailable reports whether the cluster has no single matching price book, or lacks its text.
+func isBookUnavailable(err error) bool {
+	return errors.As(err, new(*invoicing.Error)) || errors.As(err, new(*pricebook.NotStoredError))
 }
 
 // StoreBook uploads a proposed price book, and prints a warning if the cluster refuses it.

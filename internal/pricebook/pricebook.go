@@ -1,0 +1,54 @@
+// Package pricebook downloads stored price books and encodes them for evidence files.
+package pricebook
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/gzipbytes"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// maxUnpacked is the size limit of a price book's text in an evidence file, in bytes.
+const maxUnpacked = 64 << 20
+
+// NotStoredError means that the cluster does not have the text of a price book.
+type NotStoredError struct{ Hash nhi.Digest }
+
+func (e *NotStoredError) Error() string {
+	return fmt.Sprintf("the cluster does not store the prices of book %x: publish its file again, or pass the file", e.Hash)
+}
+
+// FetchBook downloads a stored price book and checks it against its hash. It returns a
+// *NotStoredError if the cluster does not have the book's text.
+func FetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, hash nhi.Digest) (*price.Book, error) {
+	r, err := cretov1.NewInvoiceServiceClient(conn).GetBookText(ctx, &cretov1.GetBookTextRequest{Tenant: tenant[:], Sha256: hash[:]})
+	if creto.NotFound(err) {
+		return nil, &NotStoredError{Hash: hash}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if sha256.Sum256([]byte(r.GetText())) != hash {
+		return nil, fmt.Errorf("the server returned a text that does not match price book %x", hash)
+	}
+	return price.ParseBook([]byte(r.GetText()))
+}
+
+// PackBook encodes a price book for an evidence file.
+func PackBook(book *price.Book) []byte { return gzipbytes.Compress(book.Canonical()) }
+
+// UnpackBook decodes the result of PackBook.
+func UnpackBook(packed []byte) (*price.Book, error) {
+	text, err := gzipbytes.Decompress(packed, maxUnpacked)
+	if err != nil {
+		return nil, err
+	}
+	return price.ParseBook(text)
+}
