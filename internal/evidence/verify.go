@@ -2,7 +2,6 @@ package evidence
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,9 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
-	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -102,41 +99,9 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	in := &input{ctx: ctx, r: r, hash: sha256.New(), progress: o.Progress, size: size}
 	b := bufio.NewReaderSize(in, 1<<16)
 	first, _ := b.Peek(identifySize) // the verifier reports short or unreadable input
-	document := identify(first)
-	check := verify.VerifyAny
-	var call *modelcall.Summary
-	var summary *approval.Summary
-	var session *sandbox.Summary
-	var disclosed *message.Summary
-	switch {
-	case bytes.HasPrefix(first, []byte(modelcall.Magic)), o.Bodies != modelcall.Bodies{}:
-		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
-			report, call, err = modelcall.Verify(r, t, options, o.Bodies)
-			return report, err
-		}
-	case bytes.HasPrefix(first, []byte(approval.Magic)):
-		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
-			report, summary, err = approval.Verify(r, t, options)
-			return report, err
-		}
-	case bytes.HasPrefix(first, []byte(sandbox.Magic)):
-		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
-			report, session, err = sandbox.Verify(ctx, r, t, options)
-			return report, err
-		}
-	case bytes.HasPrefix(first, []byte(message.Magic)):
-		check = func(r io.Reader, t *verify.Trust, options verify.Options) (report *verify.Report, err error) {
-			report, disclosed, err = message.Verify(r, t, options)
-			return report, err
-		}
-	case bytes.HasPrefix(first, []byte(backup.Magic)):
-		check = verifyBackup
-	case bytes.HasPrefix(first, []byte(invoice.ProofMagic)):
-		check = cost.Verify
-	case document == InvoiceEvidence, document == ConvertedDisclosure: // only its first word is passed on, or its checkpoint would be verified
-		b = bufio.NewReader(bytes.NewReader(first[:bytes.IndexByte(first, '/')]))
-	}
-	report, err := check(b, t, o.Options)
+	p := &pass{input: b, first: first, document: identify(first), trust: t, options: o, cost: cost}
+	err := p.verifier()(ctx, p)
+	res, report := p.result, p.result.Report
 	if o.HashAll && size > 0 && report.Kind != verify.KindUnknown {
 		// A read error here leaves the hash empty.
 		_, _ = io.Copy(io.Discard, io.LimitReader(in, size+1-in.read))
@@ -144,13 +109,13 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	if ctx.Err() != nil { // an interrupted read says nothing about the file
 		return Result{}, ctx.Err()
 	}
-	res := Result{Report: report, Call: call, Approval: summary, Sandbox: session, Message: disclosed, Bytes: in.read, SHA256: in.sum()}
+	res.Bytes, res.SHA256 = in.read, in.sum()
 	if report.OK && report.Kind == verify.KindEvent && event != nil {
 		res.Event = approval.Describe(event, report.Subject)
 	}
 	res.Cost = cost.Table()
 	if report.Kind == verify.KindUnknown {
-		res.Document = document
+		res.Document = p.document
 	}
 	return res, err
 }

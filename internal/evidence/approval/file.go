@@ -5,13 +5,10 @@
 package approval
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -26,10 +23,12 @@ const (
 	maxEntries = 2048
 )
 
-var (
-	errChecksum = errors.New("the file's checksum does not match its content")
-	errTooLarge = fmt.Errorf("the evidence exceeds the limit of %d MiB or %d leaves", maxFile>>20, maxEntries)
-)
+var errTooLarge = fmt.Errorf("the evidence exceeds the limit of %d MiB or %d leaves", maxFile>>20, maxEntries)
+
+var format = container.Format[Evidence]{
+	Kind: Kind, Magic: Magic, Subject: "an approval", Command: "creto approval evidence",
+	MaxSize: maxFile, TooLarge: errTooLarge, Validate: (*Evidence).checkLimits,
+}
 
 // Evidence is the content of an evidence file.
 type Evidence struct {
@@ -63,37 +62,20 @@ func (c *Chain) freeze(published *kind.Chain) kind.Chain {
 	return frozen
 }
 
+func (e *Evidence) checkLimits() error {
+	if len(e.Entries) > maxEntries {
+		return errTooLarge
+	}
+	return nil
+}
+
 // Encode returns the evidence file.
 func (e *Evidence) Encode() ([]byte, error) {
-	body, err := canon.Marshal(e)
-	if err != nil {
-		return nil, fmt.Errorf("encode approval evidence: %w", err)
+	if err := e.checkLimits(); err != nil {
+		return nil, err
 	}
-	file := append([]byte(Magic), body...)
-	if len(file)+sha256.Size > maxFile || len(e.Entries) > maxEntries {
-		return nil, errTooLarge
-	}
-	sum := sha256.Sum256(file)
-	return append(file, sum[:]...), nil
+	return format.Encode(e)
 }
 
 // Decode parses an evidence file. It verifies only the checksum.
-func Decode(file []byte) (*Evidence, error) {
-	end := len(file) - sha256.Size
-	switch {
-	case !bytes.HasPrefix(file, []byte(Magic)):
-		return nil, errors.New("the file is not the evidence of an approval")
-	case len(file) > maxFile:
-		return nil, errTooLarge
-	case end < len(Magic) || sha256.Sum256(file[:end]) != [sha256.Size]byte(file[end:]):
-		return nil, errChecksum
-	}
-	e := new(Evidence)
-	if err := canon.UnmarshalMax(file[len(Magic):end], e, maxFile); err != nil {
-		return nil, fmt.Errorf("decode approval evidence: %w", err)
-	}
-	if len(e.Entries) > maxEntries {
-		return nil, errTooLarge
-	}
-	return e, nil
-}
+func Decode(file []byte) (*Evidence, error) { return format.Decode(file) }

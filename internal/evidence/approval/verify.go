@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -34,43 +35,26 @@ const (
 // Verify verifies an evidence file offline. The report is never nil. The error is a
 // *verify.Failure, and the summary is then nil.
 func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Summary, error) {
-	v := &verifier{input: r, trust: t, options: o, report: &verify.Report{
-		Kind: Kind, AsOf: "unknown", Steps: []verify.Step{}, Statement: []string{}, NotProved: []string{}, Keys: []verify.KeyUse{},
-	}}
-	for _, step := range []struct {
-		name  string
-		check func() (passed string, err error)
-	}{
-		{verify.StepFile, v.readFile}, {StepProofs, v.checkProofs}, {StepTexts, v.checkTexts}, {StepIdentities, v.checkIdentities},
-		{StepRequest, v.checkRequest}, {StepPasskeys, v.checkPasskeys}, {StepVotes, v.checkVotes}, {StepEligibility, v.checkEligibility},
-		{StepQuorum, v.checkQuorum}, {StepOutcome, v.checkOutcome}, {StepContent, v.checkContent},
-	} {
-		passed, err := step.check()
-		if err != nil {
-			f := failureOf(step.name, err)
-			v.report.Steps, v.report.Failure = append(v.report.Steps, verify.Step{Name: f.Step, Detail: f.Detail}), f
-			return v.report, nil, f
-		}
-		v.report.Steps = append(v.report.Steps, verify.Step{Name: step.name, OK: true, Detail: passed})
+	v := &verifier{input: r, trust: t, options: o, report: container.NewReport(Kind)}
+	err := container.Run(v.report, []container.Step{
+		{Name: verify.StepFile, Check: v.readFile},
+		{Name: StepProofs, Check: v.checkProofs},
+		{Name: StepTexts, Check: v.checkTexts},
+		{Name: StepIdentities, Check: v.checkIdentities},
+		{Name: StepRequest, Check: v.checkRequest},
+		{Name: StepPasskeys, Check: v.checkPasskeys},
+		{Name: StepVotes, Check: v.checkVotes},
+		{Name: StepEligibility, Check: v.checkEligibility},
+		{Name: StepQuorum, Check: v.checkQuorum},
+		{Name: StepOutcome, Check: v.checkOutcome},
+		{Name: StepContent, Check: v.checkContent},
+	})
+	if err != nil {
+		return v.report, nil, err
 	}
 	v.conclude()
 	v.labelKeys()
 	return v.report, &v.summary, nil
-}
-
-// failureOf keeps the class and exit code of an event proof's failure.
-func failureOf(step string, err error) *verify.Failure {
-	f := &verify.Failure{Class: verify.ClassTampering, ExitCode: verify.ExitMalformed, Detail: err.Error(), Err: err}
-	f.Advice = "keep the file, download the evidence again, and tell the operator if that fails too"
-	if inner, ok := errors.AsType[*verify.Failure](err); ok {
-		f = inner
-	} else if errors.Is(err, errChecksum) {
-		f.Class, f.Advice = verify.ClassDamaged, "download it again with `creto approval evidence`"
-	} else if step == verify.StepFile {
-		f.Class, f.Advice = verify.ClassMalformed, "pass a complete file from `creto approval evidence`; a newer format needs a newer verifier"
-	}
-	f.Step = step
-	return f
 }
 
 // verifier holds what the steps have established so far.
@@ -129,12 +113,9 @@ func (v *verifier) takeOne(kindName string) *record {
 	return nil
 }
 
-func (v *verifier) readFile() (string, error) {
-	raw, err := io.ReadAll(io.LimitReader(v.input, maxFile+1))
-	if err == nil {
-		v.file, err = Decode(raw)
-	}
-	return fmt.Sprintf("the evidence of an approval, %d bytes; the checksum matches", len(raw)), err
+func (v *verifier) readFile() (detail string, err error) {
+	v.file, detail, err = format.Read(v.input)
+	return detail, err
 }
 
 func (v *verifier) checkProofs() (string, error) {
@@ -180,9 +161,7 @@ func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
 		if k.Time = ""; k.Role == "agent" && byNode {
 			k.Role, k.Name = "node", ""
 		}
-		if !slices.ContainsFunc(v.report.Keys, func(have verify.KeyUse) bool { return have.ID == k.ID }) {
-			v.report.Keys = append(v.report.Keys, k)
-		}
+		container.AddKey(v.report, k)
 	}
 }
 
@@ -278,7 +257,6 @@ func (v *verifier) checkContent() (string, error) {
 // conclude states what the evidence does and does not prove.
 func (v *verifier) conclude() {
 	r, s := v.report, &v.summary
-	r.OK = true
 	proves := func(text string) { r.Statement = append(r.Statement, text) }
 	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
 	proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this action, policy and list of approvers, or is a standing grant that matches", r.Subject.Tenant))

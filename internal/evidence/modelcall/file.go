@@ -1,13 +1,10 @@
 package modelcall
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // Magic starts an evidence file. The CBOR of Evidence follows, then the SHA-256 of both.
@@ -22,7 +19,10 @@ const (
 	maxName  = 256
 )
 
-var errChecksum = errors.New("the file's checksum does not match its content")
+var format = container.Format[Evidence]{
+	Kind: Kind, Magic: Magic, Subject: "a model call", Command: "creto inference proof",
+	MaxSize: maxFile, TooLarge: fmt.Errorf("the file is larger than %d MiB", maxFile>>20), Validate: (*Evidence).checkLimits,
+}
 
 // Evidence is the content of an evidence file.
 type Evidence struct {
@@ -44,40 +44,20 @@ type Name struct {
 	Name string `cbor:"2,keyasint"`
 }
 
-// Encode returns the evidence file.
-func (e *Evidence) Encode() ([]byte, error) {
-	body, err := canon.Marshal(e)
-	if err != nil {
-		return nil, fmt.Errorf("encode call evidence: %w", err)
-	}
-	file := append([]byte(Magic), body...)
-	sum := sha256.Sum256(file)
-	return append(file, sum[:]...), nil
-}
-
-// Decode parses an evidence file. It verifies only the checksum.
-func Decode(file []byte) (*Evidence, error) {
-	if !bytes.HasPrefix(file, []byte(Magic)) {
-		return nil, errors.New("the file is not the evidence of a model call")
-	}
-	if len(file) > maxFile {
-		return nil, fmt.Errorf("the file is larger than %d MiB", maxFile>>20)
-	}
-	end := len(file) - sha256.Size
-	if end < len(Magic) || sha256.Sum256(file[:end]) != [sha256.Size]byte(file[end:]) {
-		return nil, errChecksum
-	}
-	e := new(Evidence)
-	if err := canon.UnmarshalMax(file[len(Magic):end], e, maxFile); err != nil {
-		return nil, fmt.Errorf("decode call evidence: %w", err)
-	}
+func (e *Evidence) checkLimits() error {
 	if len(e.Names) > maxNames {
-		return nil, fmt.Errorf("the file has %d names, and the limit is %d", len(e.Names), maxNames)
+		return fmt.Errorf("the file has %d names, and the limit is %d", len(e.Names), maxNames)
 	}
 	for _, n := range e.Names {
 		if len(n.Name) > maxName {
-			return nil, fmt.Errorf("the name of %s is longer than %d bytes", n.ID, maxName)
+			return fmt.Errorf("the name of %s is longer than %d bytes", n.ID, maxName)
 		}
 	}
-	return e, nil
+	return nil
 }
+
+// Encode returns the evidence file.
+func (e *Evidence) Encode() ([]byte, error) { return format.Encode(e) }
+
+// Decode parses an evidence file. It verifies only the checksum.
+func Decode(file []byte) (*Evidence, error) { return format.Decode(file) }

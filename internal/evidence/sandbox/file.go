@@ -5,15 +5,12 @@
 package sandbox
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // Magic starts an evidence file. The CBOR of Evidence follows, then the SHA-256 of both.
@@ -24,10 +21,12 @@ const Extension = ".creto-sandbox"
 
 const maxFile = 256 << 20
 
-var (
-	errChecksum = errors.New("the file's checksum does not match its content")
-	errTooLarge = fmt.Errorf("the evidence is larger than the limit of %d MiB", maxFile>>20)
-)
+var errTooLarge = fmt.Errorf("the evidence is larger than the limit of %d MiB", maxFile>>20)
+
+var format = container.Format[Evidence]{
+	Kind: Kind, Magic: Magic, Subject: "a sandbox", Command: "creto sandbox evidence",
+	MaxSize: maxFile, TooLarge: errTooLarge,
+}
 
 // Evidence is the content of an evidence file.
 type Evidence struct {
@@ -48,36 +47,10 @@ type Entry struct {
 }
 
 // Encode returns the evidence file.
-func (e *Evidence) Encode() ([]byte, error) {
-	body, err := canon.Marshal(e)
-	if err != nil {
-		return nil, fmt.Errorf("encode sandbox evidence: %w", err)
-	}
-	if len(Magic)+len(body)+sha256.Size > maxFile {
-		return nil, errTooLarge
-	}
-	file := append([]byte(Magic), body...)
-	sum := sha256.Sum256(file)
-	return append(file, sum[:]...), nil
-}
+func (e *Evidence) Encode() ([]byte, error) { return format.Encode(e) }
 
 // Decode parses an evidence file. It verifies only the checksum.
-func Decode(file []byte) (*Evidence, error) {
-	end := len(file) - sha256.Size
-	switch {
-	case !bytes.HasPrefix(file, []byte(Magic)):
-		return nil, errors.New("the file is not the evidence of a sandbox")
-	case len(file) > maxFile:
-		return nil, errTooLarge
-	case end < len(Magic) || sha256.Sum256(file[:end]) != [sha256.Size]byte(file[end:]):
-		return nil, errChecksum
-	}
-	e := new(Evidence)
-	if err := canon.UnmarshalMax(file[len(Magic):end], e, maxFile); err != nil {
-		return nil, fmt.Errorf("decode sandbox evidence: %w", err)
-	}
-	return e, nil
-}
+func Decode(file []byte) (*Evidence, error) { return format.Decode(file) }
 
 // record is a decoded Entry.
 type record struct {

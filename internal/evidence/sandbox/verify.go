@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -30,41 +31,20 @@ const (
 // Verify verifies an evidence file offline. The report is never nil. The error is a
 // *verify.Failure, and the summary is then nil.
 func Verify(ctx context.Context, r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Summary, error) {
-	v := &verifier{input: r, trust: t, options: o, report: &verify.Report{
-		Kind: Kind, AsOf: "unknown", Steps: []verify.Step{}, Statement: []string{}, NotProved: []string{}, Keys: []verify.KeyUse{},
-	}}
-	for _, step := range []struct {
-		name  string
-		check func(context.Context) (passed string, err error)
-	}{
-		{verify.StepFile, v.readFile}, {StepRequest, v.checkRequest}, {StepReceipt, v.checkReceipt}, {StepSamples, v.checkSamples}, {StepEnd, v.checkEnd},
-	} {
-		passed, err := step.check(ctx)
-		if err != nil {
-			f := failureOf(step.name, err)
-			v.report.Steps, v.report.Failure = append(v.report.Steps, verify.Step{Name: f.Step, Detail: f.Detail}), f
-			return v.report, nil, f
-		}
-		v.report.Steps = append(v.report.Steps, verify.Step{Name: step.name, OK: true, Detail: passed})
+	v := &verifier{input: r, trust: t, options: o, report: container.NewReport(Kind)}
+	err := container.Run(v.report, []container.Step{
+		{Name: verify.StepFile, Check: v.readFile},
+		{Name: StepRequest, Check: v.checkRequest},
+		{Name: StepReceipt, Check: func() (string, error) { return v.checkReceipt(ctx) }},
+		{Name: StepSamples, Check: func() (string, error) { return v.checkSamples(ctx) }},
+		{Name: StepEnd, Check: v.checkEnd},
+	})
+	if err != nil {
+		return v.report, nil, err
 	}
 	v.totals.fill(&v.summary)
 	v.conclude()
 	return v.report, &v.summary, nil
-}
-
-// failureOf keeps the class and exit code of an event proof's failure.
-func failureOf(step string, err error) *verify.Failure {
-	f := &verify.Failure{Class: verify.ClassTampering, ExitCode: verify.ExitMalformed, Detail: err.Error(), Err: err}
-	f.Advice = "keep the file, download the evidence again, and tell the operator if that fails too"
-	if inner, ok := errors.AsType[*verify.Failure](err); ok {
-		f = inner
-	} else if errors.Is(err, errChecksum) {
-		f.Class, f.Advice = verify.ClassDamaged, "download it again with `creto sandbox evidence`"
-	} else if step == verify.StepFile {
-		f.Class, f.Advice = verify.ClassMalformed, "pass a complete file from `creto sandbox evidence`; a newer format needs a newer verifier"
-	}
-	f.Step = step
-	return f
 }
 
 // verifier holds what the steps have established so far.
@@ -83,12 +63,8 @@ type verifier struct {
 	final                  *kind.SampleBody // nil unless the node reported the end
 }
 
-func (v *verifier) readFile(context.Context) (string, error) {
-	raw, err := io.ReadAll(io.LimitReader(v.input, maxFile+1))
-	if err == nil {
-		v.file, err = Decode(raw)
-	}
-	if err != nil {
+func (v *verifier) readFile() (detail string, err error) {
+	if v.file, detail, err = format.Read(v.input); err != nil {
 		return "", err
 	}
 	v.newest = &v.file.Bind
@@ -96,7 +72,7 @@ func (v *verifier) readFile(context.Context) (string, error) {
 		v.newest = &v.file.Samples[n-1]
 	}
 	v.newest = cmp.Or(v.file.Gap, v.newest)
-	return fmt.Sprintf("the evidence of a sandbox, %d bytes; the checksum matches", len(raw)), nil
+	return detail, nil
 }
 
 // prove verifies an entry. The first one is the creation, and all others must be in its log.
@@ -132,14 +108,12 @@ func (v *verifier) prove(e *Entry, kindName string) (*record, error) {
 		case r.Kind != kind.Create:
 			k.Role = "signer"
 		}
-		if !slices.ContainsFunc(v.report.Keys, func(have verify.KeyUse) bool { return have.ID == k.ID }) {
-			v.report.Keys = append(v.report.Keys, k)
-		}
+		container.AddKey(v.report, k)
 	}
 	return r, nil
 }
 
-func (v *verifier) checkRequest(context.Context) (_ string, err error) {
+func (v *verifier) checkRequest() (_ string, err error) {
 	if v.create, err = v.prove(&v.file.Create, kind.Create); err != nil {
 		return "", err
 	}
@@ -222,7 +196,7 @@ func (v *verifier) checkSamples(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d signed by the node, with no sequence number missing", len(v.file.Samples)), nil
 }
 
-func (v *verifier) checkEnd(context.Context) (string, error) {
+func (v *verifier) checkEnd() (string, error) {
 	s := &v.summary
 	s.State, s.LastIndex = Running, v.last.Index
 	if v.final != nil {
@@ -264,7 +238,6 @@ func (v *verifier) checkGap() error {
 // conclude states what the evidence does and does not prove.
 func (v *verifier) conclude() {
 	r, s := v.report, &v.summary
-	r.OK = true
 	proves := func(text string) { r.Statement = append(r.Statement, text) }
 	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
 	proves(fmt.Sprintf("the node signed this receipt, usage and egress record, and they are in the log of tenant %s", r.Subject.Tenant))
