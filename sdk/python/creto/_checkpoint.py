@@ -7,7 +7,7 @@ import os
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from .errors import InvalidRequestError
+from ._base_errors import InvalidRequestError
 
 _PREFIX = b"creto-aes-gcm-1\0"
 _NONCE, _TAG, _MAX_STORED = 12, 16, 64 << 10

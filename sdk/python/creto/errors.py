@@ -4,27 +4,12 @@ from __future__ import annotations
 
 from datetime import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-if TYPE_CHECKING:
-    from .approval import Approval
-    from .models import CommandResult
-
-
-class CretoError(Exception):
-    """Base class of the client's exceptions."""
-
-    kind: str = ""
-    """The server's name for the cause, such as "quota_exhausted" or "revoked"."""
-    hint: str = ""
-    """The server's suggested fix."""
-    status: int | None = None
-    """The HTTP status, if the response had an error status."""
-    idempotency_key: str | None = None
-    """The key of the failed write."""
-
-    def __str__(self) -> str:
-        return f"{super().__str__()} ({self.hint})" if self.hint else super().__str__()
+from ._base_errors import CretoError as CretoError
+from ._base_errors import InvalidRequestError as InvalidRequestError
+from .approval import Approval
+from .models import CommandResult
 
 
 class ConfigurationError(CretoError):
@@ -45,10 +30,6 @@ class NotFoundError(CretoError):
 
 class ConflictError(CretoError):
     """The idempotency key was used for other content, or the reservation has ended."""
-
-
-class InvalidRequestError(CretoError, ValueError):
-    """An argument is invalid. Nothing was recorded."""
 
 
 class UnavailableError(CretoError):
