@@ -83,9 +83,9 @@ func TestCheckFinds(t *testing.T) {
 			"cmd/creto/a.go": imports("main", "github.com/hashicorp/raft"),
 		}, []string{"cmd/creto/a.go: room cmd must not import github.com/hashicorp/raft: it stays in consensus"}},
 		{"command groups import each other", map[string]string{
-			cliRoot + "/meter/doc.go": "// Package meter is a command group.\npackage meter\n",
-			cliRoot + "/meter/a.go":   imports("meter", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
-		}, []string{cliRoot + "/meter/a.go: must not import " + cliRoot + "/billing: imports run from main to cli, a command group and cmdenv"}},
+			cliRoot + "/agent/doc.go": "// Package agent is a command group.\npackage agent\n",
+			cliRoot + "/agent/a.go":   imports("agent", own+cliRoot+"/billing", own+cliRoot+"/cmdenv"),
+		}, []string{cliRoot + "/agent/a.go: must not import " + cliRoot + "/billing: imports run from main to cli, a command group and cmdenv"}},
 		{"a domain imports the application layer", map[string]string{
 			"meter/a.go": imports("meter", own+"internal/billing/invoicing"),
 		}, []string{"meter/a.go: room meter must not import internal/billing/invoicing"}},

@@ -24,13 +24,17 @@ func (v Violation) String() string { return v.Path + ": " + v.What }
 // Check returns every violation in the tree, sorted by path. An error means that the tree could
 // not be read or a file not parsed: then nothing is known about it.
 func Check(tree fs.FS) ([]Violation, error) {
-	c := &checker{tree: tree, packages: map[string]*pkg{}}
+	c := &checker{tree: tree, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
 	if err := fs.WalkDir(tree, ".", c.visit); err != nil {
 		return nil, fmt.Errorf("walk tree: %w", err)
 	}
 	for dir, p := range c.packages {
 		c.checkPackage(dir, p)
 	}
+	for dir := range c.importable {
+		c.checkPublic(dir)
+	}
+	c.checkServerSize()
 	sort.Slice(c.found, func(i, j int) bool {
 		if c.found[i].Path != c.found[j].Path {
 			return c.found[i].Path < c.found[j].Path
@@ -44,6 +48,11 @@ type checker struct {
 	tree     fs.FS
 	packages map[string]*pkg
 	found    []Violation
+
+	// These describe the non-test files, including generated ones.
+	imports                     map[string][]string // the module's packages that each package imports
+	importable                  map[string]bool     // the packages that declare something and are not commands
+	serverFields, serverMethods int
 }
 
 // pkg is what is known of a folder with Go files, generated ones aside.
@@ -115,6 +124,14 @@ func (c *checker) visitFile(name string, src []byte) error {
 		}
 		c.checkImport(name, room, imported)
 	}
+	if !strings.HasSuffix(name, "_test.go") {
+		if f.Name.Name != "main" && slices.ContainsFunc(f.Decls, isDefinition) {
+			c.importable[dir] = true
+		}
+		if dir == serverPackage {
+			c.countServerMembers(f)
+		}
+	}
 	if ast.IsGenerated(f) {
 		return nil
 	}
@@ -130,6 +147,12 @@ func (c *checker) visitFile(name string, src []byte) error {
 		c.checkSyntax(name, room, fset, f)
 	}
 	return nil
+}
+
+// isDefinition reports whether a declaration is anything but an import.
+func isDefinition(decl ast.Decl) bool {
+	general, ok := decl.(*ast.GenDecl)
+	return !ok || general.Tok != token.IMPORT
 }
 
 func (c *checker) checkImport(name string, room *Room, imported string) {
@@ -169,6 +192,10 @@ func (c *checker) checkOwn(name string, room *Room, dir string, isTest bool) {
 	if to == nil {
 		c.add(name, "imports %q, which is in no room", dir)
 		return
+	}
+	if !isTest {
+		c.imports[path.Dir(name)] = append(c.imports[path.Dir(name)], dir)
+		c.checkLayerImport(name, dir)
 	}
 	if isTest && to.Path == "test" {
 		return
@@ -230,4 +257,6 @@ func (c *checker) checkPackage(dir string, p *pkg) {
 	if !p.commented {
 		c.add(dir, "package has no comment")
 	}
+	c.checkHasLayer(dir)
+	c.checkServerDependency(dir)
 }

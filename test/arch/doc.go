@@ -5,6 +5,9 @@
 // files that speak the wire, a background context below cmd, an init function, a package
 // without a comment, a folder nobody planned. [Rooms] is the table.
 //
+// Check also enforces the layers within internal (layers.go), which commands may link the server
+// and how large node.Server may grow (server.go), and the list of importable packages (public.txt).
+//
 // It reads import lines and syntax only, so it neither builds nor follows build tags: a file is
 // held to the table on every platform. What a binary links in the end is the tests' matter
 // (they ask go list).

@@ -1,0 +1,79 @@
+package arch
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// Every directory directly below internal is in exactly one of these layers, from lowest to highest.
+// A package may import its own directory and the layers below its own. Test files are exempt, so
+// that a test can build its input with another product.
+var layers = []struct {
+	dirs []string
+	rule string
+}{
+	{
+		[]string{"agents", "authn", "gzipbytes", "names", "pricebook", "publicaddr", "readyfile", "refusal", "suites", "table", "textfile", "yamlfile"},
+		"a shared package may import only other shared packages within internal",
+	},
+	{
+		[]string{"billing", "inference", "messaging", "metering", "oversight", "sandbox", "sandboxd"},
+		"a product may import only itself and shared packages; move the code that both need to a shared package",
+	},
+	{
+		[]string{"evidence"},
+		"evidence may import only products and shared packages",
+	},
+	{
+		[]string{"audit", "console", "manifest", "ocsf", "ops"},
+		"a package that spans products may import only evidence, products and shared packages",
+	},
+}
+
+// sharedLayer is the only layer whose directories may import each other.
+const sharedLayer = 0
+
+// productImports lists the imports that are allowed between products, as importer and imported.
+var productImports = [][2]string{
+	// A sandbox uses approvals to allow egress.
+	{"internal/sandbox/sandboxapi", "internal/oversight/approvalapi"},
+	// Policies name hosts in the form that the egress proxy matches.
+	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
+}
+
+// layerOf returns the directory below internal that holds a package, and the index of its layer.
+// The directory is empty for a package outside internal. The index is -1 if there is no layer.
+func layerOf(pkg string) (dir string, layer int) {
+	rest, ok := strings.CutPrefix(pkg, "internal/")
+	if !ok {
+		return "", -1
+	}
+	dir, _, _ = strings.Cut(rest, "/")
+	for i, l := range layers {
+		if slices.Contains(l.dirs, dir) {
+			return dir, i
+		}
+	}
+	return dir, -1
+}
+
+// checkLayerImport checks an import of one of the module's packages by a non-test file.
+func (c *checker) checkLayerImport(file, imported string) {
+	importer := path.Dir(file)
+	fromDir, from := layerOf(importer)
+	toDir, to := layerOf(imported)
+	switch {
+	case from < 0 || to < 0: // outside internal, or reported by checkHasLayer
+	case fromDir == toDir, to < from, to == sharedLayer:
+	case slices.Contains(productImports, [2]string{importer, imported}):
+	default:
+		c.add(file, "must not import %s: %s", imported, layers[from].rule)
+	}
+}
+
+func (c *checker) checkHasLayer(pkg string) {
+	if dir, layer := layerOf(pkg); within(pkg, "internal") && layer < 0 {
+		c.add(pkg, "is in no layer: move it into a product's directory, or add %q to a layer in test/arch/layers.go", dir)
+	}
+}
