@@ -72,9 +72,21 @@ func (f enforced) Send(ctx context.Context, request []byte) ([]enforce.Result, e
 		case StateInvalid, StateConflict:
 			res.Outcome = verify.OutcomeInvalid
 		}
-		out[i] = enforce.Result{Outcome: res.Outcome, Detail: res.Detail, Time: res.Time.UnixNano()}
+		out[i] = enforce.Result{Outcome: res.Outcome, Detail: enforcerDetail(res), Time: res.Time.UnixNano()}
 	}
 	return out, nil
+}
+
+// enforcerDetail returns the detail of a result. The enforcer reads only the meter's refusals, so a
+// refusal by a kill switch, a policy or a delegation becomes one that has the cause as its hint.
+func enforcerDetail(res *Result) []byte {
+	if _, refused := Outcome(res.Err()); !refused {
+		return res.Detail
+	}
+	if _, err := meterkind.DecodeRefusal(res.Detail); err == nil {
+		return res.Detail
+	}
+	return (&meterkind.Refusal{Hint: (&RefusedError{Result: res}).Hint()}).Encode()
 }
 
 func (f enforced) ask(ctx context.Context, known *authz.Epochs, wait time.Duration, accounts ...nhi.ID) (*cretov1.GetAuthorityResponse, error) {
