@@ -59,7 +59,8 @@ func testPolicy(t *testing.T, d *dev) {
 	s.want(t, pay, `{"amount":5.5}`, "^error: .*did not run")
 	s.want(t, pay, `{"amount":1,"memo":"`+strings.Repeat("x", 5000)+`"}`, "^error: .*arguments.memo has 5000 bytes")
 	s.want(t, pay, `{"amount":5000,"amount":1}`, "^failed: .*ambiguous")
-	if got := s.want(t, "environ", `{}`, "OTHER=kept"); strings.Contains(got, "CRETO_") || strings.Contains(got, "OPENAI_API_KEY") {
+	if got := s.want(t, "environ", `{}`, "OTHER=kept"); strings.Count(got, "CRETO_") != 1 ||
+		!strings.Contains(got, "CRETO_DISCOVERY=off") || strings.Contains(got, "OPENAI_API_KEY") {
 		t.Errorf("the server inherited Creto's settings:\n%s", got)
 	}
 	a.connect(t, "--agent", a.name, "--name", "other").want(t, "environ", `{}`, "^error: .*scope")

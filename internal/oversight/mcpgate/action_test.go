@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
 	"github.com/creto-systems/creto/nhi"
@@ -77,16 +76,6 @@ func TestParseCallRefusesAmbiguousParameters(t *testing.T) {
 		if _, err := parseCall(&jsonrpc.Request{Params: json.RawMessage(params)}); err == nil {
 			t.Errorf("%s: got no error", params)
 		}
-	}
-}
-
-func TestServerEnviron(t *testing.T) {
-	got := ServerEnviron([]string{"CRETO_AUTHORITY=a.key", "OPENAI_API_KEY=creto-api-x", "H=Bearer creto-read-x", "GITHUB_TOKEN=x"})
-	if diff := cmp.Diff([]string{"GITHUB_TOKEN=x"}, got); diff != "" {
-		t.Errorf("environment (-want +got):\n%s", diff)
-	}
-	if ServerEnviron(nil) == nil {
-		t.Error("got nil, which makes a command inherit every variable")
 	}
 }
 

@@ -81,6 +81,7 @@ class DevCluster:
             self.env = {}
             self._base_env = {k: v for k, v in os.environ.items() if not k.startswith("CRETO_")}
             self._base_env |= {"CRETO_CONFIG": str(config), "CRETO_HEADS": "off"}
+            self._base_env["CRETO_DISCOVERY"] = "off"  # the user's commands must not find it
             with log.open("wb") as output:
                 process = subprocess.Popen(
                     [self._binary, "dev", "--port", "0", "--ready", str(ready), *args],

@@ -76,7 +76,8 @@ configuration directory). FILE is a node.yaml. Environment variables and flags a
 		},
 	}
 	show.Annotations = map[string]string{cmdenv.ShowsBad: "1"}
-	return cmdenv.Group("config", "Check and print the configuration", "", check, show)
+	return cmdenv.Group("config", "Check and print the configuration", "", cmdenv.NoDiscovery(check),
+		cmdenv.NoDiscoveryIf(show, func(args []string) bool { return len(args) == 1 }))
 }
 
 // EnvNames are the variables that `creto env` prints, in order.
@@ -92,15 +93,21 @@ func newEnvCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "env", Short: "Print the environment variables for a development cluster",
 		Long: `Print shell commands that set the addresses, certificates, tenant, read token, trust file and
-key files of a development cluster.`,
-		Example: `  eval "$(creto env --ready dev.json)"
+key files of a development cluster. The SDKs need these variables. Without --ready, the command
+finds your running development cluster, except in a shell that has an agent's token.`,
+		Example: `  eval "$(creto env)"
   creto env --ready dev.json --shell fish | source`,
 		Args: cmdenv.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if env.Settings.Ready == nil {
-				return cmdenv.UsageError(errors.New("no ready file"), "pass --ready FILE, with the path that `creto dev` printed")
+			ready := env.Settings.Ready
+			if ready == nil {
+				cluster, err := env.FindDevCluster()
+				if err != nil {
+					return cmdenv.LocalError(fmt.Errorf("no ready file, and %w", err), cmdenv.Explain(err).Hints...)
+				}
+				ready = &cluster.File
 			}
-			values := cmdenv.ReadySettings(env.Settings.Ready)
+			values := cmdenv.ReadySettings(ready)
 			// Only for -o itself: what a shell evaluates must not depend on CRETO_OUTPUT.
 			if env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
 				vars := make(envView)
@@ -126,5 +133,5 @@ key files of a development cluster.`,
 		},
 	}
 	cmdenv.ShellFlag(c, &shell)
-	return c
+	return cmdenv.NoDiscovery(c)
 }

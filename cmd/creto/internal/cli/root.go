@@ -36,6 +36,9 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	if h := cmp.Or(env.Settings.HintOfLink(err), env.AgentTokenHint(err), env.OldKeyHint(err)); h != "" {
 		f.Hints = append(f.Hints, h)
 	}
+	if h := env.DiscoveryHint(f); h != "" {
+		f.Hints = append([]string{h}, f.Hints...)
+	}
 	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" && strings.HasPrefix(env.Command, "creto cluster") {
 		f.Hints = append([]string{"cluster operations need an admin certificate: pass --cert and --key"}, f.Hints...)
 	}
@@ -67,11 +70,12 @@ func root(env *cmdenv.Env) *cobra.Command {
 		Long: `Creto enforces quotas and approvals for AI agents and records their actions in a log that
 auditors can verify offline.
 
-To try it, run "creto dev --ready dev.json". Then, in another shell:
+To try it, start a development cluster. Other commands find it:
 
-  eval "$(creto env --ready dev.json)"
+  creto dev --detach
   creto agent create bot --quota tokens=1000/day
   creto usage add tokens=900 --agent bot
+  creto dev stop
 
 Exit codes: ` + cmdenv.ExitSummary(),
 		Version:       cmdenv.BuildVersion().Version,

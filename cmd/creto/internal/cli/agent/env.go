@@ -68,8 +68,11 @@ with the agent's stored token as API key. The gateway's address comes from CRETO
 
 With --api, or if there is no gateway, print CRETO_TOKEN and the cluster's addresses for Creto's
 SDKs instead. Later creto commands in that shell also use the agent's token, so set these variables
-only for the agent's process.`,
-		Example: `  eval "$(creto agent env bot)"
+only for the agent's process.
+
+In both cases, creto commands in that shell no longer discover a development cluster, because that
+would give them an administrator's credentials. Use a subshell, as in the examples.`,
+		Example: `  (eval "$(creto agent env bot)"; python3 app.py)
   (eval "$(creto agent env bot --api)"; python3 agent.py)
   creto agent env bot --shell fish | source`,
 		Args: cmdenv.ExactArgs("NAME"),

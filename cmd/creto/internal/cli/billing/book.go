@@ -160,7 +160,7 @@ func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 }
 
 func newPriceShowCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	return cmdenv.NoDiscoveryIf(&cobra.Command{
 		Use: "show ID|HASH", Short: "Print a stored price book",
 		Long:    `Print a price book that the cluster stores, as YAML. An ID selects the version in force now.`,
 		Example: "  creto price show standard > prices.yaml", Args: cmdenv.ExactArgs("ID|HASH"),
@@ -174,5 +174,5 @@ func newPriceShowCmd(env *cmdenv.Env) *cobra.Command {
 			}
 			return cmdenv.WriteYAML(env.Out, book)
 		},
-	}
+	}, func(args []string) bool { return cmdenv.IsBookFile(args[0]) })
 }

@@ -78,7 +78,7 @@ of the customer's plan or the only active one.`,
 	f.StringVar(&o.details.Number, "number", "", "invoice number")
 	f.StringVar(&o.details.Buyer, "buyer", "", "buyer (default: the customer's name, address and tax ID)")
 	f.StringVar(&o.details.Issued, "issued", "", "invoice date")
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return o.log != "" && cmdenv.IsBookFile(o.book) })
 }
 
 // registerTerms adds the flags that make and run share.

@@ -58,7 +58,7 @@ deducted. Run it for both customers after "creto customer assign --instead-of".`
 	}
 	files.register(c)
 	c.Flags().BoolVar(&payers, "payers", false, "use the current assignment of usage to customers")
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return !payers })
 }
 
 // printCorrection prints the differences and the command that settles them.

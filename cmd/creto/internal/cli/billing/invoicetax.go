@@ -48,6 +48,7 @@ func askTaxes(ctx context.Context, program string, inv *invoice.Invoice, stderr 
 	defer cancel()
 	var answer taxAnswer
 	c := exec.CommandContext(ctx, program)
+	c.Env = cmdenv.WithoutDiscovery(c.Environ())
 	c.Stdin, c.Stdout, c.Stderr, c.WaitDelay = bytes.NewReader(text), &answer, stderr, 10*time.Second
 	if err := c.Run(); err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ event is missing, but it checks the issue record only with a connection to the c
 	files.register(c)
 	c.Flags().StringVar(&evidencePath, "evidence", "", "the invoice's evidence `file` (default: the .creto-invoice file beside it)")
 	c.Flags().StringArrayVar(&adjust, "adjust", nil, adjustUsage)
-	return c
+	return cmdenv.NoDiscovery(c)
 }
 
 // evidenceFile is an open evidence file whose signatures are verified.

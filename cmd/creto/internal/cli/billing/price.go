@@ -87,7 +87,7 @@ func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
 			return env.PrintObject(bookView{b.ID, b.Currency, cmdenv.Instant(b.Effective), len(b.Charges), cmdenv.HexOf(sum[:])})
 		},
 	}
-	return cmdenv.Group("price", "Manage price books", priceHelp, check, newPriceSimulateCmd(env), newPriceImportCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env), newPriceShowCmd(env))
+	return cmdenv.Group("price", "Manage price books", priceHelp, cmdenv.NoDiscovery(check), newPriceSimulateCmd(env), newPriceImportCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env), newPriceShowCmd(env))
 }
 
 const priceHelp = `A price book takes effect after one person publishes it and another approves it. The check, import
@@ -161,7 +161,7 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 	f.StringVar(&trace, "trace", "", "CSV file of LLM traffic: TIMESTAMP,ContextTokens,GeneratedTokens")
 	f.StringArrayVar(&dims, "dim", nil, "dimension of all --trace traffic as NAME=VALUE, such as model=small (repeatable)")
 	cmdenv.TableFlags(c, &format)
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return cmdenv.IsBookFile(book) })
 }
 
 // simulateLog prices a tenant's past usage as its invoice would.
@@ -301,5 +301,5 @@ Each meter's highest price becomes its ceiling, which applies to usage that the 
 	f.StringArrayVar(&sheet.Dimensions, "dimension", nil, "CSV column that selects usage (repeatable; default: all other columns except comments)")
 	cmdenv.DecimalMarkFlag(c, &sheet.Format)
 	cmdenv.OneOf(c, "from", "litellm", "csv")
-	return c
+	return cmdenv.NoDiscovery(c)
 }

@@ -80,7 +80,7 @@ reached.`,
 	}
 	c.Flags().StringVar(&dir, "dir", "", "check the node in this directory instead of the cluster")
 	c.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return dir != "" })
 }
 
 func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) {

@@ -39,10 +39,11 @@ func ParseBook(path string, text []byte) (*price.Book, error) {
 // IsBookID reports whether a --book value is a book's ID, and not a file, a path or a hash.
 func IsBookID(text string) bool {
 	_, isHash := parseBookHash(text)
-	return !isHash && !isBookFile(text)
+	return !isHash && !IsBookFile(text)
 }
 
-func isBookFile(text string) bool {
+// IsBookFile reports whether text names a price book file, as opposed to a stored book.
+func IsBookFile(text string) bool {
 	if info, err := os.Stat(text); text == "" || text == "-" || err == nil && !info.IsDir() {
 		return true
 	}
@@ -57,7 +58,7 @@ func parseBookHash(text string) (hash nhi.Digest, ok bool) {
 // LoadBook reads a price book from a file, or from the cluster by its hash or ID. An ID selects the
 // version that is in force now.
 func (env *Env) LoadBook(ctx context.Context, text string) (book *price.Book, err error) {
-	if isBookFile(text) || len(env.Settings.Addrs) == 0 {
+	if IsBookFile(text) || len(env.Settings.Addrs) == 0 {
 		return env.ReadBook(text)
 	}
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {

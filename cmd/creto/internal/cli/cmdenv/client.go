@@ -97,7 +97,7 @@ func (env *Env) Tenant() (nhi.ID, error) {
 		if source := env.Settings.From["tenant"]; source != "" {
 			return nhi.ID{}, UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
 		}
-		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT")
+		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT", "`creto dev` starts a cluster on this machine")
 	}
 	return env.Settings.Tenant, nil
 }

@@ -21,6 +21,7 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 	if err := s.Resolve(c, env.Getenv); err != nil {
 		return err
 	}
+	env.reportDiscovery()
 	s.as = env.KeyFile(s.as)
 	if f := lookup(c, "agent"); f != nil && f.Changed {
 		if err := env.useAgent(f.Value.String()); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/devcluster"
 	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
@@ -49,6 +50,10 @@ type Settings struct {
 	Bad        error             // values that are not valid, of commands with showsBad
 	From       map[string]string // setting → where its value came from
 	Values     map[string]string
+
+	discovered        *devcluster.Cluster
+	noDiscoveryReason string
+	discoveryWarning  error
 }
 
 // Setting is one row of the table of settings.
@@ -101,6 +106,12 @@ var SettingTable = []Setting{
 	}},
 	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", Usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
 	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, Usage: "directory that stores each cluster's last checkpoint to detect rollbacks, or off (default creto/heads in the user's configuration directory)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
+	{Name: "discovery", Env: "CRETO_DISCOVERY", noFlag: true, Usage: "on or off: use your running development cluster if no address, tenant or credential is set", def: "on", set: func(_ *Settings, v string) error {
+		if v != "on" && v != "off" {
+			return fmt.Errorf("%q is not on or off", v)
+		}
+		return nil
+	}},
 	{Name: "output", Env: "CRETO_OUTPUT", short: "o", Usage: "output format: " + strings.Join(formats, ", "), def: "table", set: func(s *Settings, v string) error {
 		if !slices.Contains(formats, v) {
 			return fmt.Errorf("%q is not one of %s", v, strings.Join(formats, ", "))
@@ -148,7 +159,8 @@ func defaultOf(t Setting) string {
 	return " (default " + t.def + ")"
 }
 
-// Resolve finds the value of each setting and remembers where it came from.
+// Resolve finds the value of each setting and remembers where it came from. If no cluster is
+// configured, it discovers a development cluster.
 func (s *Settings) Resolve(c *cobra.Command, getenv func(string) string) error {
 	s.From, s.Values = make(map[string]string), make(map[string]string)
 	file, path, err := s.readConfig(c, getenv)
@@ -200,7 +212,7 @@ func (s *Settings) Resolve(c *cobra.Command, getenv func(string) string) error {
 		}
 		s.From[t.Name], s.Values[t.Name] = source, value
 	}
-	return nil
+	return s.discover(c, getenv)
 }
 
 // lookup finds a flag of the root, unless the command has one of its own with that name.

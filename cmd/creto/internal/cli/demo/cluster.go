@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -261,7 +262,7 @@ func startProcess(program, log string, args ...string) (*demoProcess, error) {
 
 // plainEnv is the environment without the caller's settings of creto, which are about another cluster.
 func plainEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(s string) bool { return len(s) > 6 && s[:6] == "CRETO_" })
+	return cmdenv.AgentEnviron(os.Environ())
 }
 
 func (p *demoProcess) pid() int { return p.cmd.Process.Pid }

@@ -121,7 +121,7 @@ or can try several, can influence which items are selected.`,
 	f.StringVar(&seed, "seed", "", "text that determines the selection")
 	f.BoolVar(&selectOnly, "select-only", false, "work offline and fetch no evidence")
 	f.StringVar(&out, "out", "", "output directory (must not exist)")
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return selectOnly })
 }
 
 // auditOptions are the flags that population and pack share.

@@ -269,7 +269,8 @@ func readHead(env *cmdenv.Env, arg string) (*head, error) {
 	if err != nil {
 		return nil, malformed(err)
 	}
-	if env.Settings.Trust != "" {
+	// The checkpoint can be from another cluster, and conflicting ones are reported offline.
+	if env.Settings.Trust != "" && env.Settings.From["trust"] != cmdenv.FromDiscovery {
 		t, err := env.ReadTrust([]string{arg})
 		if err != nil {
 			return nil, err
@@ -456,5 +457,5 @@ With --trust FILE and no cluster configured, show that file's fingerprint.`,
 	c.Flags().StringVar(&out, "out", "", "output file (must not exist)")
 	c.Flags().BoolVar(&witnessed, "witnessed", false, "also require witness signatures")
 	c.Flags().IntVar(&audited, "audited", 0, "number of nodes that must have audited an export's signatures")
-	return c
+	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return c.Flag("trust").Changed })
 }

@@ -34,7 +34,8 @@ if policy allows it or once people approve it, and counts on the meter tool_call
 is unreachable, no tool runs. All other messages pass through.
 
 The command acts with the token of --agent, or with CRETO_TOKEN. The agent's scope must include
-mcp.NAME.* and usage. The server does not inherit Creto's variables or tokens.`,
+mcp.NAME.* and usage. The server does not inherit Creto's variables or tokens, and creto commands
+that it runs do not discover a development cluster.`,
 		Example: `  creto mcp --agent bot --name files -- npx -y @modelcontextprotocol/server-filesystem /srv/docs
   creto mcp --name git --wait 10m -- uvx mcp-server-git`,
 		Args: cmdenv.MinOneArg("COMMAND"),
@@ -71,7 +72,7 @@ func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []str
 	cfg.Logf = func(format string, args ...any) { env.Infof("creto mcp: "+format, args...) }
 
 	server := exec.Command(command[0], command[1:]...)
-	server.Env, server.Stderr = mcpgate.ServerEnviron(env.Environ()), env.Err
+	server.Env, server.Stderr = cmdenv.AgentEnviron(env.Environ()), env.Err
 	err = mcpgate.Run(ctx, cfg,
 		&mcp.IOTransport{Reader: io.NopCloser(env.In), Writer: nopCloser{env.Out}, MaxLineLength: maxMessage},
 		&mcp.CommandTransport{Command: server, MaxLineLength: maxMessage})

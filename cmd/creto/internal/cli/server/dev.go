@@ -7,21 +7,22 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/internal/devcluster"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
-	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/meter/price"
 )
 
 type devOptions struct {
+	detach   bool
 	dir      string
 	port     int
 	logLevel string
@@ -34,27 +35,45 @@ func NewDevCmd(env *cmdenv.Env) *cobra.Command {
 	var o devOptions
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
-		Long: `Run a three-node cluster in this process, on loopback, with one tenant and two humans:
+		Long: `Run a three-node cluster in one process, on loopback, with one tenant and two humans:
 dev-owner and dev-approver. The web console signs them in without a password; dev-owner becomes a
 tenant admin at that point. With --upstream, the command also runs an inference gateway that passes
 every model in --prices to that server. With --sandbox, it also runs a gVisor sandbox node with the
 template "python", which uses this machine's Python read-only. That needs Linux, root and runsc;
 "creto sandbox doctor" checks them.
 
+Stop the cluster with Ctrl-C, SIGTERM or "creto dev stop". With --detach, it runs in the background,
+and the command returns when everything is ready.
+
+Your other creto commands find the cluster and act as its administrator, unless an address, tenant
+or credential is configured. If several clusters are running, choose one with --ready FILE or
+CRETO_READY. The SDKs do not look for it; "creto env" prints their settings. The record of the
+cluster is in creto/dev in your state directory ($XDG_STATE_HOME, ~/.local/state or %LOCALAPPDATA%).
+With CRETO_DISCOVERY=off, commands do not look there and a foreground cluster is not recorded.
+
+Programs that Creto starts for an agent do not find the cluster, and neither does a shell that has
+evaluated "creto agent env". That prevents accidents, but "creto dev" is no security boundary against
+your own programs: any process that runs as you can read the cluster's keys.
+
 For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
 clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
-written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C or SIGTERM.`,
+written once the cluster accepts writes; "creto env" reads it.`,
 		Example: `  creto dev
-  creto dev --sandbox
+  creto dev --detach
+  creto dev --detach --sandbox
   creto dev --dir ./data --port 0 --ready dev.json
   creto dev --upstream https://api.openai.com/v1 --upstream-key-env OPENAI_API_KEY --prices prices.json
-  eval "$(creto env --ready dev.json)"`,
+  creto dev stop`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
+			if o.detach && env.Getenv(entryVariable) == "" {
+				return detach(c.Context(), env, &o)
+			}
 			return dev(c.Context(), env, &o)
 		},
 	}
+	c.Flags().BoolVarP(&o.detach, "detach", "d", false, "run in the background, and return when the cluster is ready")
 	c.Flags().StringVar(&o.dir, "dir", "", "persistent data directory (default: a temporary one)")
 	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first port to listen on; 0 picks free ports")
 	c.Flags().StringVar(&o.logLevel, "log-level", "", "log to stderr at this level: debug, info, warn or error")
@@ -65,11 +84,29 @@ written once the cluster accepts writes; "creto env" reads it. Stop with Ctrl-C 
 	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
 	c.Flags().BoolVar(&o.sandbox.enabled, "sandbox", false, "also run a sandbox node")
 	c.Flags().StringVar(&o.sandbox.config, "sandbox-config", "", "the sandbox node's configuration `FILE`")
-	c.AddCommand(newDevClockCmd(env))
+	c.AddCommand(newDevStopCmd(env), newDevClockCmd(env))
 	return c
 }
 
-func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
+// dev runs a cluster in this process. With --detach, that is the background process.
+func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
+	var releaseCaller func() error
+	if o.detach {
+		releaseCaller = devcluster.HoldInherited()
+	}
+	claim, err := claimDevEntry(env, o.detach)
+	if err != nil {
+		return cmdenv.LocalError(err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if claim != nil {
+		defer func() { claim.Release(err) }()
+		go func() {
+			claim.AwaitStop(ctx)
+			cancel()
+		}()
+	}
 	dir, port, logLevel, prices := o.dir, o.port, o.logLevel, o.prices
 	if port < 0 || port > 65535-30 {
 		return cmdenv.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
@@ -148,6 +185,16 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 		if ready == "" {
 			ready = filepath.Join(r.DataDir, "ready.json")
 		}
+		record := &devcluster.Record{File: readyfile.File(*r)}
+		if record.ReadyFile, err = filepath.Abs(ready); err != nil {
+			return err
+		}
+		// Whichever file the caller waits for is written last.
+		if claim != nil && !o.detach {
+			if err := claim.Publish(record); err != nil {
+				env.Infof("warning: other commands need --ready to find this cluster: %v", err)
+			}
+		}
 		if err := node.WriteReady(ready, r); err != nil {
 			return err
 		}
@@ -158,7 +205,16 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) error {
 				}
 			}()
 		}
-		if err := welcome(env, r, ready, dir != "", time.Since(begun)); err != nil {
+		if o.detach {
+			record.LogFile = claim.LogFile()
+			if err = releaseCaller(); err == nil {
+				err = claim.Publish(record)
+			}
+		} else {
+			record.ReadyFile = ready // as the user wrote it
+			err = welcome(env, record, dir != "", time.Since(begun))
+		}
+		if err != nil {
 			return err
 		}
 		go func() { stopped <- d.Wait() }()
@@ -181,70 +237,3 @@ func running(pid int) bool {
 	p, err := os.FindProcess(pid)
 	return err == nil && pid > 0 && pid != os.Getpid() && p.Signal(syscall.Signal(0)) == nil
 }
-
-// devReady is a ready file as a command's output.
-type devReady struct{ *node.ReadyFile }
-
-func (r devReady) QuietID() string { return r.Tenant }
-
-// welcome says where everything is and what to try.
-func welcome(env *cmdenv.Env, r *node.ReadyFile, ready string, kept bool, took time.Duration) error {
-	if env.Settings.Quiet || env.Settings.Output != "table" {
-		return env.PrintObject(devReady{r})
-	}
-	words := ""
-	if b, err := os.ReadFile(r.Trust); err == nil {
-		if t, err := verify.ParseTrust(b); err == nil {
-			words = "\n             " + t.Fingerprint()
-		}
-	}
-	data := r.DataDir
-	if !kept {
-		data += "  (deleted on exit; --dir keeps it)"
-	}
-	services, try := "", `  creto agent create bot --quota tokens=1000/day
-  creto usage add tokens=900 --agent bot
-  creto usage add tokens=200 --agent bot   # refused
-  creto event list
-  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof
-  creto load --ready `+cmdenv.ShellQuote(ready)+" --events 2000"
-	if r.InferenceURL != "" {
-		services, try = "\n  inference  "+r.InferenceURL, `  creto agent create bot --budget 5USD/day
-  eval "$(creto agent env bot)"   # then run a program that uses an OpenAI or Anthropic client
-  creto usage cost --agent bot --group-by model`
-	}
-	if r.SandboxNode != "" {
-		services += "\n  sandboxes  one node; template " + devTemplate
-		if r.InferenceURL == "" {
-			try = "  creto agent create bot"
-		}
-		try += "\n  echo hello | creto sandbox run --agent bot --template " + devTemplate + " -- python3 -c 'print(input())'"
-	}
-	_, err := fmt.Fprintf(env.Out, `Three nodes are ready after %.1f s, in this process.
-For development only: the clock can be moved, keys have no passphrase.
-
-  console    %s
-  grpc       %s
-  http       %s/v1%s
-  tenant     %s  (demo)
-  humans     `+devOwner+`, `+devApprover+`
-  tiles      %s
-             %s
-  metrics    %s/metrics
-  trust      %s%s
-  log key    %s
-  data       %s
-  ready file %s
-
-Try, in another shell:
-
-  eval "$(creto env --ready %s)"
-%s
-
-Press Ctrl-C to stop.
-`, took.Seconds(), r.ConsoleURL, strings.Join(r.GRPC, " "), r.API, services, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
-		data, ready, cmdenv.ShellQuote(ready), try)
-	return err
-}
-
-func first(list []string) []string { return list[:min(1, len(list))] }

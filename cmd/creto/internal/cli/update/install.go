@@ -73,7 +73,7 @@ creto_VERSION_OS_ARCH for this machine, or else creto. This command restarts not
 		}
 		return env.PrintObject(v)
 	}
-	return c
+	return cmdenv.NoDiscovery(c) // a development cluster must not authorize an installation
 }
 
 func selectFiles(r *bundle.Release, name string, binary bool) ([]update.File, error) {
