@@ -12,40 +12,30 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 )
 
 // devCluster is a `creto dev` process: three nodes with a clock that can be moved.
 type devCluster struct {
 	bin, dir string
-	process  *exec.Cmd
-	ready    *node.ReadyFile
+	process  *devtest.Cluster
+	ready    *readyfile.File
 }
 
 // startDev starts a cluster on dir/data and returns when it accepts writes.
 func startDev(ctx context.Context, bin, dir string, args ...string) (*devCluster, error) {
-	d := &devCluster{bin: bin, dir: dir}
-	if err := os.RemoveAll(d.readyFile()); err != nil {
-		return nil, err
-	}
-	d.process = d.command(ctx, append([]string{"dev", "--dir", filepath.Join(dir, "data"), "--port", "0", "--ready", d.readyFile()}, args...)...)
-	var stderr bytes.Buffer
-	d.process.Stderr = &stderr
-	if err := d.process.Start(); err != nil {
-		return nil, err
-	}
-	err := cluster.Eventually(ctx, time.Minute, "creto dev", func(context.Context) (err error) {
-		d.ready, err = node.ReadReady(d.readyFile())
-		return err
+	process, err := devtest.Start(ctx, devtest.Config{
+		Bin: bin, Dir: dir, Args: append([]string{"--dir", filepath.Join(dir, "data")}, args...), Env: []string{"TMPDIR=" + dir},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%w\n%s", errors.Join(err, d.stop()), &stderr)
+		return nil, err
 	}
-	return d, nil
+	return &devCluster{bin: bin, dir: dir, process: process, ready: process.Ready}, nil
 }
 
 // throttleScrubs makes the scrubs of a stopped cluster too slow to affect a measurement. Otherwise
@@ -71,16 +61,12 @@ func throttleScrubs(data string) error {
 	return nil
 }
 
-func (d *devCluster) readyFile() string { return filepath.Join(d.dir, "ready.json") }
-
-func (d *devCluster) stop() error {
-	return errors.Join(d.process.Process.Signal(os.Interrupt), d.process.Wait())
-}
+func (d *devCluster) stop() error { return d.process.Stop() }
 
 // command returns a command for this cluster. It ignores the user's own Creto settings.
 func (d *devCluster) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.bin, args...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + d.dir, "TMPDIR=" + d.dir, "CRETO_READY=" + d.readyFile()}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + d.dir, "TMPDIR=" + d.dir, "CRETO_READY=" + d.process.ReadyFile}
 	return cmd
 }
 

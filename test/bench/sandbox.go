@@ -45,8 +45,7 @@ type sandboxBench struct {
 // sandboxes measures the time from a claim to the first byte of a command, against cold runs.
 func (b *bench) sandboxes(ctx context.Context, dir string, claims int) (err error) {
 	s := new(sandboxBench)
-	// A canceled context would kill the cluster before it has removed its sandboxes.
-	if s.dev, err = startDev(context.WithoutCancel(ctx), b.bin, dir, "--sandbox"); err != nil {
+	if s.dev, err = startDev(ctx, b.bin, dir, "--sandbox"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.dev.stop()) }()

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -151,15 +151,10 @@ func startGateway(t *testing.T, upstream, upstreamKey string, prices []byte) *ga
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(g.dir, "prices.json"), prices, 0o600))
 	check(t, os.WriteFile(filepath.Join(g.dir, "upstream.key"), []byte(upstreamKey), 0o600))
-	log := start(t, g.command("dev", "--dir", "data", "--port", "0", "--ready", "ready.json",
-		"--upstream", upstream, "--upstream-key-file", "upstream.key", "--prices", "prices.json"))
-	var ready *node.ReadyFile
-	eventually(t, "creto dev", func(context.Context) (err error) {
-		if ready, err = node.ReadReady(filepath.Join(g.dir, "ready.json")); err != nil {
-			return fmt.Errorf("%w\n%s", err, log())
-		}
-		return nil
-	})
+	ready := devtest.Run(t, devtest.Config{Bin: g.bin, Dir: g.dir, Args: []string{
+		"--dir", filepath.Join(g.dir, "data"), "--prices", filepath.Join(g.dir, "prices.json"),
+		"--upstream", upstream, "--upstream-key-file", filepath.Join(g.dir, "upstream.key"),
+	}}).Ready
 	g.url = ready.InferenceURL
 	check(t, g.tenant.UnmarshalText([]byte(ready.Tenant)))
 	g.ledger, err = creto.Dial(t.Context(), creto.Options{Addrs: ready.GRPC, CA: ready.CA, Token: ready.ReadToken})

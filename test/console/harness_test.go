@@ -4,7 +4,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,11 +11,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -24,7 +23,7 @@ import (
 type devCluster struct {
 	bin, dir string
 	vars     map[string]string // what "creto env" prints, and AGENT_TOKEN
-	process  *exec.Cmd
+	process  *devtest.Cluster
 }
 
 var (
@@ -36,9 +35,11 @@ var (
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if shared.process != nil {
-		_ = shared.process.Process.Signal(syscall.SIGTERM) // it may have exited
-		if err := shared.process.Wait(); err != nil {
-			fmt.Fprintln(os.Stderr, "creto dev:", err)
+		if code != 0 {
+			fmt.Fprintf(os.Stderr, "log of creto dev:\n%s", shared.process.Log())
+		}
+		if err := shared.process.Stop(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}
 	}
@@ -68,16 +69,10 @@ func (d *devCluster) start(t *testing.T, flags ...string) {
 	check(t, err)
 	d.bin, err = cluster.Binary(d.dir)
 	check(t, err)
-	ready := filepath.Join(d.dir, "ready.json")
-	process := exec.Command(d.bin, append([]string{"dev", "--port", "0", "--ready", ready}, flags...)...)
-	process.Env, process.Stderr = d.environ(), os.Stderr
-	check(t, process.Start())
-	d.process = process
-	check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the ready file", func(context.Context) error {
-		_, err := os.Stat(ready)
-		return err
-	}))
-	check(t, json.Unmarshal([]byte(d.creto(t, "env", "--ready", ready, "-o", "json")), &d.vars))
+	d.process, err = devtest.Start(t.Context(), devtest.Config{Bin: d.bin, Dir: d.dir, Args: flags})
+	check(t, err)
+	d.vars, err = d.process.Variables()
+	check(t, err)
 }
 
 // seed creates the agent billing-agent, which acts for dev-owner through support-agent, and

@@ -16,7 +16,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/creto-systems/creto/meter/price"
@@ -31,8 +30,7 @@ func startReports(t *testing.T, flags ...string) *devCluster {
 	d := new(devCluster)
 	t.Cleanup(func() {
 		if d.process != nil {
-			check(t, d.process.Process.Signal(syscall.SIGTERM))
-			check(t, d.process.Wait())
+			check(t, d.process.Stop())
 		}
 		os.RemoveAll(d.dir)
 	})

@@ -13,8 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +20,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 )
 
 var policyFiles = map[string]string{
@@ -48,19 +47,9 @@ func startDev(t *testing.T) *dev {
 	bin, err := cluster.Binary(t.TempDir())
 	check(t, err)
 	d := &dev{bin: bin, dir: t.TempDir(), env: []string{"HOME=" + t.TempDir(), "CRETO_HEADS=off"}}
-	cmd := exec.Command(bin, "dev", "--port", "0", "--ready", "ready.json")
-	cmd.Dir, cmd.Env, cmd.Stderr = d.dir, d.env, t.Output()
-	check(t, cmd.Start())
-	d.stop = sync.OnceFunc(func() {
-		check(t, cmd.Process.Signal(syscall.SIGTERM))
-		check(t, cmd.Wait())
-	})
-	t.Cleanup(d.stop)
-	eventually(t, "the ready file", func() error {
-		_, err := os.Stat(filepath.Join(d.dir, "ready.json"))
-		return err
-	})
-	d.env = append(d.env, d.variables(t, "env", "--ready", "ready.json")...)
+	process := devtest.Run(t, devtest.Config{Bin: bin, Dir: d.dir})
+	d.stop = func() { check(t, process.Stop()) }
+	d.env = append(d.env, d.variables(t, "env", "--ready", process.ReadyFile)...)
 	for name, text := range policyFiles {
 		check(t, os.WriteFile(filepath.Join(d.dir, name), []byte(text), 0o600))
 	}

@@ -3,20 +3,16 @@
 package typescript
 
 import (
-	"context"
-	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/ports"
 )
 
@@ -28,20 +24,9 @@ func startDev(t *testing.T, bin string, s shell) shell {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(dir, "prices.json"), []byte(prices), 0o600))
-	ready := filepath.Join(dir, "ready.json")
-	cmd := exec.Command(bin, "dev", "--port", "0", "--prices", "prices.json", "--ready", ready)
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, s.env, t.Output()
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		check(t, cmd.Process.Signal(syscall.SIGTERM))
-		check(t, cmd.Wait())
-	})
-	check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the ready file", func(context.Context) error {
-		_, err := os.Stat(ready)
-		return err
-	}))
-	var vars map[string]string
-	check(t, json.Unmarshal([]byte(s.run(t, bin, "env", "--ready", ready, "-o", "json")), &vars))
+	dev := devtest.Run(t, devtest.Config{Bin: bin, Dir: dir, Args: []string{"--prices", filepath.Join(dir, "prices.json")}})
+	vars, err := dev.Variables()
+	check(t, err)
 	for name, value := range vars {
 		s = s.with(name + "=" + value)
 	}

@@ -76,6 +76,7 @@ func serve(t *testing.T, stop syscall.Signal, program string, args ...string) {
 	t.Helper()
 	log := must(os.Create(filepath.Join(t.TempDir(), "log")))
 	cmd := exec.Command(lane.Program(t, program), args...)
+	cmd.Env = append(os.Environ(), "CRETO_DISCOVERY=off") // keeps "creto dev" out of the user's home
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: stop}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
