@@ -3,7 +3,9 @@ package devcluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -76,7 +78,8 @@ func (e Entry) RequestStop() error {
 // A Claim is an entry that this process has locked for its cluster.
 type Claim struct {
 	Entry
-	lock *flock.Flock
+	lock     *flock.Flock
+	detached bool
 }
 
 // Claim locks the entry.
@@ -85,7 +88,7 @@ func (e Entry) Claim() (*Claim, error) {
 	if err := lock.Lock(); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
 	}
-	return &Claim{e, lock}, nil
+	return &Claim{e, lock, exists(e.LogFile())}, nil
 }
 
 // Publish lets other processes find the cluster.
@@ -97,9 +100,13 @@ func (c *Claim) Publish(r *Record) error {
 	return datadir.ReplaceFile(c.path(recordName), append(text, '\n'), 0o600)
 }
 
-// AwaitStop returns when a stop is requested or ctx ends.
+// AwaitStop returns when a stop is requested or ctx ends. For a detached cluster it also returns
+// when the entry is deleted, because no command could stop the cluster after that.
 func (c *Claim) AwaitStop(ctx context.Context) {
 	for !exists(c.path(stopName)) {
+		if _, err := os.Lstat(c.lock.Path()); c.detached && errors.Is(err, fs.ErrNotExist) {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -121,7 +128,7 @@ func (c *Claim) Release(failure error) {
 		return
 	}
 	c.lock.Close()
-	if failure == nil || !exists(c.LogFile()) {
+	if failure == nil || !c.detached {
 		c.Remove()
 	}
 }

@@ -49,7 +49,8 @@ Your other creto commands find the cluster and act as its administrator, unless 
 or credential is configured. If several clusters are running, choose one with --ready FILE or
 CRETO_READY. The SDKs do not look for it; "creto env" prints their settings. The record of the
 cluster is in creto/dev in your state directory ($XDG_STATE_HOME, ~/.local/state or %LOCALAPPDATA%).
-With CRETO_DISCOVERY=off, commands do not look there and a foreground cluster is not recorded.
+A detached cluster stops if its record is deleted. With CRETO_DISCOVERY=off, commands do not look
+there and a foreground cluster is not recorded.
 
 Programs that Creto starts for an agent do not find the cluster, and neither does a shell that has
 evaluated "creto agent env". That prevents accidents, but "creto dev" is no security boundary against
