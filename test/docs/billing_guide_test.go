@@ -11,11 +11,13 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
+const billingGuide = "docs/guides/billing.md"
+
 func TestBillingGuideOutput(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "curl")
 	lane.Program(t, "jq")
-	page := read(t, "docs/guides/billing.md")
+	page := read(t, billingGuide)
 	out, err := runScript(t, FencedScript(page, "sh"), binaryDir(t)+":"+os.Getenv("PATH"))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -34,7 +36,7 @@ func TestBillingGuideOutput(t *testing.T) {
 }
 
 func TestBillingGuideStartIsShort(t *testing.T) {
-	first, _, _ := strings.Cut(read(t, "docs/guides/billing.md"), "\n## Verify an invoice")
+	first, _, _ := strings.Cut(read(t, billingGuide), "\n## Verify an invoice")
 	script := regexp.MustCompile(`(?s)<<'EOF'\n.*?\nEOF`).ReplaceAllString(FencedScript(first, "sh"), "")
 	commands, verified := strings.Count(script, "\n"), strings.Count(script, "creto invoice verify ")
 	if commands > 12 || verified != 2 {

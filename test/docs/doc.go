@@ -1,5 +1,5 @@
-// Package docs holds the documentation against the repository: every promise of the README has something that shows it,
-// and every link of a page leads to a file and a heading that exist.
+// Package docs tests the documentation: links lead to existing headings, guarantees name existing
+// tests, and the commands of the README and the guides run as written.
 //
-// Apart from [FencedScript], it is tests only. What the README tells a reader to type is run by tools/readme.sh, as written.
+// Apart from [FencedScript], it has only tests. test/demo runs the README's install commands.
 package docs

@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -136,6 +137,42 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+// TestArchitectureListsPackages checks that the table of packages covers everything in internal.
+func TestArchitectureListsPackages(t *testing.T) {
+	const page = "docs/architecture.md"
+	_, table, _ := strings.Cut(read(t, page), "\n## Packages\n")
+	table, _, _ = strings.Cut(table, "\n## ")
+	var listed []string
+	for line := range strings.Lines(table) {
+		if cells := strings.Split(line, "|"); len(cells) == 5 {
+			for _, span := range codeSpan.FindAllStringSubmatch(cells[2], -1) {
+				listed = append(listed, span[1])
+			}
+		}
+	}
+	repository := os.DirFS(root)
+	for _, dir := range listed {
+		if _, err := fs.Stat(repository, dir); err != nil {
+			t.Errorf("%s lists a missing package: %v", page, err)
+		}
+	}
+	err := fs.WalkDir(repository, "internal", func(name string, _ fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case slices.Contains(listed, name):
+			return fs.SkipDir
+		case strings.HasSuffix(name, ".go"):
+			t.Errorf("%s does not list the package %s", page, path.Dir(name))
+			return fs.SkipDir
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestFences(t *testing.T) {
 	targets := makefile(t)
 	language, seen := "", 0
@@ -144,7 +181,8 @@ func TestFences(t *testing.T) {
 			switch {
 			case language != "":
 				language = ""
-			case info == "sh", info == "sh quickstart", info == "sh inference", info == "python", info == "text", info == "mermaid":
+			case info == "sh", info == "sh quickstart", info == "sh inference", info == "sh sandbox", info == "sh messaging",
+				info == "python", info == "text", info == "mermaid":
 				language = info
 				seen++
 			default:

@@ -12,11 +12,13 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
+const grpcGuide = "docs/guides/grpc-quota.md"
+
 // TestGRPCGuideOutput runs the guide's commands and Go program and checks the output that it shows.
 func TestGRPCGuideOutput(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "grpcurl")
-	page, bin := read(t, "docs/guides/grpc-quota.md"), binaryDir(t)
+	page, bin := read(t, grpcGuide), binaryDir(t)
 	source := filepath.Join(t.TempDir(), "quota.go")
 	if err := os.WriteFile(source, []byte(FencedScript(page, "go")), 0o600); err != nil {
 		t.Fatal(err)

@@ -17,9 +17,7 @@ const sandboxGuide = "docs/guides/sandboxes.md"
 func TestSandboxGuide(t *testing.T) {
 	lane.System(t)
 	path := filepath.Dir(sandboxtest.Installed(t)) + ":" + os.Getenv("PATH")
-	// A node that is killed leaves its cgroups and mounts behind.
-	const stopNode = "trap 'kill $(jobs -p); wait' EXIT\n"
-	out, err := runScript(t, stopNode+FencedScript(read(t, sandboxGuide), "sh"), path)
+	out, err := runScript(t, FencedScript(read(t, sandboxGuide), "sh"), path)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -27,5 +25,14 @@ func TestSandboxGuide(t *testing.T) {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %s:\n%s", want, out)
 		}
+	}
+}
+
+func TestSandboxInREADME(t *testing.T) {
+	lane.System(t)
+	path := filepath.Dir(sandboxtest.Installed(t)) + ":" + os.Getenv("PATH")
+	out, err := runScript(t, FencedScript(read(t, "README.md"), "sh sandbox"), path)
+	if err != nil || !strings.Contains(out, "\n42\n") {
+		t.Fatalf("got error %v, want the output 42:\n%s", err, out)
 	}
 }

@@ -36,7 +36,7 @@ func TestSecretsGuide(t *testing.T) {
 	lane.System(t)
 	page, err := os.ReadFile("../../../docs/guides/sandbox-secrets.md")
 	must(t, err)
-	script := "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
+	script := "trap 'creto dev stop --all; kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
 	for _, fence := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(page, -1) {
 		script += string(fence[1])
 	}

@@ -60,7 +60,7 @@ func TestSandbox25KubernetesInFull(t *testing.T) {
 func testGuide(t *testing.T, c *cluster, bin string) {
 	lane.Program(t, filepath.Join(filepath.Dir(bin), "creto-sandbox-controller"))
 	lane.Program(t, "jq")
-	script := "trap 'kill $(jobs -p); wait' EXIT\n"
+	script := "trap 'kill $(jobs -p) || true; wait; creto dev stop --all' EXIT\n"
 	page := must(os.ReadFile(repository + "/docs/guides/sandbox-kubernetes.md"))
 	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(page, -1) {
 		script += string(block[1])
