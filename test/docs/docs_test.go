@@ -186,7 +186,7 @@ func TestFences(t *testing.T) {
 				language = info
 				seen++
 			default:
-				t.Errorf("line %d: got a fence marked %q, want sh (run by make readme), python, text or mermaid", n+1, info)
+				t.Errorf("line %d: got a fence marked %q, want an sh fence that a test runs, python, text or mermaid", n+1, info)
 				language = "?"
 			}
 			continue
