@@ -28,8 +28,8 @@ func TestCommandsAndFlags(t *testing.T) {
 	const command = "creto restore prepare"
 	planted := maps.Clone(released)
 	for _, e := range []edit{
-		{"life of the first certificates", "certificate lifetime", ""},
-		{"directory to make", "directory (default: none)", ""},
+		{"lifetime of the initial certificates", "certificate lifetime", ""},
+		{"output directory (must be empty)", "directory (default: none)", ""},
 		{"Flags:\n", "Flags:\n      --added int   new\n", ""},
 		{"    --ttl duration", "-t, --ttl duration", ""},
 		{"--ttl duration", "--life duration", "--ttl"},

@@ -3,6 +3,7 @@ package compat
 import (
 	"archive/tar"
 	"bufio"
+	"bytes"
 	"compress/gzip"
 	"encoding/binary"
 	"encoding/json"
@@ -13,15 +14,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0", level2}
+var releases = []string{"v0.1.0", level2, level3}
 
-// level2 is the release that introduced feature level 2.
-const level2 = "57c02d2"
+// The releases that introduced feature levels.
+const (
+	level2 = "57c02d2"
+	level3 = "da41318b"
+)
 
 // about is what a release's make.go noted.
 type about struct {
@@ -45,7 +51,9 @@ type about struct {
 }
 
 // level is the feature level that a release wrote.
-func (a *about) level() uint32 { return map[string]uint32{"v0.1.0": 1, level2: 2}[a.Release] }
+func (a *about) level() uint32 {
+	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3}[a.Release]
+}
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }
 
@@ -113,15 +121,8 @@ func corpus(t *testing.T, release string) []step {
 func unpack(t *testing.T, release string) string {
 	t.Helper()
 	dir := t.TempDir()
-	f, err := os.Open(fixture(release, "data.tar.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(bufio.NewReader(f))
-	if err != nil {
-		t.Fatal(err)
-	}
+	z := openData(t, release)
+	defer z.Close()
 	r := tar.NewReader(z)
 	for {
 		h, err := r.Next()
@@ -147,6 +148,19 @@ func unpack(t *testing.T, release string) string {
 			t.Fatal(err)
 		}
 	}
+}
+
+// openData decompresses the archive of a release's cluster directory.
+func openData(t *testing.T, release string) io.ReadCloser {
+	t.Helper()
+	if readAbout(t, release).level() < 3 {
+		z, err := gzip.NewReader(bytes.NewReader(read(t, release, "data.tar.gz")))
+		check(t, err)
+		return z
+	}
+	z, err := zstd.NewReader(bytes.NewReader(read(t, release, "data.tar.zst")))
+	check(t, err)
+	return z.IOReadCloser()
 }
 
 func check(t *testing.T, err error) {

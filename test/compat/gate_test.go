@@ -11,7 +11,7 @@ import (
 
 const (
 	// baseline is the release whose interfaces must keep working.
-	baseline   = level2
+	baseline   = level3
 	moduleRoot = "../.."
 )
 
@@ -38,6 +38,12 @@ func readText(t *testing.T, path ...string) string {
 	return string(b)
 }
 
+func writeText(t *testing.T, path, text string) {
+	t.Helper()
+	check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	check(t, os.WriteFile(path, []byte(text), 0o600))
+}
+
 // edit is a planted change that shows whether a gate works. The gate's report must contain want,
 // or be empty if want is.
 type edit struct{ old, new, want string }
@@ -48,6 +54,11 @@ func (e edit) apply(t *testing.T, text string) string {
 		t.Fatalf("cannot plant a change: %q not found", e.old)
 	}
 	return strings.Replace(text, e.old, e.new, 1)
+}
+
+func (e edit) applyToFile(t *testing.T, path string) {
+	t.Helper()
+	writeText(t, path, e.apply(t, readText(t, path)))
 }
 
 func (e edit) expect(t *testing.T, breaks []string) {

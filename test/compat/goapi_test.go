@@ -28,7 +28,7 @@ func TestGoAPI(t *testing.T) {
 
 func TestGoAPIDetectsBreaks(t *testing.T) {
 	const released = `package ledger
-		const SupportedLevel = 2
+		const SupportedLevel = 3
 		const MaxBatch = 10
 		type View interface{ Get() }
 		type Config struct{ Dir string }
@@ -43,9 +43,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 	}
 	for _, e := range []edit{
 		{"Dir string", "Dir, Name string", ""},
-		{"= 2", "= 4", ""},
-		{"= 2", "= 1", "SupportedLevel"},
-		{"= 2", "uint32 = 3", "SupportedLevel"},
+		{"= 3", "= 4", ""},
+		{"= 3", "= 2", "SupportedLevel"},
+		{"= 3", "uint32 = 4", "SupportedLevel"},
 		{"= 10", "= 11", "MaxBatch"},
 		{"Get()", "Get(); Put()", "Put"},
 		{"Dir string", "Path string", "Dir"},
@@ -57,9 +57,12 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 }
 
 func goBreaks(released, current *apidiff.Module) (breaks []string) {
-	const allowed = "./ledger.SupportedLevel: value changed from 2 to 4"
+	allowed := []string{
+		"./ledger.SupportedLevel: value changed from 3 to 4",
+		"./ledger/level.Supported: value changed from 3 to 4",
+	}
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
-		if !c.Compatible && c.Message != allowed {
+		if !c.Compatible && !slices.Contains(allowed, c.Message) {
 			breaks = append(breaks, c.Message)
 		}
 	}

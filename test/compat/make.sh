@@ -1,7 +1,7 @@
 #!/bin/sh
-# Makes the fixture of a release anew, with the code of that release: test/compat/make.sh v0.1.0
-# The state hashes of the corpus are the release's own. Run it once for each release, and never again for one that is committed:
-# what was written by a release that people run does not change.
+# Writes the fixture of a release with that release's code: test/compat/make.sh VERSION
+# Run it once for each release, and never again for a committed fixture. README.md has the steps.
+# Fixtures with sandboxes need Linux, root and `make tools`.
 set -eu
 cd "$(dirname "$0")/../.."
 release=$1
@@ -12,10 +12,10 @@ mkdir "$work/tree"
 git archive "$release" | tar -xC "$work/tree"
 mkdir "$work/tree/test/compatmake" "$work/out"
 cp "$here"/*.go "$work/tree/test/compatmake/"
-(cd "$work/tree" && go build -ldflags=-w -o "$work/" ./cmd/creto ./test/compatmake)
-CRETO_BIN=$work/creto "$work/compatmake" "$work/out"
+(cd "$work/tree" && CGO_ENABLED=0 go build -trimpath -ldflags=-w -o "$work/" ./cmd/creto* ./test/compatmake)
+PATH=$PWD/bin/tools:$PATH CRETO_BIN=$work/creto "$work/compatmake" "$work/out"
 cp "$work"/out/* "$here/"
-# What the release's binary is built from, so that a checkout without tags and history can run it beside today's.
-git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!sdk/python' ':!test' ':!tools' ':!*.md' |
-	gzip -9n >"$here/source.tar.gz"
+# The source of the release's binary and SDKs, so that tests need no git history.
+git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!test' ':!tools' ':!*.md' \
+	':!sdk/*/examples' ':!sdk/python/tests' ':!sdk/typescript/test' | gzip -9n >"$here/source.tar.gz"
 ls -l "$here"

@@ -53,14 +53,13 @@ func TestProtobufAPI(t *testing.T) {
 	}
 
 	for _, e := range []edit{
-		{"bool thaw = 3;", "bool thaw = 3; bool added = 4;", ""},
-		{"bool thaw = 3;", "bool thaw = 4;", `"thaw" on message "SetClockRequest" was deleted`},
+		{"bool thaw = 3;", "bool thaw = 3; bool added = 99;", ""},
+		{"bool thaw = 3;", "bool thaw = 99;", `"thaw" on message "SetClockRequest" was deleted`},
 		{"bool thaw = 3;", "string thaw = 3;", "changed type"},
 		{"rpc SetClock(", "rpc MoveClock(", `RPC "SetClock"`},
 	} {
 		dir := workspace(source)
-		path := filepath.Join(dir, "creto/v1/cluster.proto")
-		check(t, os.WriteFile(path, []byte(e.apply(t, readText(t, path))), 0o600))
+		e.applyToFile(t, filepath.Join(dir, "creto/v1/cluster.proto"))
 		e.expect(t, breaks(dir))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/messaging/messagesidecar"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/lane"
@@ -29,15 +32,54 @@ const restRules = "proto/creto/v1/rest.yaml"
 var (
 	apiRoutes = []string{
 		"GET /v1/openapi.json",
+		"GET /v1/openapi3.json",
 		"GET /v1/tenants/{tenant}/watch",
 		"POST /v1/tenants/{tenant}/usage",
 		"POST /v1/events",
 		"POST /openmeter/api/v1/events",
 		"GET /openmeter/api/v1/meters/{meter}/query",
 		"POST /openmeter/api/v1/meters/{meter}/query",
+		"GET /openmeter/api/v1/subjects/{subject}/entitlements/{feature}/value",
+		"GET /openmeter/api/v1/customers/{subject}/entitlements/{feature}/value",
+		"GET /openmeter/api/v2/customers/{subject}/entitlements/{feature}/value",
+		"GET /openmeter/api/v1/customers/{subject}/access",
+		"GET /openmeter/api/v1/meters",
+		"GET /openmeter/api/v1/meters/{meter}",
+		"GET /openmeter/api/v1/events",
 		"POST /lago/api/v1/events",
 		"POST /lago/api/v1/events/batch",
+		"GET /lago/api/v1/events/{id}",
+		"GET /lago/api/v1/customers/{customer}/current_usage",
+		"GET /lago/api/v1/billable_metrics",
+		"GET /lago/api/v1/billable_metrics/{code}",
 		"POST /hooks/stripe/{tenant}",
+		"POST /hooks/slack/{tenant}/{channel}",
+		"POST /hooks/webhook/{tenant}/{channel}",
+		"GET " + emailPage,
+		"POST " + emailPage,
+	}
+	consoleRoutes = slices.Concat(
+		under("/console",
+			"GET /", "GET /static/console.css", "GET /signin", "POST /signin/dev", "POST /signout",
+			"POST /signin/passkey/options", "POST /signin/passkey",
+			"GET /invitation", "POST /invitation", "POST /invitation/open", "POST /invitation/options",
+		),
+		under("/console/t/{tenant}",
+			"GET /", "GET /spend", "GET /budgets", "GET /cluster",
+			"GET /account", "POST /account/away", "POST /account/passkeys",
+			"POST /account/passkeys/options", "POST /account/passkeys/revoke",
+			"GET /approvals", "POST /approvals", "GET /approvals/{id}", "GET /approvals/{id}/evidence",
+			"POST /approvals/{id}/decide", "POST /approvals/{id}/comment", "POST /approvals/{id}/review",
+			"GET /controls", "POST /controls/kill-switch", "POST /controls/grants", "POST /controls/grants/{id}/revoke",
+			"GET /events", "GET /events/{index}", "GET /events/{index}/proof",
+			"GET /invoices", "GET /invoices/{number}", "GET /invoices/{number}/pdf",
+			"GET /sandboxes", "GET /sandboxes/{id}",
+		),
+	)
+	oidcRoutes    = under("/console/oidc/{tenant}", "GET /signin", "GET /callback")
+	gatewayRoutes = []string{
+		"GET /healthz", "GET /v1/models", "POST /v1/chat/completions", "POST /v1/responses",
+		"POST /v1/embeddings", "POST /v1/messages", "POST /v1/messages/count_tokens",
 	}
 	readRoutes = []string{
 		"GET /trust.txt",
@@ -57,8 +99,21 @@ var (
 	sidecarRoutes = []string{
 		"POST /v1/allow", "POST /v1/spend", "POST /v1/hold", "POST /v1/settle", "POST /v1/report",
 		"GET /v1/status", "GET /v1/healthz", "GET /metrics",
+		"POST /v1/messages/info", "POST /v1/messages/send", "POST /v1/messages/receive",
+		"POST /v1/messages/ack", "POST /v1/messages/status", "POST /v1/messages/disclose",
 	}
 )
+
+// emailPage answers every method.
+const emailPage = "/hooks/email/{tenant}/{channel}/{request}/{human}"
+
+// under puts a prefix before the path of each route.
+func under(prefix string, routes ...string) []string {
+	for i, route := range routes {
+		routes[i] = strings.Replace(route, " ", " "+prefix, 1)
+	}
+	return routes
+}
 
 // TestRouteBindings checks that each released route still maps to the same RPC and body.
 func TestRouteBindings(t *testing.T) {
@@ -124,39 +179,78 @@ func TestNodeRoutes(t *testing.T) {
 	for route := range bindings(t, readText(t, releaseSource(t), restRules)) {
 		api = append(api, route)
 	}
-	parameter := regexp.MustCompile(`\{\w+\}`)
-	for _, listener := range []struct {
-		url, token string
-		routes     []string
-	}{
-		// Without a token, no API request changes state or opens a stream.
-		{ready.API, "", api},
-		{strings.TrimSuffix(ready.SpineURL, "/spine"), c.ReadToken, readRoutes},
-		{ready.Metrics[0], "", metricsRoutes},
-	} {
-		probe := func(route string) error {
-			method, path, _ := strings.Cut(parameter.ReplaceAllString(route, ready.Tenant), " ")
-			code, body := request(t, method, listener.url+path, listener.token, "")
-			// A handler may answer 404 too, but not with the router's text.
-			prefix, _, _ := strings.Cut(path[1:], "/")
-			_, unrouted := request(t, method, listener.url+"/"+prefix+"/no/such/route", listener.token, "")
-			if code == http.StatusNotFound && body == unrouted || code == http.StatusMethodNotAllowed || code >= 500 {
-				return fmt.Errorf("status %d: %s", code, body)
-			}
-			return nil
+	// Without a token or a session, no request changes state or opens a stream.
+	c.serves(ready.API, "", api)
+	c.serves(strings.TrimSuffix(ready.ConsoleURL, "/console/"), "", consoleRoutes)
+	c.serves(strings.TrimSuffix(ready.SpineURL, "/spine"), c.ReadToken, readRoutes)
+	c.serves(ready.Metrics[0], "", metricsRoutes)
+}
+
+// TestOIDCRoutes needs a node of its own, because configuring a provider turns off the
+// development console's sign-in.
+func TestOIDCRoutes(t *testing.T) {
+	lane.Integration(t)
+	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"issuer": "http://%[1]s", "authorization_endpoint": "http://%[1]s/authorize"}`, r.Host)
+	}))
+	defer issuer.Close()
+	dir := unpack(t, baseline)
+	renew(t, dir)
+	configure(t, dir, func(c *datadir.Config) {
+		c.Console.URL = "http://localhost"
+		c.Console.OIDC = []datadir.OIDCConfig{{Tenant: tenantOf(t, dir), Issuer: issuer.URL, ClientID: "creto"}}
+	})
+	c := start(t, dir, resumeClock(t, baseline))
+	defer c.stop()
+	c.serves(c.Servers()[0].APIURL(), "", oidcRoutes)
+}
+
+// TestGatewayRoutes requests every released route from a running inference gateway.
+func TestGatewayRoutes(t *testing.T) {
+	lane.E2E(t)
+	dir := unpack(t, baseline)
+	renew(t, dir)
+	u := &user{start(t, dir, resumeClock(t, baseline)), cli{currentBinary(t), dir, readAbout(t, baseline).Vars}}
+	defer u.stop()
+	g := u.startGateway()
+	defer g.stop()
+	u.serves(strings.TrimSuffix(g.URL, "/v1"), "", gatewayRoutes)
+	u.serves(strings.TrimSuffix(g.MetricsURL, "/metrics"), "", []string{"GET /metrics"})
+}
+
+var routeParameter = regexp.MustCompile(`\{\w+\}`)
+
+// serves checks that a listener has each route, and that the check rejects routes that it lacks.
+func (c *running) serves(url, token string, routes []string) {
+	t := c.t
+	t.Helper()
+	probe := func(route string) error {
+		method, path, _ := strings.Cut(routeParameter.ReplaceAllString(route, c.Tenant.String()), " ")
+		code, body := request(t, method, url+path, token, "")
+		// A handler may answer 404 too, but not with the router's text.
+		prefix, _, _ := strings.Cut(path[1:], "/")
+		_, unrouted := request(t, method, url+"/"+prefix+"/no/such/route", token, "")
+		if code == http.StatusNotFound && body == unrouted || code == http.StatusMethodNotAllowed || code >= 500 {
+			return fmt.Errorf("status %d: %s", code, body)
 		}
-		for _, route := range listener.routes {
-			// Checkpoints and the audit statement appear some time after the start.
-			check(t, cluster.Eventually(t.Context(), 2*time.Minute, route, func(context.Context) error {
-				return probe(route)
-			}))
-			method, path, _ := strings.Cut(route, " ")
-			if probe("PATCH "+path) == nil || method != "OPTIONS" && probe(route+"/no/such/route") == nil {
-				t.Errorf("%s: the probe also accepts a wrong method or path", route)
-			}
-		}
-		t.Logf("%d routes at %s", len(listener.routes), listener.url)
+		return nil
 	}
+	// Checkpoints and the audit statement appear some time after the start.
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for _, route := range routes {
+		if err := probe(route); err != nil {
+			if cluster.Eventually(ctx, 2*time.Minute, route, func(context.Context) error { return probe(route) }) != nil {
+				t.Errorf("%s: %v", route, err)
+			}
+		}
+		method, path, _ := strings.Cut(route, " ")
+		if path != emailPage && probe("PATCH "+path) == nil || method != "OPTIONS" && probe(strings.TrimSuffix(route, "/")+"/no/such/route") == nil {
+			t.Errorf("%s: the probe also accepts a wrong method or path", route)
+		}
+	}
+	t.Logf("%d routes at %s", len(routes), url)
 }
 
 // enableStripeHook configures Stripe for the tenant; the webhook answers 404 otherwise.
@@ -164,18 +258,24 @@ func enableStripeHook(t *testing.T, dir string) {
 	t.Helper()
 	stripe := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(stripe.Close)
-	key, _, err := keyfile.Read(filepath.Join(dir, "tenant/authority.key"), nil)
-	check(t, err)
 	secret := filepath.Join(dir, "stripe-secret")
 	check(t, os.WriteFile(secret, []byte("test\n"), 0o600))
 	configure(t, dir, func(c *datadir.Config) {
-		c.Stripe = []datadir.StripeConfig{{Tenant: key.Tenant, KeyFile: secret, WebhookSecretFile: secret, URL: stripe.URL}}
+		c.Stripe = []datadir.StripeConfig{{Tenant: tenantOf(t, dir), KeyFile: secret, WebhookSecretFile: secret, URL: stripe.URL}}
 	})
+}
+
+// tenantOf returns the main tenant of a cluster directory.
+func tenantOf(t *testing.T, dir string) nhi.ID {
+	t.Helper()
+	key, _, err := keyfile.Read(filepath.Join(dir, "tenant/authority.key"), nil)
+	check(t, err)
+	return key.Tenant
 }
 
 // TestSidecarRoutes asks the sidecar which methods each released path allows.
 func TestSidecarRoutes(t *testing.T) {
-	handler := sidecar.New(sidecar.Config{})
+	handler := sidecar.New(sidecar.Config{Messages: messagesidecar.New(messagesidecar.Config{})})
 	served := func(route string) bool {
 		method, path, _ := strings.Cut(route, " ")
 		w := httptest.NewRecorder()
@@ -187,7 +287,7 @@ func TestSidecarRoutes(t *testing.T) {
 			t.Errorf("%s: removed", route)
 		}
 	}
-	if served("PATCH /v1/allow") || served("POST /v1/missing") {
+	if served("PATCH /v1/allow") || served("POST /v1/missing") || served("POST /v1/messages/missing") {
 		t.Error("the probe also accepts a wrong method or path")
 	}
 }
@@ -200,7 +300,7 @@ func request(t *testing.T, method, url, token, body string) (int, string) {
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := http.DefaultTransport.RoundTrip(req) // follows no redirect
 	check(t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

@@ -1,0 +1,55 @@
+package compat
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestEvidence verifies a file of every type that the level-3 release wrote, without a cluster.
+// The verdict must be the release's, and must change if the file does.
+func TestEvidence(t *testing.T) {
+	lane.E2E(t)
+	var verdicts []struct {
+		Command, File string
+		Exit          int
+		Output        any
+	}
+	check(t, json.Unmarshal(read(t, level3, "verdicts.json"), &verdicts))
+	if len(verdicts) == 0 {
+		t.Fatal("the fixture has no verdicts")
+	}
+	c := cli{bin: currentBinary(t), files: unpack(t, level3), vars: readAbout(t, level3).Vars}
+	run := func(line string) (code int, output []byte) {
+		output, err := c.command(t, line+" -o json").Output()
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+			return exit.ExitCode(), output
+		}
+		check(t, err)
+		return 0, output
+	}
+	for _, want := range verdicts {
+		code, output := run(want.Command)
+		var got any
+		if err := json.Unmarshal(output, &got); err != nil || code != want.Exit {
+			t.Errorf("creto %s: got exit code %d, want %d:\n%s", want.Command, code, want.Exit, output)
+			continue
+		}
+		compareJSON(t, "creto "+want.Command+": ", got, want.Output)
+
+		path := filepath.Join(c.files, want.File)
+		intact := readText(t, path)
+		damaged := []byte(intact)
+		damaged[len(damaged)/20] ^= 1
+		check(t, os.WriteFile(path, damaged, 0o600))
+		if code, _ := run(want.Command); code == 0 || code == want.Exit {
+			t.Errorf("creto %s with a bit flipped in %s: got exit code %d, want another failure", want.Command, want.File, code)
+		}
+		writeText(t, path, intact)
+	}
+}
