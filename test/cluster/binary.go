@@ -38,8 +38,11 @@ func NextBinary(dir string) (string, error) {
 	return build(root, filepath.Join(dir, "creto-next"), "-X main.levels=1")
 }
 
-// LatestRelease names the newest release in test/compat.
-const LatestRelease = "57c02d2"
+// The releases in test/compat that the gating upgrade tests start from.
+const (
+	LatestRelease = "da41318b"
+	Level2Release = "57c02d2"
+)
 
 // ReleaseBinary builds the binary of a released version from its sources in test/compat: a checkout need not have tags or history.
 func ReleaseBinary(dir, tag string) (string, error) {

@@ -189,12 +189,24 @@ func TestRaft18(t *testing.T) {
 	h.replay(0, 1, 2)
 }
 
-// TestFault16 follows docs/operations/upgrade.md from the latest release, under load: back up,
-// upgrade, roll back, upgrade again and finalize. No write may fail. Then it restores the backup.
+// TestFault16 upgrades from the latest release.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	const level = 2
-	old, err := ReleaseBinary(t.TempDir(), LatestRelease)
+	followUpgradeGuide(t, LatestRelease, 3)
+}
+
+// TestUpgradeFromLevel2 skips a release. It runs the features of level 3, switched off, beside a
+// binary that lacks them.
+func TestUpgradeFromLevel2(t *testing.T) {
+	lane.E2E(t)
+	followUpgradeGuide(t, Level2Release, 2)
+}
+
+// followUpgradeGuide follows docs/operations/upgrade.md from a release and its level, under load:
+// back up, upgrade, roll back, upgrade again and finalize. No write may fail. Then it restores the
+// backup.
+func followUpgradeGuide(t *testing.T, release string, level uint32) {
+	old, err := ReleaseBinary(t.TempDir(), release)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,9 +231,17 @@ func TestFault16(t *testing.T) {
 		t.Errorf("finalize --check after the upgrade: got %s", out)
 	}
 	h.levels(level)
-	checkMessagingIsKnown := h.checkMessagingIsUnknown(tenant)
-	h.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
-	h.levels(level + 1)
+	finalize := func(c *harness) {
+		for next := level + 1; next <= ledger.SupportedLevel; next++ {
+			c.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
+			c.levels(next)
+		}
+	}
+	checkMessagingIsKnown := func() {}
+	if level == 2 {
+		checkMessagingIsKnown = h.checkMessagingIsUnknown(tenant)
+	}
+	finalize(h)
 	checkMessagingIsKnown()
 	h.more(l, 20, time.Minute)
 	h.admin(old, "cluster", "status")
@@ -249,8 +269,7 @@ func TestFault16(t *testing.T) {
 	t.Cleanup(c.Close)
 	r := &harness{Cluster: c, t: t, tenants: []*Tenant{restored}}
 	r.levels(level)
-	r.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
-	r.levels(level + 1)
+	finalize(r)
 	r.more(r.load(restored, 1), 20, time.Minute)
 	verifies(t, "the release's proof after the restore", oldProof, r.trust(0, filepath.Join(dir, "restored-trust.txt")), true)
 	r.end()
@@ -347,8 +366,8 @@ func (h *harness) checkRollbackConfig(old string) {
 		h.ok(err)
 	}
 	file := filepath.Join(h.t.TempDir(), datadir.ConfigFile)
-	h.ok(os.WriteFile(file, append(text, "channels: {allow_networks: [10.0.8.0/24]}\n"...), 0o600))
-	if out, err := h.runCLI(h.t.Context(), old, "config", "check", file); err == nil || !strings.Contains(out, "channels") {
+	h.ok(os.WriteFile(file, append(text, "later_setting: true\n"...), 0o600))
+	if out, err := h.runCLI(h.t.Context(), old, "config", "check", file); err == nil || !strings.Contains(out, "later_setting") {
 		h.t.Errorf("the release with a new setting: got %v, want an error that names it:\n%s", err, out)
 	}
 }
