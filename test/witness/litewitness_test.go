@@ -23,8 +23,8 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
 
