@@ -3,15 +3,18 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -28,18 +31,14 @@ func (c *Cluster) Lose(i int) error {
 }
 
 // Join admits a new node with a token, through a node that runs, and makes its directory. It does not start it.
+// It runs "creto cluster join", so that this package does not link the server.
 func (c *Cluster) Join(ctx context.Context, through int) (int, error) {
-	token, digest, err := node.NewJoinToken(rand.Reader)
-	if err != nil {
-		return 0, err
-	}
-	err = do(ctx, c.Admin.Agent, ledger.KindJoinTokenAdd, &ledger.JoinTokenBody{
-		Token: digest, Role: registry.RoleVoter, Expires: time.Now().Add(time.Hour).UnixNano(),
+	secret := make([]byte, 32)
+	rand.Read(secret)
+	token := "creto-join-" + hex.EncodeToString(secret)
+	err := do(ctx, c.Admin.Agent, ledger.KindJoinTokenAdd, &ledger.JoinTokenBody{
+		Token: sha256.Sum256([]byte(token)), Role: registry.RoleVoter, Expires: time.Now().Add(time.Hour).UnixNano(),
 	})
-	if err != nil {
-		return 0, err
-	}
-	bundle, err := os.ReadFile(c.Init.AdminSVID.Bundle)
 	if err != nil {
 		return 0, err
 	}
@@ -47,18 +46,27 @@ func (c *Cluster) Join(ctx context.Context, through int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	l.Admin = "off"
-	cfg := datadir.Config{Listen: l, PlainRead: true, PlainMetrics: true, Raft: c.opt.Raft}
-	cfg.Advertise.Peer, cfg.Advertise.GRPC = n.Peer, n.GRPC
-	c.edit(&cfg)
 	dir := filepath.Join(c.opt.Dir, "cluster", fmt.Sprintf("node%d", len(c.Nodes)+1))
-	var joined *node.JoinResult
+	var joined struct {
+		NodeID nhi.ID `json:"node_id"`
+	}
 	// A join that an election interrupts goes on with the same token and directory.
-	err = Eventually(ctx, 30*time.Second, "admission", func(ctx context.Context) (err error) {
-		joined, err = node.JoinCluster(ctx, node.JoinConfig{Addr: c.Nodes[through].GRPC, Token: token, Bundle: bundle, Dir: dir, Node: cfg})
-		return err
+	err = Eventually(ctx, 30*time.Second, "admission", func(ctx context.Context) error {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(ctx, c.opt.Bin, "cluster", "join", "--addr", c.Nodes[through].GRPC, "--ca", c.Init.AdminSVID.Bundle,
+			"--join-token-file", "-", "--dir", dir, "--listen-peer", l.Peer, "--listen-grpc", l.GRPC, "--advertise-peer", n.Peer,
+			"--advertise-grpc", n.GRPC, "--listen-read", l.Read, "--plain-read", "--listen-metrics", l.Metrics, "--plain-metrics", "-o", "json")
+		cmd.Stdin, cmd.Stderr = strings.NewReader(token), &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return fmt.Errorf("creto cluster join: %w\n%s", err, &stderr)
+		}
+		return json.Unmarshal(out, &joined)
 	})
 	if err != nil {
+		return 0, err
+	}
+	if err := c.configure(dir, l, n); err != nil {
 		return 0, err
 	}
 	if err := c.addNode(joined.NodeID, dir, l); err != nil {
