@@ -91,8 +91,9 @@ function explain(detail: Buffer): string {
     const fields = Fields.fromCbor(detail);
     if (Array.isArray(fields.raw(2))) {
       const policies = fields.texts(2).join(", ");
-      const remedy = policies === "kill-switch" ? "; see `creto kill-switch list` and `creto kill-switch clear`" : "";
-      return `blocked by policies ${policies}${remedy}`;
+      return policies === "kill-switch"
+        ? "a kill switch stops this agent; see `creto kill-switch list` and `creto kill-switch clear`"
+        : `blocked by policies ${policies}`;
     }
     return fields.text(8) || fields.text(2).replaceAll("_", " ");
   } catch {
