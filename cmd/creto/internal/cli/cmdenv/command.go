@@ -15,7 +15,7 @@ func Group(name, short, long string, verbs ...*cobra.Command) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(verbs...)
-	return c
+	return NoDiscovery(c) // it only prints help
 }
 
 func NoArgs(c *cobra.Command, args []string) error {

@@ -54,7 +54,7 @@ func NoDiscoveryIf(c *cobra.Command, offline func(args []string) bool) *cobra.Co
 }
 
 func discovers(c *cobra.Command) bool {
-	return c.Annotations[LocalOnly] == "" && c.Annotations[noDiscovery] == "" && !c.HasSubCommands() &&
+	return c.Annotations[LocalOnly] == "" && c.Annotations[noDiscovery] == "" && c.HasParent() &&
 		!slices.Contains([]string{"help", "completion", cobra.ShellCompRequestCmd}, c.Name())
 }
 
