@@ -1,12 +1,16 @@
 package cluster
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // Binary returns the creto binary that CRETO_BIN names, or builds one in dir.
@@ -44,13 +48,54 @@ const (
 	Level2Release = "57c02d2"
 )
 
-// ReleaseBinary builds the binary of a released version from its sources in test/compat: a checkout need not have tags or history.
+// ReleaseBinary copies the binary of a released version from the user's cache to dir. If it is missing,
+// it is built from the sources in test/compat: a checkout need not have tags or history.
 func ReleaseBinary(dir, tag string) (string, error) {
-	src, err := ReleaseSource(dir, tag)
+	cached, err := cachedRelease(tag)
 	if err != nil {
 		return "", err
 	}
-	return build(src, filepath.Join(dir, "creto-"+tag), "")
+	if _, err := os.Stat(cached); err != nil {
+		src, err := ReleaseSource(dir, tag)
+		if err != nil {
+			return "", err
+		}
+		// Another checkout may be building the same release, so only a finished binary gets its name.
+		built, err := build(src, fmt.Sprintf("%s.%d", cached, os.Getpid()), "")
+		if err != nil {
+			return "", err
+		}
+		if err := os.Rename(built, cached); err != nil {
+			return "", err
+		}
+	}
+	// If this process wrote the copy, a concurrent fork could inherit the open file and make it busy.
+	if out, err := exec.Command("cp", cached, dir).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("copy %s: %w\n%s", cached, err, out)
+	}
+	return filepath.Join(dir, filepath.Base(cached)), nil
+}
+
+// cachedRelease returns a path that changes with the release's source and the toolchain.
+func cachedRelease(tag string) (string, error) {
+	wd, err := os.Getwd()
+	if err != nil {
+		return "", err
+	}
+	root, err := moduleRoot(wd)
+	if err != nil {
+		return "", err
+	}
+	source, err := os.ReadFile(filepath.Join(root, "test", "compat", "testdata", tag, "source.tar.gz"))
+	if err != nil {
+		return "", err
+	}
+	cache, err := lane.CacheDir()
+	if err != nil {
+		return "", err
+	}
+	key := sha256.Sum256(append(source, runtime.Version()+runtime.GOOS+runtime.GOARCH...))
+	return filepath.Join(cache, "releases", fmt.Sprintf("%x", key[:8]), "creto-"+tag), nil
 }
 
 // ReleaseSource unpacks the module of a released version in dir and returns its root.

@@ -12,19 +12,6 @@ import (
 	"strings"
 )
 
-// cacheDir returns the directory that checkouts share. The Makefile uses the same one.
-func cacheDir() (string, error) {
-	dir := os.Getenv("XDG_CACHE_HOME")
-	if dir == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return "", err
-		}
-		dir = filepath.Join(home, ".cache")
-	}
-	return filepath.Join(dir, "creto"), nil
-}
-
 // durations holds the seconds that each test last took. They only order the queue, so a missing
 // or damaged file is no error.
 type durations map[string]float64

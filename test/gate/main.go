@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // laneConfig says how the tests of a lane run.
@@ -134,7 +136,7 @@ func run(o options) error {
 		return nil
 	}
 
-	cache, err := cacheDir()
+	cache, err := lane.CacheDir()
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
-// Prebuild compiles the latest release into the build cache, so that the upgrade test
-// only links it while other clusters are running. Run it from the repository root.
+// Prebuild caches the binaries of the releases that tests run, so that no test compiles one while
+// clusters are running. Run it from the repository root.
 package main
 
 import (
@@ -22,6 +22,10 @@ func run() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	_, err = cluster.ReleaseBinary(dir, cluster.LatestRelease)
-	return err
+	for _, release := range []string{cluster.LatestRelease, cluster.Level2Release} {
+		if _, err := cluster.ReleaseBinary(dir, release); err != nil {
+			return err
+		}
+	}
+	return nil
 }
