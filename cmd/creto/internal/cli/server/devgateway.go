@@ -4,9 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"net/url"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
@@ -30,20 +35,54 @@ func (o *upstreamOptions) deployment(hasPrices bool) (*inference.DeploymentConfi
 		return nil, cmdenv.UsageError(errors.New("the --upstream-* flags need --upstream URL"))
 	case !hasPrices:
 		return nil, cmdenv.UsageError(errors.New("--upstream needs --prices FILE"), "pass a price book or LiteLLM's model_prices_and_context_window.json")
+	case o.keyFile != "" && o.keyEnv != "":
+		return nil, cmdenv.UsageError(errors.New("--upstream-key-file cannot be combined with --upstream-key-env"))
+	}
+	if u, err := url.Parse(o.url); err == nil && u.User != nil {
+		return nil, cmdenv.UsageError(errors.New("--upstream must not contain credentials; use --upstream-key-file or --upstream-key-env"))
 	}
 	d := &inference.DeploymentConfig{
-		Name: "upstream", URL: o.url, KeyFile: o.keyFile, KeyEnv: o.keyEnv, Provider: o.provider,
+		Name: "upstream", URL: o.url, KeyFile: o.keyFile, KeyEnv: o.keyEnv,
 		ImageTokens: 50_000,                        // above the largest known image, 48,169 tokens
 		Revision:    uint64(time.Now().UnixNano()), // a restart enables models again after an overrun
 	}
-	err := d.Complete()
-	if err == nil {
-		_, err = d.Key()
-	}
-	if err != nil {
+	if err := d.Complete(); err != nil {
 		return nil, cmdenv.UsageError(fmt.Errorf("--upstream: %w", err))
 	}
+	if d.Provider = o.provider; d.Complete() != nil {
+		return nil, cmdenv.UsageError(errors.New("--upstream-provider must be 1 to 128 ASCII characters without spaces"))
+	}
+	if _, err := d.Key(); err != nil {
+		return nil, o.keyError(err)
+	}
 	return d, nil
+}
+
+// These match the usual names of variables and files. Anything else could be a pasted key.
+var (
+	variableName = regexp.MustCompile(`^([A-Z]{1,12}[0-9]?|[A-Z][A-Z0-9]{0,11}(_[A-Z0-9]{1,12})+)$`)
+	fileName     = regexp.MustCompile(`^([/~.]|[A-Za-z]:\\)|\.[a-z]{1,6}$|^[a-z]{1,12}([-_/][a-z]{1,12})*$`)
+)
+
+// keyError explains why the upstream server's key could not be read, without showing a key that was
+// passed instead of a name.
+func (o *upstreamOptions) keyError(err error) error {
+	const hidden = "the value is not shown because it may be a key; "
+	if o.keyFile != "" {
+		if _, statErr := os.Lstat(o.keyFile); statErr != nil && !fileName.MatchString(o.keyFile) {
+			return cmdenv.UsageError(fmt.Errorf("--upstream-key-file: %w", fs.ErrNotExist), hidden+"pass the path of a file that contains the key")
+		}
+		return cmdenv.UsageError(fmt.Errorf("--upstream-key-file: %w", err))
+	}
+	switch value, set := os.LookupEnv(o.keyEnv); {
+	case strings.TrimSpace(value) != "":
+		return cmdenv.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s must contain the API key and nothing else", o.keyEnv))
+	case set || variableName.MatchString(o.keyEnv):
+		return cmdenv.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s is empty or not set", o.keyEnv),
+			"export it with the upstream server's API key")
+	}
+	return cmdenv.UsageError(errors.New("--upstream-key-env: no environment variable has that name"),
+		hidden+"pass a variable's name, such as OPENAI_API_KEY, without $")
 }
 
 // startDevGateway registers and starts a gateway, and adds its URL to the ready file.

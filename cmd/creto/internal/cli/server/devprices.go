@@ -26,7 +26,11 @@ func readDevPrices(env *cmdenv.Env, path string) (_ *price.Book, windows map[str
 	}
 	if !litellm.IsList(text) {
 		book, err := cmdenv.ParseBook(path, text)
-		return book, nil, err
+		if err != nil {
+			return nil, nil, cmdenv.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
+				"pass a price book in YAML or JSON (see `creto price --help`), or LiteLLM's model_prices_and_context_window.json")
+		}
+		return book, nil, nil
 	}
 	book, notes, err := litellm.Convert(text, "litellm", time.Unix(0, 0).UTC())
 	if err == nil {

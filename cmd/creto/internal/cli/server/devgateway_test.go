@@ -1,0 +1,34 @@
+package server
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUpstreamErrorsNameTheFlag(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("NOPE", "")
+	t.Setenv("two_words", "a b")
+	const url = "http://127.0.0.1:1"
+	for want, o := range map[string]upstreamOptions{
+		"--upstream-key-env: the environment variable NOPE is empty or not set":        {url: url, keyEnv: "NOPE"},
+		"--upstream-key-env: the environment variable NO_SUCH_KEY is empty or not set": {url: url, keyEnv: "NO_SUCH_KEY"},
+		"--upstream-key-env: the environment variable two_words must contain":          {url: url, keyEnv: "two_words"},
+		"--upstream-key-file: read provider key: open none.key":                        {url: url, keyFile: "none.key"},
+		"--upstream-key-file cannot be combined with --upstream-key-env":               {url: url, keyFile: "a", keyEnv: "B"},
+		"--upstream-provider must be":                                                  {url: url, provider: "a b"},
+		"--upstream must not contain credentials":                                      {url: "http://a:b@127.0.0.1:1"},
+		"--upstream: url must start with":                                              {url: "127.0.0.1:1"},
+	} {
+		if _, err := o.deployment(true); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for _, key := range []string{"sk-proj-abc123", "gsk_aB3dE5", "0123456789ABCDEF0123456789ABCDEF", "AKIAABCDEFGHIJKLMNOP", "KEY_0123456789ABCDEF01234567", "abc123.Def456Ghi789", "aB3/dE5+fG7="} {
+		for _, o := range []upstreamOptions{{url: url, keyEnv: key}, {url: url, keyFile: key}} {
+			if _, err := o.deployment(true); err == nil || strings.Contains(err.Error(), key) {
+				t.Errorf("%+v: got %v, want an error without the key", o, err)
+			}
+		}
+	}
+}
