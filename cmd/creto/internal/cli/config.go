@@ -94,7 +94,9 @@ func newEnvCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "env", Short: "Print the environment variables for a development cluster",
 		Long: `Print shell commands that set the addresses, certificates, tenant, read token, trust file and
 key files of a development cluster. The SDKs need these variables. Without --ready, the command
-finds your running development cluster, except in a shell that has an agent's token.`,
+finds your running development cluster. It refuses if the shell has an agent's token, or if another
+cluster's address, tenant or credentials are configured. It does replace the variables from an
+earlier "creto env".`,
 		Example: `  eval "$(creto env)"
   creto env --ready dev.json --shell fish | source`,
 		Args: cmdenv.NoArgs,

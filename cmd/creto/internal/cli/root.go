@@ -36,9 +36,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	if h := cmp.Or(env.Settings.HintOfLink(err), env.AgentTokenHint(err), env.OldKeyHint(err)); h != "" {
 		f.Hints = append(f.Hints, h)
 	}
-	if h := env.DiscoveryHint(f); h != "" {
-		f.Hints = append([]string{h}, f.Hints...)
-	}
+	env.ExplainDiscovery(f)
 	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" && strings.HasPrefix(env.Command, "creto cluster") {
 		f.Hints = append([]string{"cluster operations need an admin certificate: pass --cert and --key"}, f.Hints...)
 	}

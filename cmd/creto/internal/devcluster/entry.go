@@ -42,6 +42,9 @@ func (r Registry) NewEntry() (Entry, error) {
 	names, _ := os.ReadDir(r.Dir) // pruning is optional
 	for _, name := range names {
 		e := r.Entry(name.Name())
+		if r := new(Record); e.readRecord(r) == nil && r.Temporary && exists(r.DataDir) {
+			continue // CleanUp needs the record
+		}
 		if info, err := name.Info(); err == nil && time.Since(info.ModTime()) > keepEnded && !e.locked() {
 			e.Remove()
 		}
@@ -96,6 +99,11 @@ func (c *Claim) Publish(r *Record) error {
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err
+	}
+	if r.Temporary {
+		if err := os.WriteFile(filepath.Join(r.DataDir, markerName), []byte(c.Name()), 0o600); err != nil {
+			return err
+		}
 	}
 	return datadir.ReplaceFile(c.path(recordName), append(text, '\n'), 0o600)
 }

@@ -3,8 +3,8 @@
 //
 // Each cluster has an entry, which is a directory in the registry:
 //
-//	lock         locked by the cluster's process; an entry that is not locked is ignored
-//	record.json  the cluster's ready file with two more fields, written when it is ready
+//	lock         locked by the cluster's process; a record without a lock is that of a crash
+//	record.json  the cluster's ready file with a few more fields, written when it is ready
 //	stop         created to ask the cluster to stop; the cluster writes its final error there
 //	log          the output of a detached cluster
 //
@@ -40,7 +40,8 @@ const (
 type Record struct {
 	readyfile.File
 	ReadyFile string `json:"ready_file"`
-	LogFile   string `json:"log_file,omitempty"` // only of a detached cluster
+	LogFile   string `json:"log_file,omitempty"`  // only of a detached cluster
+	Temporary bool   `json:"temporary,omitempty"` // DataDir is deleted when the cluster ends
 }
 
 // Matches reports whether a ready file was written by this run of the cluster.
@@ -48,7 +49,7 @@ func (r *Record) Matches(f *readyfile.File) bool {
 	return f.PID == r.PID && f.LedgerID == r.LedgerID
 }
 
-// A Cluster is a running cluster.
+// A Cluster is a recorded cluster, running or crashed.
 type Cluster struct {
 	Record
 	entry Entry

@@ -28,8 +28,11 @@ func (env *Env) dial(ctx context.Context) (*creto.Client, error) {
 func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*creto.Client, error) {
 	s := &env.Settings
 	if len(addrs) == 0 {
-		return nil, UsageError(errors.New("no address"), "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR",
-			"`creto dev` starts a cluster on this machine")
+		missing := errNoAddress
+		if s.Tenant.IsZero() {
+			missing = errNoCluster
+		}
+		return nil, UsageError(missing, "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR")
 	}
 	if s.CA == "" {
 		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
@@ -97,7 +100,10 @@ func (env *Env) Tenant() (nhi.ID, error) {
 		if source := env.Settings.From["tenant"]; source != "" {
 			return nhi.ID{}, UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
 		}
-		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT", "`creto dev` starts a cluster on this machine")
+		if len(env.Settings.Addrs) == 0 {
+			return nhi.ID{}, UsageError(errNoCluster, "to name a cluster, pass --addr HOST:PORT and --tenant ID, or set CRETO_ADDR and CRETO_TENANT")
+		}
+		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT")
 	}
 	return env.Settings.Tenant, nil
 }

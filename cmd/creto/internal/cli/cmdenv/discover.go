@@ -3,6 +3,7 @@ package cmdenv
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -75,6 +76,15 @@ func DevClusters(getenv func(string) string) ([]*devcluster.Cluster, error) {
 		return nil, nil //nolint:nilerr // then none was recorded
 	}
 	return r.List()
+}
+
+// CrashedDevClusters returns the user's development clusters that ended without cleaning up.
+func CrashedDevClusters(getenv func(string) string) []*devcluster.Cluster {
+	r, err := DevRegistry(getenv)
+	if err != nil {
+		return nil
+	}
+	return r.Crashed()
 }
 
 // DiscoveryOff reports whether the setting "discovery" is off.
@@ -162,23 +172,11 @@ func (env *Env) reportDiscovery() {
 	}
 }
 
-// DiscoveryHint explains why a command that has no address did not use a development cluster.
-func (env *Env) DiscoveryHint(f *Failure) string {
-	s := &env.Settings
-	if !f.Usage || len(s.Addrs) > 0 || s.noDiscoveryReason == "" || s.DiscoveryOff() {
-		return ""
-	}
-	if list, _ := DevClusters(env.Getenv); len(list) == 0 {
-		return ""
-	}
-	return "the running development cluster is not used because " + s.noDiscoveryReason + "; use a shell without that setting, or pass --ready FILE"
-}
-
 // ErrNoDevCluster means that the user has no running development cluster.
 var ErrNoDevCluster = errors.New("no development cluster is running")
 
 // FindDevCluster returns the user's development cluster for a command that prints its credentials.
-// Among several, the configured address selects one.
+// Among several, the configured address selects one. It fails if another cluster is configured.
 func (env *Env) FindDevCluster() (*devcluster.Cluster, error) {
 	s := &env.Settings
 	if reason := s.agentReason(env.Getenv); reason != "" {
@@ -189,15 +187,36 @@ func (env *Env) FindDevCluster() (*devcluster.Cluster, error) {
 	defer env.reportDiscovery()
 	if i := slices.IndexFunc(list, s.Selects); i >= 0 {
 		list = list[i : i+1]
+	} else if reason := s.NoDiscoveryReason(env.Getenv); reason != "" && !s.fromDevEnv() {
+		return nil, LocalError(fmt.Errorf("another cluster is configured: %s", reason),
+			append([]string{"this command prints only a development cluster's settings; use a shell without that setting, or pass --ready FILE"},
+				ClusterChoices(list)...)...)
 	}
 	switch len(list) {
 	case 0:
+		if crashed := CrashedDevClusters(env.Getenv); len(crashed) > 0 {
+			return nil, LocalError(errors.New("the development cluster ended unexpectedly"), crashHints(crashed)...)
+		}
 		return nil, LocalError(ErrNoDevCluster, "start one with `creto dev --detach`, or pass --ready FILE")
 	case 1:
 		s.discovered = list[0]
 		return list[0], nil
 	}
 	return nil, severalClusters(list)
+}
+
+// fromDevEnv reports whether the settings are what "creto env" printed for a development cluster.
+// The cluster and its files may be gone, so it checks for loopback addresses and for the layout of
+// the cluster's data directory.
+func (s *Settings) fromDevEnv() bool {
+	for _, addr := range s.Addrs {
+		if a, err := netip.ParseAddrPort(addr); err != nil || !a.Addr().IsLoopback() {
+			return false
+		}
+	}
+	dir := filepath.Dir(filepath.Dir(s.CA))
+	return s.From["addr"] == "CRETO_ADDR" && filepath.IsAbs(dir) && filepath.Dir(s.CA) == filepath.Join(dir, "admin") &&
+		s.keyDir == filepath.Join(dir, "keys") && s.Authority == filepath.Join(dir, "tenant", "authority.key")
 }
 
 // Selects reports whether the ready file, or else the configured address, is that of a cluster.

@@ -57,8 +57,9 @@ evaluated "creto agent env". That prevents accidents, but "creto dev" is no secu
 your own programs: any process that runs as you can read the cluster's keys.
 
 For development only: the ledger is marked as a test ledger, its clock can be moved (creto dev
-clock) and keys have no passphrase. Without --dir, all data is deleted on exit. --ready FILE is
-written once the cluster accepts writes; "creto env" reads it.`,
+clock) and keys have no passphrase. Without --dir, all data is deleted on exit, or after a crash by
+the next "creto dev" or "creto dev stop". --ready FILE is written once the cluster accepts writes;
+"creto env" reads it.`,
 		Example: `  creto dev
   creto dev --detach
   creto dev --detach --sandbox
@@ -68,8 +69,14 @@ written once the cluster accepts writes; "creto env" reads it.`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
-			if o.detach && env.Getenv(entryVariable) == "" {
-				return detach(c.Context(), env, &o)
+			if o.detach && env.Getenv(entryVariable) != "" {
+				return dev(c.Context(), env, &o)
+			}
+			if err := cleanUpBeforeStart(env, o.dir); err != nil {
+				return err
+			}
+			if o.detach {
+				return detach(c.Context(), env)
 			}
 			return dev(c.Context(), env, &o)
 		},
@@ -186,7 +193,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		if ready == "" {
 			ready = filepath.Join(r.DataDir, "ready.json")
 		}
-		record := &devcluster.Record{File: readyfile.File(*r)}
+		record := &devcluster.Record{File: readyfile.File(*r), Temporary: dir == ""}
 		if record.ReadyFile, err = filepath.Abs(ready); err != nil {
 			return err
 		}
@@ -213,7 +220,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 			}
 		} else {
 			record.ReadyFile = ready // as the user wrote it
-			err = welcome(env, record, dir != "", time.Since(begun))
+			err = welcome(env, record, time.Since(begun))
 		}
 		if err != nil {
 			return err

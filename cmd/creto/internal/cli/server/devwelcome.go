@@ -21,7 +21,8 @@ type devReady struct {
 func (r devReady) QuietID() string { return r.Tenant }
 
 // welcome says where everything is and what to try.
-func welcome(env *cmdenv.Env, r *devcluster.Record, kept bool, took time.Duration) error {
+func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration) error {
+	defer warnOfOtherClusters(env, r) // last, so that it is seen
 	export := `eval "$(creto env --ready ` + cmdenv.ShellQuote(r.ReadyFile) + `)"`
 	setup, sdks, stop := "", "For the SDKs, run: "+export+"\n", "creto dev stop"
 	if !discoverable(env, r) {
@@ -45,7 +46,7 @@ func welcome(env *cmdenv.Env, r *devcluster.Record, kept bool, took time.Duratio
 		}
 	}
 	data := r.DataDir
-	if !kept {
+	if r.Temporary {
 		data += "  (deleted on exit; --dir keeps it)"
 	}
 	services, try := "", `  creto agent create bot --quota tokens=1000/day
@@ -90,6 +91,25 @@ Try%s:
 `, took.Seconds(), where, r.ConsoleURL, strings.Join(r.GRPC, " "), r.API, services, r.Tenant, r.TenantURL, r.SpineURL, strings.Join(first(r.Metrics), ""), r.Trust, words, r.SpineVKey,
 		data, r.ReadyFile, log, shell, setup, try, sdks, end)
 	return err
+}
+
+// warnOfOtherClusters says how to choose a cluster if r is not the only one.
+func warnOfOtherClusters(env *cmdenv.Env, r *devcluster.Record) {
+	if env.Settings.DiscoveryOff() {
+		return
+	}
+	list, _ := cmdenv.DevClusters(env.Getenv)
+	if len(list) < 2 {
+		return
+	}
+	env.Infof("warning: %d development clusters are running, so commands need --ready FILE or CRETO_READY to choose one", len(list))
+	for i, choice := range cmdenv.ClusterChoices(list) {
+		if list[i].Matches(&r.File) {
+			choice += " (just started)"
+		}
+		env.Infof("  hint: %s", choice)
+	}
+	env.Infof("  hint: `creto dev stop --ready FILE` stops one, and `creto dev stop --all` stops all")
 }
 
 // discoverable reports whether other commands with this environment will find the cluster.

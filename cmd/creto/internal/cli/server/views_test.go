@@ -11,5 +11,6 @@ func TestJSONFields(t *testing.T) {
 		clockView{},
 		devReady{},
 		initView{},
+		stoppedView{},
 	)
 }
