@@ -63,7 +63,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 	case why.Cause == refusal.Policy:
 		x.caller.noteDenial(denial{t, x.class})
 		return permanent(http.StatusForbidden, "policy_denied",
-			"The tenant's policy does not allow sending %s data to model %q on deployment %q: %s.", x.class, t.model, t.Name, why.Text())
+			"The tenant's policy refused the call: %s. Call attributes: model %q, deployment %q, data class %s.", why.Text(), t.model, t.Name, x.class)
 	case why.Outcome == verify.OutcomeTimeQuality, refusedBy(why, calls.HintBook):
 		return g.unavailable(r.Err())
 	case refusedBy(why, calls.HintDisabled):
@@ -134,11 +134,11 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		e = temporary(http.StatusTooManyRequests, "rate_limited", "The rate limit of %s (%s/%s) is reached. Try again later.", level, text(r.Limit), r.Period)
 		e.RetryAfter = max(resets.Sub(now), time.Second)
 	case g.blockedByRunningCalls(r):
-		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or see `creto inference calls`.", &message, text(r.Open))
+		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or ask an administrator, who can run `creto inference calls`.", &message, text(r.Open))
 		e.RetryAfter = time.Second
 	default:
 		if fitsWithout(r, r.Open) {
-			fmt.Fprintf(&message, " Unresolved calls hold %s; see `creto inference calls --unresolved`.", text(g.unresolvedHolds(r)))
+			fmt.Fprintf(&message, " Unresolved calls hold %s; ask an administrator, who can run `creto inference calls --unresolved`.", text(g.unresolvedHolds(r)))
 		}
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])

@@ -27,10 +27,10 @@ func Exhausted(q *meter.Refusal, currency, hint string) error {
 		d.LinkId = q.Link.String()
 	}
 	info := Info(verify.OutcomeQuotaExhausted.String(), hint+"; retry with a new idempotency key")
-	return Status(codes.PermissionDenied, quotaMessage(q, currency), d, info).Err()
+	return Status(codes.PermissionDenied, quotaMessage("reserve", q, currency), d, info).Err()
 }
 
-func quotaMessage(q *meter.Refusal, currency string) string {
+func quotaMessage(verb string, q *meter.Refusal, currency string) string {
 	level, unit := "account "+q.Account.String(), currency
 	if q.Account.IsZero() {
 		level = "delegation " + q.Link.String()
@@ -38,8 +38,8 @@ func quotaMessage(q *meter.Refusal, currency string) string {
 	if unit == "" {
 		unit = q.Meter
 	}
-	message := fmt.Sprintf("cannot reserve %s %s: %s has %s left of %s %s/%s",
-		number(q.Want, currency), unit, level, number(q.Remaining, currency), number(q.Limit, currency), unit, q.Period.Span(q.Last))
+	message := fmt.Sprintf("cannot %s %s %s: %s has %s left of %s %s/%s",
+		verb, number(q.Want, currency), unit, level, number(q.Remaining, currency), number(q.Limit, currency), unit, q.Period.Span(q.Last))
 	if q.ResetsAt != 0 {
 		message += " until " + time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339)
 	}

@@ -37,6 +37,8 @@ type Refusal struct {
 	Hint    string // how to fix it; may be empty
 	Rule    string // the rule's name, or its text if the detail has nothing else; empty for the meter and messaging
 
+	Currency string // of the budget that refused the event; empty for any other cause
+
 	// At most one of these is set, by the type of the detail.
 	Policy    *ledger.PolicyRefusal
 	Registry  *registry.Refusal
@@ -54,7 +56,7 @@ func Decode(kind string, outcome verify.OutcomeCode, detail []byte) *Refusal {
 	r := &Refusal{Outcome: outcome, Cause: Domain}
 	// Events of any kind can get these three details. No encoding fits two of them.
 	if d, ok := decode[meter.Refusal](detail); ok {
-		r.setMeter(d)
+		r.setMeter(kind, d)
 	} else if d, ok := decode[ledger.PolicyRefusal](detail); ok {
 		r.setPolicy(d)
 	} else if d, ok := decode[registry.Refusal](detail); ok {
@@ -84,15 +86,19 @@ func decode[T any](detail []byte) (*T, bool) {
 }
 
 func (r *Refusal) setKillSwitch() {
-	r.Cause, r.Message, r.Hint = KillSwitch, "a kill switch stops this agent", oversight.KillSwitchHint([]string{oversight.KillSwitchPolicy})
+	r.Cause, r.Message, r.Hint = KillSwitch, "a kill switch stops this agent", killSwitchHint
 }
 
-func (r *Refusal) setMeter(d *meter.Refusal) {
+func (r *Refusal) setMeter(kind string, d *meter.Refusal) {
 	r.Meter, r.Message = d, d.Hint
 	switch {
 	case r.Outcome == verify.OutcomeQuotaExhausted:
-		currency, _ := money.Currency(d.Meter)
-		r.Cause, r.Message, r.Hint = Quota, quotaMessage(d, currency), d.Hint
+		verb := "reserve"
+		if kind == meter.Usage {
+			verb = "record"
+		}
+		r.Currency, _ = money.Currency(d.Meter)
+		r.Cause, r.Message, r.Hint = Quota, quotaMessage(verb, d, r.Currency), d.Hint
 	case strings.HasSuffix(d.Hint, meter.Zone):
 		// The detail has no code, and its text is replicated state that cannot change.
 		r.Message, r.Hint = "the cluster has no rules for the time zone", "an admin adds them with `creto tenant add-zone ZONE`"

@@ -97,20 +97,27 @@ func (e *RefusedError) Error() string {
 	if e.Result.Reason != "" && e.Result.Reason != what {
 		s += ": " + e.Result.Reason
 	}
-	if e.killSwitchHint() != "" {
+	if e.byKillSwitch() {
 		s += ": a kill switch stops this agent"
 	}
 	return s
 }
 
-// killSwitchHint returns "" unless a kill switch refused the event.
-func (e *RefusedError) killSwitchHint() string {
+// An agent of a strict tenant cannot read kill switches or policies, so these hints name who can.
+const (
+	hintPolicy     = "ask an administrator or approver, who can run `creto policy show`"
+	hintKillSwitch = "ask an administrator or approver, who can run `creto kill-switch list`; " +
+		"whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)"
+)
+
+// byKillSwitch reports whether a kill switch refused the event.
+func (e *RefusedError) byKillSwitch() bool {
 	if e.Result.Outcome == verify.OutcomeFrozen { // oversight checks requests and claims itself
 		if why, err := approval.DecodeRefusal(e.Result.Detail); err == nil && why.Reason == approval.ReasonStopped {
-			return approval.KillSwitchHint([]string{approval.KillSwitchPolicy})
+			return true
 		}
 	}
-	return approval.KillSwitchHint(e.forbiddingPolicies())
+	return approval.KillSwitchHint(e.forbiddingPolicies()) != ""
 }
 
 // forbiddingPolicies returns the policies that a denial names.
@@ -134,22 +141,22 @@ func (e *RefusedError) Hint() string {
 	case e.Result.State == StateInvalid:
 		return "fix the event; resending it unchanged will fail again"
 	}
-	if hint := e.killSwitchHint(); hint != "" {
-		return hint
+	if e.byKillSwitch() {
+		return hintKillSwitch
 	}
 	switch e.Result.Outcome {
 	case verify.OutcomeNeedsApproval:
 		if e.Kind == approval.Claim {
 			return "wait for the decision with `creto approval await`; if the policy has changed since the request, request approval again"
 		}
-		return "events of this kind cannot be approved; change the soft policy (`creto policy show`) or the delegation's oversight setting that blocks it"
+		return "events of this kind cannot be approved; ask an administrator to change the soft policy (`creto policy show`) or the delegation's oversight setting that blocks it"
 	case verify.OutcomeQuotaExhausted:
-		return "wait for the period to end, or have the limit raised with `creto quota set`"
+		return "wait for the period to end, or ask an administrator to raise the limit with `creto quota set`"
 	case verify.OutcomeDenied:
 		if policies := e.forbiddingPolicies(); len(policies) > 0 {
-			return "forbidden by policies " + strings.Join(policies, ", ") + "; see `creto policy show`"
+			return "forbidden by policies " + strings.Join(policies, ", ") + "; " + hintPolicy
 		}
-		return "no policy permits it, or a policy reads an attribute that the event lacks: see `creto policy show`"
+		return "no policy permits it, or a policy reads an attribute that the event lacks; " + hintPolicy
 	case verify.OutcomeUnauthorized:
 		var why registry.Refusal
 		if canon.Unmarshal(e.Result.Detail, &why) == nil && why.Code == registry.CodeDenied {

@@ -175,7 +175,7 @@ func TestApprovalsWithToken(t *testing.T) {
 	a.relay(0, &kind.StopBody{Agent: a.bot.id, By: a.by(0)})
 	claim("500", "3", 403, "kind=stopped")
 	a.want(bot, "POST /reservations", reservation("r", "0.10", "EUR"), 403, "detail=quota.reserve refused: a kill switch stops this agent; "+
-		"see `creto kill-switch list`; whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)")
+		"ask an administrator or approver, who can run `creto kill-switch list`; whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)")
 	a.want(a.other.token, "POST /reservations", reservation("r", "0.10", "EUR"), 200)
 	a.want(bot, "POST /usage", `{"usage": [{"id": "u", "quantities": [{"meter": "tokens", "n": 1}]}]}`, 200, "results.0.outcome=accepted")
 	a.relay(0, &kind.StopBody{Agent: a.bot.id, Resume: true, By: a.by(0)})

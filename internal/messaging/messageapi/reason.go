@@ -7,7 +7,7 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
-	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 )
 
 // Reason describes why a messaging rule or a quota refused a messaging event. It returns "" for
@@ -26,8 +26,9 @@ func Reason(name string, outcome verify.OutcomeCode, detail []byte) string {
 		return why.Hint
 	}
 	quota := why.Meter
-	if _, money := meterkind.MoneyCurrency(quota.Meter); money {
-		return fmt.Sprintf("the message costs more than is left of the sender's %s budget", quota.Meter)
+	if why.Currency != "" {
+		return fmt.Sprintf("the sender's budget of %s has %s left, and the message costs %s",
+			money.Format(quota.Limit, why.Currency), money.Format(quota.Remaining, why.Currency), money.Format(quota.Want, why.Currency))
 	}
 	return fmt.Sprintf("the sender's quota on %s has %d left, and the message needs %d", quota.Meter, quota.Remaining, quota.Want)
 }

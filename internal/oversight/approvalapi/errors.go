@@ -64,7 +64,7 @@ func refusalText(why *refusal.Refusal) string {
 		return "the policy changed after this request was opened; request a new approval"
 	case why.Policy != nil && len(why.Policy.Policies) == 0:
 		return why.Message + ", or a rule read a parameter that is missing or has another type " +
-			"(fractions are strings, so send amounts as integers); see creto policy explain"
+			"(fractions are strings, so send amounts as integers); ask an administrator or approver, who can run creto policy explain"
 	}
 	return why.Text()
 }

@@ -99,6 +99,8 @@ func usageRefusal(r *cretov1.Result) error {
 	switch {
 	case why == nil, r.GetState() != cretov1.Result_STATE_SEQUENCED && r.GetState() != cretov1.Result_STATE_DUPLICATE:
 		return notRun("its usage was not recorded: %s.", cmp.Or(r.GetReason(), "try again"))
+	case why.Currency != "":
+		return notRun("a budget refused it (%s): %s. Tell the user.", why.Outcome, why.Text())
 	case why.Cause == refusal.Quota:
 		return notRun("a quota or budget on %s refused it (%s): %s. Tell the user.", why.Meter.Meter, why.Outcome, why.Hint)
 	}

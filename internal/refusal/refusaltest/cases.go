@@ -62,6 +62,10 @@ var Cases = []Case{
 		Link: nhi.LinkID{2}, Meter: meter.MoneyMeter("EUR"), Limit: 2e9, Charged: 15e8, Remaining: 5e8, Want: 1e9, Period: meter.Total,
 		Hint: "ask the link's issuer for a link with a larger budget",
 	})},
+	{"budget below one cent", refusal.Quota, "", verify.OutcomeQuotaExhausted, canon.MustMarshal(meter.Refusal{
+		Account: nhi.ID{1}, Meter: meter.MoneyMeter("USD"), Limit: 1e6, Charged: 1e6, Want: 15e5, Period: meter.Day, ResetsAt: resetsAt,
+		Hint: "ask who administers the account for a higher limit (quota.set)",
+	})},
 
 	{"meter rule", refusal.Domain, "", verify.OutcomeNotFound, canon.MustMarshal(meter.Refusal{Hint: "the account does not exist"})},
 	{"uncertified time", refusal.Domain, "", verify.OutcomeTimeQuality, canon.MustMarshal(ledger.TimeQualityDetail{
@@ -79,6 +83,9 @@ var Cases = []Case{
 	{"unknown request", refusal.Domain, oversight.Claim, verify.OutcomeNotFound, canon.MustMarshal(oversight.Refusal{Reason: oversight.ReasonNoRequest})},
 	{"already stopped", refusal.Domain, oversight.Stop, verify.OutcomeExists, canon.MustMarshal(oversight.Refusal{
 		Reason: oversight.ReasonStopped, Index: 7, Hint: "the agent is already stopped",
+	})},
+	{"not allowed to stop", refusal.Domain, oversight.Stop, verify.OutcomeUnauthorized, canon.MustMarshal(oversight.Refusal{
+		Reason: oversight.ReasonNotSigner, Hint: "approvers can stop an agent and clear their own switch; anything else requires the tenant-admin or security role",
 	})},
 	{"unknown template", refusal.Domain, sandbox.Create, verify.OutcomeNotFound, sandboxRule(`sandbox template "go" does not exist`)},
 	{"too many sandboxes", refusal.Domain, sandbox.Create, verify.OutcomeLimit, sandboxRule("too many sandboxes are waiting")},

@@ -157,7 +157,7 @@ func (r *rules) decide(q question, satisfied []string) ([]string, *refusal) {
 	case d.Outcome == authz.NeedsOversight:
 		no.outcome, no.message = kind.FlowNeedsApproval, fmt.Sprintf("%s needs approval because of policy %s", q, strings.Join(d.Policies, ", "))
 	case len(d.Errors) > 0:
-		no.rules, no.message = d.Errors, fmt.Sprintf("%s is denied because policy %s failed to evaluate; see creto policy explain", q, strings.Join(d.Errors, ", "))
+		no.rules, no.message = d.Errors, fmt.Sprintf("%s is denied because policy %s failed to evaluate; ask an administrator or approver, who can run creto policy explain", q, strings.Join(d.Errors, ", "))
 	case d.Invalid != "":
 		no.message = fmt.Sprintf("%s is denied: %s", q, d.Invalid)
 	case len(d.Policies) > 0:

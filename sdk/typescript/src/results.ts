@@ -92,7 +92,8 @@ function explain(detail: Buffer): string {
     if (Array.isArray(fields.raw(2))) {
       const policies = fields.texts(2).join(", ");
       return policies === "kill-switch"
-        ? "a kill switch stops this agent; see `creto kill-switch list` and `creto kill-switch clear`"
+        ? "a kill switch stops this agent; ask an administrator or approver, who can run " +
+            "`creto kill-switch list` and `creto kill-switch clear`"
         : `blocked by policies ${policies}`;
     }
     return fields.text(8) || fields.text(2).replaceAll("_", " ");

@@ -8,7 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/enforce"
+	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -17,7 +17,8 @@ const (
 	hintStale    = "nothing was recorded; retry the same request"
 	hintConflict = "this idempotency key (event ID) was used for a different event; use a new one"
 	hintInvalid  = "fix the event and retry; you can reuse its ID"
-	hintRefused  = "fix the cause, then retry with a new idempotency key (event ID)"
+	hintNewID    = "retry with a new idempotency key (event ID)"
+	hintRefused  = "fix the cause, then " + hintNewID
 )
 
 // accepted says whether usage counts, since now or since it came for the first time.
@@ -48,6 +49,9 @@ func hintOf(r *cretov1.Result) string {
 	case http.StatusOK:
 		return ""
 	case http.StatusForbidden:
+		if why := decodeRefusal(r); why.Cause == refusal.Quota && why.Hint != "" {
+			return refusal.LimitHint(why.Meter, why.Currency) + "; " + hintNewID
+		}
 		return hintRefused
 	case http.StatusConflict:
 		return hintConflict
@@ -62,16 +66,21 @@ func reasonOf(r *cretov1.Result) string {
 	if r.GetReason() != "" || statusOf(r) != http.StatusForbidden {
 		return r.GetReason()
 	}
-	why := refusal.Decode("", verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
+	why := decodeRefusal(r)
 	switch {
 	case why.Cause == refusal.Quota:
-		return (&enforce.DeniedError{Meter: why.Meter.Meter, Outcome: why.Outcome, Refusal: *why.Meter}).Error() + fmt.Sprintf("; asked for %d", why.Meter.Want)
+		return why.Message
 	case why.Cause == refusal.Policy && why.Policy != nil && len(why.Policy.Policies) > 0:
 		return "blocked by policies " + strings.Join(why.Policy.Policies, ", ")
 	case why.Registry != nil:
 		return refusal.RuleText(why.Rule)
 	}
 	return why.Text()
+}
+
+// decodeRefusal explains a result whose status is 403.
+func decodeRefusal(r *cretov1.Result) *refusal.Refusal {
+	return refusal.Decode(kind.Usage, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
 }
 
 // refusedUsage is the problem of a request of which not everything counts, with what became of each part.

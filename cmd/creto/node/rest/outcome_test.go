@@ -32,7 +32,7 @@ func TestOutcomes(t *testing.T) {
 		reason, hint string
 	}{
 		"counted":   {refused(verify.OutcomeAccepted, nil), http.StatusOK, "", ""},
-		"quota":     {refused(verify.OutcomeQuotaExhausted, quota.Encode()), http.StatusForbidden, "tokens refused: account " + account.String() + " has 2 left of 5 a month, until 2026-01-01T00:00:00Z; asked for 3", hintRefused},
+		"quota":     {refused(verify.OutcomeQuotaExhausted, quota.Encode()), http.StatusForbidden, "cannot record 3 tokens: account " + account.String() + " has 2 left of 5 tokens/month until 2026-01-01T00:00:00Z", "wait; " + hintNewID},
 		"account":   {refused(verify.OutcomeNotFound, (&kind.Refusal{Hint: "the account does not exist"}).Encode()), http.StatusForbidden, "the account does not exist", hintRefused},
 		"policy":    {refused(verify.OutcomeDenied, canon.MustMarshal(ledger.PolicyRefusal{Policies: []string{"night"}})), http.StatusForbidden, "blocked by policies night", hintRefused},
 		"authority": {refused(verify.OutcomeUnauthorized, canon.MustMarshal(registry.Refusal{Code: 1, Name: "not_holder"})), http.StatusForbidden, "rule: not holder", hintRefused},

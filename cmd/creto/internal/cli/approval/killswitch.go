@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -80,11 +83,59 @@ func newSwitchCmd(env *cmdenv.Env, verb, short string) *cobra.Command {
 				}
 			}
 			return asPerson(c.Context(), env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				return printResult(env)(w.SetKillSwitch(ctx, agent, verb == "set", reason))
+				r, err := w.SetKillSwitch(ctx, agent, verb == "set", reason)
+				stillStopped := verb == "clear" && !all && tenantSwitchSet(ctx, w)
+				if err != nil {
+					return explainSwitch(err, verb, all, stillStopped)
+				}
+				if stillStopped {
+					env.Infof("%s", hintTenantSwitch)
+				}
+				return printResult(env)(r, nil)
 			})
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "the switch of the whole tenant")
 	c.Flags().StringVar(&reason, "reason", "", "reason; stored outside the log so that it can be erased")
 	return c
+}
+
+const hintTenantSwitch = "the tenant-wide kill switch still stops this agent; a tenant admin can run `creto kill-switch clear --all`"
+
+// tenantSwitchSet reports whether the tenant-wide switch is set. It only selects a hint, so a failed
+// read counts as false.
+func tenantSwitchSet(ctx context.Context, w *cmdenv.Actor) bool {
+	tenant := w.Tenant()
+	r, err := getControls(ctx, w.Client, tenant[:])
+	return err == nil && slices.ContainsFunc(r.GetKillSwitches(), func(k *cretov1.KillSwitch) bool { return k.GetAgent() == "" })
+}
+
+// explainSwitch replaces the ledger's hints for a refused change with hints about this switch.
+func explainSwitch(err error, verb string, all, stillStopped bool) error {
+	refused, ok := errors.AsType[*creto.RefusedError](err)
+	if !ok {
+		return err
+	}
+	why := refusal.Decode(refused.Kind, refused.Result.Outcome, refused.Result.Detail)
+	if why == nil || why.Oversight == nil {
+		return err
+	}
+	const admins = "the tenant's authority or a person with the tenant-admin or security role"
+	f := cmdenv.Explain(err)
+	switch reason := why.Oversight.Reason; {
+	case reason == kind.ReasonNotFound:
+		f.Hints = []string{why.Message}
+	case reason != kind.ReasonNotSigner:
+		return err
+	case all:
+		f.Hints = []string{"only " + admins + " can " + verb + " the tenant-wide kill switch"}
+	case verb == "set":
+		f.Hints = []string{"only an approver, " + admins + " can set an agent's kill switch"}
+	default:
+		f.Hints = []string{"only the approver who set it, " + admins + " can clear an agent's kill switch"}
+	}
+	if stillStopped {
+		f.Hints = append(f.Hints, hintTenantSwitch)
+	}
+	return f
 }

@@ -115,13 +115,13 @@ func describeDetail(r *creto.RefusedError) []string {
 	case why == nil:
 	case why.Cause == refusal.Quota:
 		return describeQuota(why.Meter, "")
-	case why.Oversight != nil:
-		return describeOversight(why.Oversight)
 	case why.Cause == refusal.KillSwitch:
 		return []string{why.Hint}
+	case why.Oversight != nil:
+		return describeOversight(why.Oversight)
 	case why.Policy != nil:
 		if why.Outcome == verify.OutcomeDenied && len(why.Policy.Policies) > 0 {
-			return []string{"forbidden by " + strings.Join(why.Policy.Policies, ", ") + "; see `creto policy show`"}
+			return []string{"forbidden by " + strings.Join(why.Policy.Policies, ", ") + "; " + refusal.PolicyHint}
 		}
 	case why.Registry != nil:
 		text := refusal.RuleText(why.Rule)
@@ -166,12 +166,15 @@ func describeQuota(q *meter.Refusal, currency string) []string {
 		out = append(out, what+time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339))
 	}
 	if q.Hint != "" {
-		out = append(out, strings.ReplaceAll(storedHints.Replace(q.Hint), "creto quota", "creto "+noun))
+		out = append(out, refusal.LimitHint(q, currency))
 	}
 	return out
 }
 
 func describeOversight(o *oversight.Refusal) []string {
+	if o.Reason == oversight.ReasonNotSigner && o.Hint != "" {
+		return []string{o.Hint} // it says who can sign
+	}
 	s := "reason: " + strings.ReplaceAll(string(o.Reason), "_", " ")
 	if o.State != 0 {
 		s += ", the request is " + o.State.String()
@@ -188,9 +191,3 @@ func describeOversight(o *oversight.Refusal) []string {
 	}
 	return out
 }
-
-// storedHints rewords hints that are part of the replicated state and so cannot change at the source.
-var storedHints = strings.NewReplacer(
-	"ask who administers the account for a higher limit (quota.set)", "an administrator can raise the limit with `creto quota set`",
-	"ask the link's issuer for a link with a larger budget", "the issuer can create a delegation with a larger budget",
-)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/refusal/refusaltest"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/clitest"
 )
@@ -17,9 +18,15 @@ func TestRefusals(t *testing.T) {
 	for _, c := range refusaltest.Cases {
 		kinds = append(kinds, c.Kind)
 	}
+	env := &Env{currencies: func(name string) string {
+		code, _ := money.Currency(name)
+		return code
+	}}
 	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, kinds, func(c refusaltest.Case) refusaltest.Answer {
 		result := &creto.Result{State: creto.StateSequenced, Outcome: c.Outcome, Detail: c.Detail}
-		v := ViewError(Explain(&creto.RefusedError{Kind: c.Kind, Result: result}))
+		f := Explain(&creto.RefusedError{Kind: c.Kind, Result: result})
+		env.ExplainBudget(f)
+		v := ViewError(f)
 		details, err := json.Marshal(v.Details)
 		if err != nil {
 			t.Fatal(err)

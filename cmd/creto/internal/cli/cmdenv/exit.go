@@ -312,7 +312,7 @@ func explainRefusal(f *Failure, r *creto.RefusedError) {
 	}
 	details := describeDetail(r)
 	if r.Result.Outcome == verify.OutcomeTimeQuality {
-		details = append(details, "the cluster's time is not certified: synchronize the nodes' clocks or set time.max_error in node.yaml; see `creto cluster status`")
+		details = append(details, "the cluster's time is not certified: an operator can check it with `creto cluster status`, and synchronize the nodes' clocks or set time.max_error in node.yaml")
 	}
 	f.Hints = append(f.Hints, details...)
 	if h := r.Hint(); h != "" && len(details) == 0 {

@@ -22,13 +22,13 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrNoCapacity:           "kill other sandboxes or try again; `creto sandbox template list` shows whether a node serves the template",
 	creto.ErrIsolationUnavailable: "add a node with that isolation, or ask for less with --isolation and in the template",
 	creto.ErrStartFailed:          hintNodeLog,
-	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show` and `creto policy explain`",
-	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; `creto budget raise` or `creto quota raise` lifts one",
+	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show`, or ask an administrator or approver, who can run `creto policy explain`",
+	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; an administrator can lift one with `creto budget raise` or `creto quota raise`",
 	creto.ErrNoSandbox:            "pass the --agent that created it; `creto sandbox list` shows the sandboxes",
 	creto.ErrSandboxKilled:        hintNewSandbox,
 	creto.ErrSandboxTimeout:       "create the sandbox with a longer --timeout (--wall for run), or use `creto sandbox extend` before it ends",
 	creto.ErrSandboxIdle:          "create the sandbox with a longer --idle-timeout",
-	creto.ErrSandboxRevoked:       "the agent was revoked, its delegation ended or a kill switch is set; see `creto agent show` and `creto kill-switch list`",
+	creto.ErrSandboxRevoked:       "the agent was revoked, its delegation ended or a kill switch is set; see `creto agent show`, or ask an administrator or approver, who can run `creto kill-switch list`",
 	creto.ErrSandboxCrashed:       hintNewSandbox + "; the node's log has the cause",
 	creto.ErrMemoryLimit:          "raise --memory, here or with `creto sandbox template set`; files count toward the limit",
 	creto.ErrNodeStopped:          hintNewSandbox,
@@ -46,7 +46,7 @@ var reasonHints = map[creto.SandboxReason]string{
 
 // startHints replace the hint of ErrStartFailed. A sandbox node reports the cause only as text.
 var startHints = []struct{ message, hint string }{
-	{kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; see `creto policy explain`"},
+	{kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; ask an administrator or approver, who can run `creto policy explain`"},
 	{"the node has no secret", "check the name in --secret"},
 }
 

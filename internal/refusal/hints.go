@@ -1,0 +1,32 @@
+package refusal
+
+import (
+	"strings"
+
+	meter "github.com/creto-systems/creto/meter/kind"
+)
+
+// An agent of a strict tenant cannot read kill switches or policies, so these hints name who can.
+const (
+	// PolicyHint is for a refusal by a policy.
+	PolicyHint = "ask an administrator or approver, who can run `creto policy show`"
+
+	killSwitchHint = "ask an administrator or approver, who can run `creto kill-switch list`; " +
+		"whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)"
+)
+
+// storedHints rewords hints that are part of the replicated state and so cannot change at the source.
+var storedHints = strings.NewReplacer(
+	"ask who administers the account for a higher limit (quota.set)", "an administrator can raise the limit with `creto quota set`",
+	"ask the link's issuer for a link with a larger budget", "the issuer can create a delegation with a larger budget",
+)
+
+// LimitHint says who can raise the quota or budget that refused an event. currency is empty unless
+// the meter counts money.
+func LimitHint(q *meter.Refusal, currency string) string {
+	hint := storedHints.Replace(q.Hint)
+	if currency != "" {
+		return strings.ReplaceAll(hint, "creto quota", "creto budget")
+	}
+	return hint
+}
