@@ -85,6 +85,8 @@ func (r *runner) run(tests []test) (*report, error) {
 	times := readDurations(r.cache)
 	r.runQueue(rep, queue(tests, times), test2json, binaries)
 	rep.runTime = time.Since(start)
+	// No later run can use the bytecode of Python files in temporary directories.
+	_ = os.RemoveAll(filepath.Join(r.out, "pycache", os.TempDir()))
 	if err := times.save(r.cache, rep.results); err != nil {
 		fmt.Fprintln(r.log, "save test durations:", err)
 	}
