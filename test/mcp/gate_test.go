@@ -154,7 +154,7 @@ func testLimits(t *testing.T, d *dev) {
 	a = d.newAgent(t, "budget", "--budget", "1USD/total")
 	s = a.connect(t)
 	s.want(t, pay, `{"amount":1}`, "^paid$")
-	s.want(t, pay, `{"amount":2}`, "^error: .*quota or budget on cost_usd")
+	s.want(t, pay, `{"amount":2}`, "^error: .*a budget refused it .* has 0.40 left of 1.00 USD/total; an administrator can raise")
 	a.wantRuns(t, pay+` {"amount":1}`)
 }
 

@@ -100,9 +100,9 @@ func usageRefusal(r *cretov1.Result) error {
 	case why == nil, r.GetState() != cretov1.Result_STATE_SEQUENCED && r.GetState() != cretov1.Result_STATE_DUPLICATE:
 		return notRun("its usage was not recorded: %s.", cmp.Or(r.GetReason(), "try again"))
 	case why.Currency != "":
-		return notRun("a budget refused it (%s): %s. Tell the user.", why.Outcome, why.Text())
+		return notRun("a budget refused it (%s): %s; %s. Tell the user.", why.Outcome, why.Message, refusal.LimitHint(why.Meter, why.Currency))
 	case why.Cause == refusal.Quota:
-		return notRun("a quota or budget on %s refused it (%s): %s. Tell the user.", why.Meter.Meter, why.Outcome, why.Hint)
+		return notRun("a quota or budget on %s refused it (%s): %s. Tell the user.", why.Meter.Meter, why.Outcome, refusal.LimitHint(why.Meter, ""))
 	}
 	return notRun("its usage was refused (%s): %s. Tell the user.", why.Outcome, cmp.Or(r.GetReason(), why.Text()))
 }
