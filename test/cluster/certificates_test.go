@@ -93,6 +93,7 @@ func TestCertificatesUnderLoad(t *testing.T) {
 	rotateAPICertificate := h.serveOwnCertificate(2, api)
 	h.ok(h.StartNode(2))
 	h.ok(h.WaitNode(t.Context(), 2))
+	h.awaitCaughtUp(2)
 	step(0, "add", newCA+"/bundle.pem")
 	step(2, "retire", "nothing was changed", "old CA")
 	step(0, "activate", "renewed your certificate")
@@ -160,6 +161,21 @@ func (h *harness) as(dir string, args ...string) []string {
 func (h *harness) eventually(what string, check func() error) {
 	h.t.Helper()
 	h.ok(Eventually(h.t.Context(), 2*time.Minute, what, func(context.Context) error { return check() }))
+}
+
+// awaitCaughtUp waits until a node has applied what node 0 has now. After a long outage, the leader
+// can take seconds to resume replication, and the node cannot check an admin's signature until then.
+func (h *harness) awaitCaughtUp(i int) {
+	h.t.Helper()
+	current, err := h.Status(h.t.Context(), 0)
+	h.ok(err)
+	h.eventually("the node to catch up", func() error {
+		s, err := h.Status(h.t.Context(), i)
+		if err == nil && s.GetAppliedIndex() < current.GetAppliedIndex() {
+			err = fmt.Errorf("node %d has applied %d of %d", i, s.GetAppliedIndex(), current.GetAppliedIndex())
+		}
+		return err
+	})
 }
 
 func (h *harness) copyAdmin(name string) string {
