@@ -58,7 +58,7 @@ func helpPages(t *testing.T, bin string) map[string]string {
 	home := t.TempDir()
 	run := func(args ...string) string {
 		cmd := exec.CommandContext(t.Context(), bin, args...)
-		cmd.Dir, cmd.Env = home, []string{"HOME=" + home}
+		cmd.Dir, cmd.Env = home, []string{"HOME=" + home, "GOGC=off"}
 		out, err := cmd.Output()
 		if err != nil {
 			t.Fatalf("%s: %v", cmd, err)

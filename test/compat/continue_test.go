@@ -129,7 +129,7 @@ func (c cli) command(t *testing.T, line string) *exec.Cmd {
 	args := strings.Fields(os.Expand(line, func(name string) string { return c.vars[name] }))
 	cmd := exec.CommandContext(t.Context(), c.bin, args...)
 	cmd.Dir = c.files
-	cmd.Env = []string{"HOME=" + c.files, "TZ=UTC", "CRETO_KEY_DIR=keys", "CRETO_MAILBOX_DIR=mailboxes"}
+	cmd.Env = []string{"HOME=" + c.files, "GOGC=" + os.Getenv("GOGC"), "TZ=UTC", "CRETO_KEY_DIR=keys", "CRETO_MAILBOX_DIR=mailboxes"}
 	return cmd
 }
 

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -104,7 +105,7 @@ func privateEnv(t *testing.T, path string) []string {
 	home := t.TempDir()
 	env := []string{
 		"PATH=" + path, "HOME=" + home, "TMPDIR=" + home,
-		"PYTHONDONTWRITEBYTECODE=1", // guides import the SDK from the checkout
+		"GOGC=" + os.Getenv("GOGC"), devtest.BytecodeEnv(),
 	}
 	for name, dir := range map[string]string{
 		"XDG_CACHE_HOME": ".cache", "XDG_CONFIG_HOME": ".config", "XDG_DATA_HOME": ".local/share",

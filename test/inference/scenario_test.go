@@ -183,7 +183,7 @@ func (g *gateway) start() {
 	must(t, err)
 	defer log.Close()
 	cmd := exec.Command(g.s.bin, "inference", "serve", "--config", g.path("gateway.yaml"), "--ready", g.path("ready.json"))
-	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"HOME=" + g.dir}, log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"HOME=" + g.dir, "GOGC=" + os.Getenv("GOGC")}, log, log
 	must(t, cmd.Start())
 	done := make(chan struct{})
 	g.cmd, g.done = cmd, done

@@ -63,6 +63,7 @@ func startTenant(t *testing.T) *tenant {
 
 	admin := n.cluster.Init.AdminSVID
 	n.env = []string{
+		"GOGC=" + os.Getenv("GOGC"),
 		"HOME=" + n.dir, "CRETO_KEY_DIR=" + n.path("keys"), "CRETO_TIMEOUT=" + patience.String(), "CRETO_CA=" + admin.Bundle,
 		"CRETO_ADDR=" + strings.Join(n.cluster.Addrs(), ","), "CRETO_CERT=" + admin.Cert, "CRETO_KEY=" + admin.Key,
 	}

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
 )
@@ -38,7 +39,7 @@ func TestSandboxExample(t *testing.T) {
 	check(t, err)
 	sh := shell{root: root, dir: home, env: []string{
 		"PATH=" + filepath.Dir(bin) + ":" + os.Getenv("PATH"), "HOME=" + home,
-		"PYTHONPATH=" + filepath.Join(root, "sdk", "python") + ":" + string(packages), "PYTHONDONTWRITEBYTECODE=1",
+		"PYTHONPATH=" + filepath.Join(root, "sdk", "python") + ":" + string(packages), devtest.BytecodeEnv(),
 	}}
 
 	example := sh.command(t, filepath.Join(root, "sdk", "python", "examples", "sandbox", "run.sh"), dir)

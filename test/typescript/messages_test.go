@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
@@ -38,7 +39,7 @@ func testMessages(t *testing.T, bin string, dev shell) {
 	t.Cleanup(pool.Close)
 	addr, err := pool.Take()
 	check(t, err)
-	s := dev.with("PYTHONPATH=" + filepath.Join(root, "sdk", "python"))
+	s := dev.with("PYTHONPATH="+filepath.Join(root, "sdk", "python"), devtest.BytecodeEnv())
 	s.dir = t.TempDir()
 	// The guide sends one message and exchange.py 20, so a duplicate would exceed the quota.
 	s.run(t, bin, "agent", "create", "alice", "--quota", "messages=21/total")

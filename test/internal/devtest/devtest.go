@@ -90,7 +90,7 @@ func Run(t testing.TB, cfg Config) *Cluster {
 
 func (c *Cluster) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(c.cfg.Bin, args...)
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "HOME=" + c.cfg.Dir}, c.cfg.Env...)
+	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "HOME=" + c.cfg.Dir, "GOGC=" + os.Getenv("GOGC")}, c.cfg.Env...)
 	return cmd
 }
 

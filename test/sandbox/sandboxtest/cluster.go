@@ -118,7 +118,7 @@ func (c *Cluster) ConfigFile() string { return filepath.Join(c.Dir, "sandbox.yam
 // Env returns the whole environment of a creto command for this cluster.
 func (c *Cluster) Env() []string {
 	path := filepath.Dir(c.Bin) + string(os.PathListSeparator) + os.Getenv("PATH")
-	return []string{"PATH=" + path, "HOME=" + c.Dir, "CRETO_READY=" + c.ReadyFile()}
+	return []string{"PATH=" + path, "HOME=" + c.Dir, "GOGC=" + os.Getenv("GOGC"), "CRETO_READY=" + c.ReadyFile()}
 }
 
 // Command returns a creto command that runs in Dir.
