@@ -54,9 +54,9 @@ func (r *runner) make(rep *report, targets ...string) bool {
 
 // coldCacheNotice repeats the figures in test/README.md.
 const coldCacheNotice = `The Go build cache is empty, so this run first downloads the modules and compiles everything,
-with and without the race detector. On two cores, "make test" then takes about 30 minutes and
-needs about 12 GB of disk, in the Go caches, ~/.cache/creto and bin/. Later runs take a third of
-that time, and "make check" runs only what a change can affect.
+with and without the race detector. On two cores, "make test" then takes about 40 minutes and
+needs about 15 GB of disk, in the Go caches, ~/.cache/creto and bin/. Later runs take less than
+half that time, and "make check" runs only what a change can affect.
 `
 
 // cacheIsCold estimates the size of the build cache from one of its 256 directories. A full run

@@ -80,7 +80,7 @@ var products = map[string]product{
 		code: []string{"messaging", "internal/messaging", "internal/evidence/message", "sdk/go/mailbox", cli + "message"},
 		tests: []string{
 			scripts + "message*.txt", guides + "messaging*.md", "README.md", "test/{messaging,messagepeer}",
-			serverPackage + "/messages_test.go", "test/{cluster/messaging,typescript/messages}_test.go",
+			serverPackage + "/messages_test.go", "test/{cluster/messaging,cluster/upgrade,typescript/messages}_test.go",
 		},
 	},
 	"console": {
@@ -110,7 +110,7 @@ var coreTests = []string{
 	"consensus", "ledger", "cmd/verifypage", "sdk/go", "test/{cluster,gate,helm,invariants,packages,sim,witness}",
 }
 
-var allProducts = []string{serverPackage + "/{auth,oracle,outage,owndata,reads}_test.go", "test/cluster/upgrade_test.go"}
+var allProducts = []string{serverPackage + "/{auth,oracle,outage,owndata,reads}_test.go"}
 
 // readers lists files that tests read from outside their own package, and those tests.
 var readers = []struct{ files, tests []string }{
