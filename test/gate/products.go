@@ -37,15 +37,16 @@ var products = map[string]product{
 			scripts + "{message_billing,monthend,price,reverse,stripe,verify_unknown,wallet}.txt",
 			guides + "{billing,budgets,llm-prices,meters,migrate,stripe}.md", "test/docs/billing_guide_test.go",
 			serverPackage + "/{migrate,openapi,stripe}_test.go", cli + "{invoiceissue,price}_test.go",
-			"test/{cluster/trace,console/reports}_test.go",
+			"test/{cluster/trace,console/reports}_test.go", "test/bench",
 		},
 	},
 	"metering": {
 		code: []string{"internal/metering", "meter/{cost,enforce,genai,kafka,watch}", cli + "meter"},
 		tests: []string{
-			scripts + "*.txt", guides + "*.md", "README.md", "test/docs/{billing,grpc,inference}_guide_test.go",
+			scripts + "{amounts,budget,cost,cost_rollups,enforce,forward*,import,load,meter,quota,quotanames,reverse,usage,watch}.txt",
+			guides + "{agents,budgets,enforcer,llm-prices,meters,migrate,usage}.md", "README.md", "test/docs/grpc_guide_test.go",
 			serverPackage + "/{budgets,clients,convert,enforcer,gateway,http,migrate,openapi,usagebatch}_test.go",
-			"test/{cluster/trace,console/reports}_test.go", "test/{clients,inference,python,typescript}",
+			"test/{cluster/trace,console/reports,python/client}_test.go", "test/{clients,inference,typescript}",
 		},
 	},
 	"inference": {
@@ -107,7 +108,8 @@ var products = map[string]product{
 // whole program that no table names is selected by every product.
 var coreTests = []string{
 	serverPackage, scripts + "*.txt", guides + "*.md", cli + "{doctor,heads,monitor,restore,witnessed}_test.go",
-	"consensus", "ledger", "cmd/verifypage", "sdk/go", "test/{cluster,gate,helm,invariants,packages,sim,witness}",
+	"consensus", "ledger", "cmd/verifypage", "sdk/go", "test/{badinput,cluster,gate,helm,invariants,packages,python,sim,witness}",
+	"test/{compat/cli,demo/readme}_test.go",
 }
 
 var allProducts = []string{serverPackage + "/{auth,oracle,outage,owndata,reads}_test.go"}
@@ -116,6 +118,7 @@ var allProducts = []string{serverPackage + "/{auth,oracle,outage,owndata,reads}_
 var readers = []struct{ files, tests []string }{
 	{[]string{"."}, []string{"test/{arch,faults}", "test/docs/{docs,formats,scenarios}_test.go", "ledger/verify/bounds_test.go"}},
 	{[]string{"{cmd,consensus,internal,ledger,messaging,meter,nhi,oversight,proto,sandbox,sdk/go}"}, []string{"test/platforms"}},
+	{[]string{"docs/reference/cli.md"}, []string{"test/compat/cli_test.go"}}, // generated from the help
 	{[]string{"docs"}, []string{
 		cli + "{approval/policy,cluster/health,cmdenv/exit,price,reference}_test.go",
 		serverPackage + "/{datadir/reference,edges,http,outage}_test.go", "test/ops/{alerts,dashboard,deploy,metrics}_test.go",
