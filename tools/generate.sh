@@ -19,7 +19,7 @@ protovalidate=github.com/bufbuild/protovalidate@v1.2.2
 go -C tools mod download $protovalidate
 validate=$(go -C tools list -m -f '{{.Dir}}' $protovalidate)/proto/protovalidate
 go build -C tools -ldflags=-s -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
-tools/pinned.sh go . $(go list tool | grep /protoc-gen-)
+tools/pinned.sh go . $(go list tool | grep /protoc-gen- | sort)
 
 # emit FILE COMMAND... writes the command's output to FILE, or compares them with --check.
 emit() {
