@@ -50,7 +50,7 @@ echo "the server received: $(cat server.log)"
 
 echo "== Press Enter to revoke the agent"
 read -r _ || true
-creto agent revoke bot
+creto agent revoke bot >revoke.log # the agent prints at the same moment
 wait $agent
 agent=
 
