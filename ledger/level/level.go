@@ -73,4 +73,5 @@ const (
 	CodingAgents = V4 // model calls record sessions and token counts, holds shrink, and overruns disable estimates
 	Access       = V4 // administrative rights in strict tenants, registrars, members, sign-in and token exchange
 	Resilience   = V4 // a restore suspends earlier approvals, and rate limits only delay notifications
+	ToolControl  = V4 // erasable arguments, recorded allowed actions, running totals and proposed tool calls
 )

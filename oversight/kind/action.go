@@ -2,6 +2,7 @@ package kind
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/creto-systems/creto/nhi"
@@ -22,7 +23,14 @@ type Action struct {
 	Parameters []byte `cbor:"3,keyasint"` // canonical JSON object, see Parameters; what policies know as the context
 	Agent      nhi.ID `cbor:"4,keyasint"` // who does it, and alone may claim the grant
 	Run        string `cbor:"5,keyasint"` // of the agent; may be empty
+
+	// Arguments is the digest of an addendum that replaces Parameters, which must then be {}. The
+	// addendum has the form of [CanonicalArguments] and can be erased. It needs feature level 4.
+	Arguments nhi.Digest `cbor:"6,keyasint,omitzero"`
 }
+
+// Erasable reports whether the action's arguments are an addendum.
+func (a *Action) Erasable() bool { return a.Arguments != nhi.Digest{} }
 
 // NewAction returns the action with the canonical form of parameters, which is anything that encoding/json turns into an
 // object; nil is the empty one.
@@ -52,6 +60,8 @@ func (a *Action) Check() (map[string]any, error) {
 		return nil, invalid("run", fmt.Sprintf("is not up to %d printable ASCII characters without spaces and quotes", MaxRun))
 	case a.Agent.IsZero():
 		return nil, invalid("agent", "is zero")
+	case a.Erasable() && string(a.Parameters) != "{}":
+		return nil, invalid("parameters", "must be {} if the arguments are an addendum")
 	}
 	m, err := ParseParameters(a.Parameters)
 	if err != nil {
@@ -66,11 +76,15 @@ func (a *Action) Check() (map[string]any, error) {
 }
 
 // Canonical returns the canonical JSON (RFC 8785) of an action that Check accepts: an object of agent (base32), operation,
-// parameters, resource and run.
+// parameters, resource and run. An erasable action also has arguments, the digest in hexadecimal.
 func (a *Action) Canonical() []byte {
 	b := make([]byte, 0, 128+len(a.Operation)+len(a.Resource)+len(a.Run)+len(a.Parameters))
 	b = append(b, `{"agent":"`...)
 	b = append(b, a.Agent.String()...)
+	if a.Erasable() {
+		b = append(b, `","arguments":"`...)
+		b = hex.AppendEncode(b, a.Arguments[:])
+	}
 	b = append(b, `","operation":"`...)
 	b = append(b, a.Operation...)
 	b = append(b, `","parameters":`...)

@@ -110,6 +110,14 @@ type RequestBody struct {
 	Memory     nhi.Digest `cbor:"7,keyasint,omitzero"` // addendum: a JSON array of references that the agent relied on, untrusted
 	Checkpoint nhi.Digest `cbor:"8,keyasint,omitzero"` // addendum: the agent's own state
 	Supersedes uint64     `cbor:"9,keyasint,omitzero"` // the request whose suggested parameters this one uses
+
+	// The remaining fields need feature level 4.
+
+	// Execution identifies one run of the action. If it is set and policy allows the action, the
+	// request is recorded as claimed.
+	Execution    nhi.Digest `cbor:"10,keyasint,omitzero"`
+	Call         nhi.Digest `cbor:"11,keyasint,omitzero"` // CallDigest of the provider's ID of the tool call
+	Conversation nhi.Digest `cbor:"12,keyasint,omitzero"` // CallDigest of the agent's session or thread ID
 }
 
 func (b *RequestBody) check() error {
@@ -171,6 +179,10 @@ func DecodeVoteBody(body []byte) (*VoteBody, error) { return decode[VoteBody]("v
 type ClaimBody struct {
 	Request      uint64     `cbor:"1,keyasint"`
 	ActionDigest nhi.Digest `cbor:"2,keyasint"` // of the action it is about to do
+
+	// As in RequestBody, for the call that runs. They need feature level 4.
+	Call         nhi.Digest `cbor:"3,keyasint,omitzero"`
+	Conversation nhi.Digest `cbor:"4,keyasint,omitzero"`
 }
 
 func (b *ClaimBody) check() error { return checkIndex(b.Request) }

@@ -43,6 +43,7 @@ type DecideBody struct {
 	Reason     nhi.Digest `cbor:"3,keyasint,omitzero"`  // addendum; required for Respond and BreakGlass
 	Parameters []byte     `cbor:"4,keyasint,omitempty"` // canonical JSON suggested by Edit
 	Atomic     bool       `cbor:"5,keyasint,omitzero"`  // refuse all if one is refused
+	Arguments  nhi.Digest `cbor:"6,keyasint,omitzero"`  // addendum that replaces Parameters for an erasable action; level 4
 	By         Actor      `cbor:"20,keyasint,omitzero"`
 }
 
@@ -62,15 +63,17 @@ func (b *DecideBody) check() error {
 		return invalid(b.Choice.String(), "applies to one request at a time")
 	case b.Reason == nhi.Digest{} && (b.Choice == Respond || b.Choice == BreakGlass):
 		return invalid(b.Choice.String(), "requires a reason")
-	case b.Choice != Edit && len(b.Parameters) > 0:
+	case b.Choice != Edit && (len(b.Parameters) > 0 || b.Arguments != nhi.Digest{}):
 		return invalid("parameters", "are allowed only with edit")
+	case len(b.Parameters) > 0 && b.Arguments != nhi.Digest{}:
+		return invalid("parameters", "must be empty if the arguments are an addendum")
 	}
 	for i := range b.Ballots {
 		if i > 0 && b.Ballots[i-1].Request >= b.Ballots[i].Request {
 			return invalid("requests", "are not ascending and unique")
 		}
 	}
-	if b.Choice == Edit {
+	if b.Choice == Edit && b.Arguments == (nhi.Digest{}) {
 		if _, err := ParseParameters(b.Parameters); err != nil {
 			return err
 		}

@@ -29,10 +29,14 @@ type ApprovalAction struct {
 	Operation string `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	// "account:" and an account ID, or any name. Up to 128 characters of the same kind.
 	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
-	// A JSON object without null, fractions or integers above 2^53-1. Empty means {}.
+	// A JSON object. Empty means {}. Unless erasable is set, it is limited to 16 KiB and has no null,
+	// fractions or integers above 2^53-1.
 	Parameters string `protobuf:"bytes,3,opt,name=parameters,proto3" json:"parameters,omitempty"`
 	// Optional name of the agent's run. Up to 64 characters of the same kind.
-	Run           string `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	Run string `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	// Keep only a salted digest of the parameters in the log, so that they can be erased. They can
+	// then be any JSON object up to 1 MiB. Below feature level 4 they are logged, with the limits above.
+	Erasable      bool `protobuf:"varint,5,opt,name=erasable,proto3" json:"erasable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,6 +97,13 @@ func (x *ApprovalAction) GetRun() string {
 		return x.Run
 	}
 	return ""
+}
+
+func (x *ApprovalAction) GetErasable() bool {
+	if x != nil {
+		return x.Erasable
+	}
+	return false
 }
 
 // ApprovalReservation is an amount to reserve on the token's account when the grant is claimed.
@@ -175,6 +186,13 @@ type RequestApprovalRequest struct {
 	TtlSeconds uint32 `protobuf:"varint,8,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
 	// The edited request whose suggested parameters this action has. Each can be used once.
 	Supersedes uint64 `protobuf:"varint,9,opt,name=supersedes,proto3" json:"supersedes,omitempty"`
+	// If set and policy allows the action, it is recorded as a claimed request, which runs once and
+	// must be reported. Random for each execution. Reuse it only to retry a call whose response was lost.
+	ExecutionId string `protobuf:"bytes,10,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// Optional ID that the model's provider gave the tool call. The log keeps its digest.
+	CallId string `protobuf:"bytes,11,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	// Optional ID of the agent's session or thread. The log keeps its digest.
+	Conversation string `protobuf:"bytes,12,opt,name=conversation,proto3" json:"conversation,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -274,6 +292,27 @@ func (x *RequestApprovalRequest) GetSupersedes() uint64 {
 	return 0
 }
 
+func (x *RequestApprovalRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *RequestApprovalRequest) GetCallId() string {
+	if x != nil {
+		return x.CallId
+	}
+	return ""
+}
+
+func (x *RequestApprovalRequest) GetConversation() string {
+	if x != nil {
+		return x.Conversation
+	}
+	return ""
+}
+
 func (x *RequestApprovalRequest) GetTenantText() string {
 	if x != nil {
 		return x.TenantText
@@ -283,9 +322,13 @@ func (x *RequestApprovalRequest) GetTenantText() string {
 
 type RequestApprovalResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if policy allows the action without approval. There is then no request, and nothing is reserved.
-	Allowed       bool            `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	Detail        *ApprovalDetail `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// True if policy allows the action without approval. Unless claim is set, there is then no
+	// request, and nothing is reserved.
+	Allowed bool            `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Detail  *ApprovalDetail `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Set if the allowed action was recorded for execution_id, which requires feature level 4.
+	// detail then has at least the request's ID and outcome.
+	Claim         *ClaimApprovalResponse `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +373,13 @@ func (x *RequestApprovalResponse) GetAllowed() bool {
 func (x *RequestApprovalResponse) GetDetail() *ApprovalDetail {
 	if x != nil {
 		return x.Detail
+	}
+	return nil
+}
+
+func (x *RequestApprovalResponse) GetClaim() *ClaimApprovalResponse {
+	if x != nil {
+		return x.Claim
 	}
 	return nil
 }
@@ -388,8 +438,12 @@ type ApprovalDetail struct {
 	Restores []*ApprovalRestore `protobuf:"bytes,28,rep,name=restores,proto3" json:"restores,omitempty"`
 	// The steps that ended before their timeout, oldest first. Only DescribeApproval sets this.
 	EarlyEscalations []*EarlyEscalation `protobuf:"bytes,29,rep,name=early_escalations,json=earlyEscalations,proto3" json:"early_escalations,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// For an erasable action: the salt of approval.arguments_digest.
+	ArgumentsSalt []byte `protobuf:"bytes,30,opt,name=arguments_salt,json=argumentsSalt,proto3" json:"arguments_salt,omitempty"`
+	// True if the action's parameters were erased. They are then empty.
+	ArgumentsErased bool `protobuf:"varint,31,opt,name=arguments_erased,json=argumentsErased,proto3" json:"arguments_erased,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ApprovalDetail) Reset() {
@@ -623,6 +677,20 @@ func (x *ApprovalDetail) GetEarlyEscalations() []*EarlyEscalation {
 		return x.EarlyEscalations
 	}
 	return nil
+}
+
+func (x *ApprovalDetail) GetArgumentsSalt() []byte {
+	if x != nil {
+		return x.ArgumentsSalt
+	}
+	return nil
+}
+
+func (x *ApprovalDetail) GetArgumentsErased() bool {
+	if x != nil {
+		return x.ArgumentsErased
+	}
+	return false
 }
 
 // A step that ended before its timeout because no channel delivered its notification.
@@ -1244,6 +1312,10 @@ type ClaimApprovalRequest struct {
 	Action *ApprovalAction `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	// Random for each execution. Reuse it only to retry a call whose response was lost.
 	ExecutionId string `protobuf:"bytes,4,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// Optional ID that the model's provider gave the tool call. The log keeps its digest.
+	CallId string `protobuf:"bytes,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	// Optional ID of the agent's session or thread. The log keeps its digest.
+	Conversation string `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1304,6 +1376,20 @@ func (x *ClaimApprovalRequest) GetAction() *ApprovalAction {
 func (x *ClaimApprovalRequest) GetExecutionId() string {
 	if x != nil {
 		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *ClaimApprovalRequest) GetCallId() string {
+	if x != nil {
+		return x.CallId
+	}
+	return ""
+}
+
+func (x *ClaimApprovalRequest) GetConversation() string {
+	if x != nil {
+		return x.Conversation
 	}
 	return ""
 }
@@ -2433,18 +2519,20 @@ var File_creto_v1_approval_proto protoreflect.FileDescriptor
 
 const file_creto_v1_approval_proto_rawDesc = "" +
 	"\n" +
-	"\x17creto/v1/approval.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x18creto/v1/oversight.proto\"\xa5\x01\n" +
+	"\x17creto/v1/approval.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x18creto/v1/oversight.proto\"\xc2\x01\n" +
 	"\x0eApprovalAction\x12&\n" +
 	"\toperation\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\toperation\x12$\n" +
-	"\bresource\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\bresource\x12)\n" +
+	"\bresource\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\bresource\x12*\n" +
 	"\n" +
-	"parameters\x18\x03 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\bR\n" +
+	"parameters\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05(\x80\x80\xc0\x01R\n" +
 	"parameters\x12\x1a\n" +
-	"\x03run\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x03run\"z\n" +
+	"\x03run\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x03run\x12\x1a\n" +
+	"\berasable\x18\x05 \x01(\bR\berasable\"z\n" +
 	"\x13ApprovalReservation\x12#\n" +
 	"\bcurrency\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\bcurrency\x12\x1d\n" +
 	"\x05meter\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12\x1f\n" +
-	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\xcd\x03\n" +
+	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\xcb\x04\n" +
 	"\x16RequestApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x128\n" +
 	"\x06action\x18\x02 \x01(\v2\x18.creto.v1.ApprovalActionB\x06\xbaH\x03\xc8\x01\x01R\x06action\x123\n" +
@@ -2460,12 +2548,17 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"ttlSeconds\x12\x1e\n" +
 	"\n" +
 	"supersedes\x18\t \x01(\x04R\n" +
-	"supersedes\x12(\n" +
+	"supersedes\x12+\n" +
+	"\fexecution_id\x18\n" +
+	" \x01(\tB\b\xbaH\x05r\x03(\x80\x01R\vexecutionId\x12!\n" +
+	"\acall_id\x18\v \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x06callId\x12,\n" +
+	"\fconversation\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
-	"tenantText\"e\n" +
+	"tenantText\"\x9c\x01\n" +
 	"\x17RequestApprovalResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x120\n" +
-	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\"\xa8\t\n" +
+	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x125\n" +
+	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xfa\t\n" +
 	"\x0eApprovalDetail\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x120\n" +
@@ -2505,7 +2598,9 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"consoleUrl\x12\x18\n" +
 	"\apurpose\x18\x1b \x01(\tR\apurpose\x125\n" +
 	"\brestores\x18\x1c \x03(\v2\x19.creto.v1.ApprovalRestoreR\brestores\x12F\n" +
-	"\x11early_escalations\x18\x1d \x03(\v2\x19.creto.v1.EarlyEscalationR\x10earlyEscalations\x1a8\n" +
+	"\x11early_escalations\x18\x1d \x03(\v2\x19.creto.v1.EarlyEscalationR\x10earlyEscalations\x12%\n" +
+	"\x0earguments_salt\x18\x1e \x01(\fR\rargumentsSalt\x12)\n" +
+	"\x10arguments_erased\x18\x1f \x01(\bR\x0fargumentsErased\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2563,14 +2658,16 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"tenantText\"t\n" +
 	"\x18DescribeApprovalResponse\x120\n" +
 	"\x06detail\x18\x01 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe9\x01\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xba\x02\n" +
 	"\x14ClaimApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\x04R\trequestId\x128\n" +
 	"\x06action\x18\x03 \x01(\v2\x18.creto.v1.ApprovalActionB\x06\xbaH\x03\xc8\x01\x01R\x06action\x12-\n" +
 	"\fexecution_id\x18\x04 \x01(\tB\n" +
-	"\xbaH\ar\x05\x10\x10(\x80\x01R\vexecutionId\x12(\n" +
+	"\xbaH\ar\x05\x10\x10(\x80\x01R\vexecutionId\x12!\n" +
+	"\acall_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x06callId\x12,\n" +
+	"\fconversation\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\xa7\x01\n" +
 	"\x15ClaimApprovalResponse\x12#\n" +
@@ -2742,47 +2839,48 @@ var file_creto_v1_approval_proto_depIdxs = []int32{
 	0,  // 0: creto.v1.RequestApprovalRequest.action:type_name -> creto.v1.ApprovalAction
 	1,  // 1: creto.v1.RequestApprovalRequest.reserve:type_name -> creto.v1.ApprovalReservation
 	4,  // 2: creto.v1.RequestApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	31, // 3: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
-	0,  // 4: creto.v1.ApprovalDetail.action:type_name -> creto.v1.ApprovalAction
-	29, // 5: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
-	7,  // 6: creto.v1.ApprovalDetail.rules:type_name -> creto.v1.PolicyRule
-	8,  // 7: creto.v1.ApprovalDetail.votes:type_name -> creto.v1.VoteDetail
-	9,  // 8: creto.v1.ApprovalDetail.comments:type_name -> creto.v1.ApprovalComment
-	10, // 9: creto.v1.ApprovalDetail.bases:type_name -> creto.v1.ApproverBasis
-	9,  // 10: creto.v1.ApprovalDetail.review:type_name -> creto.v1.ApprovalComment
-	6,  // 11: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
-	5,  // 12: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
-	4,  // 13: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	32, // 14: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 15: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
-	23, // 16: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
-	24, // 17: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
-	30, // 18: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
-	32, // 19: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
-	27, // 20: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
-	32, // 21: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
-	28, // 22: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
-	2,  // 23: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
-	11, // 24: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
-	13, // 25: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
-	15, // 26: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
-	17, // 27: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
-	19, // 28: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
-	21, // 29: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
-	25, // 30: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
-	3,  // 31: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
-	12, // 32: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
-	14, // 33: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
-	16, // 34: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
-	18, // 35: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
-	20, // 36: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
-	22, // 37: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
-	26, // 38: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
-	31, // [31:39] is the sub-list for method output_type
-	23, // [23:31] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	14, // 3: creto.v1.RequestApprovalResponse.claim:type_name -> creto.v1.ClaimApprovalResponse
+	31, // 4: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
+	0,  // 5: creto.v1.ApprovalDetail.action:type_name -> creto.v1.ApprovalAction
+	29, // 6: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
+	7,  // 7: creto.v1.ApprovalDetail.rules:type_name -> creto.v1.PolicyRule
+	8,  // 8: creto.v1.ApprovalDetail.votes:type_name -> creto.v1.VoteDetail
+	9,  // 9: creto.v1.ApprovalDetail.comments:type_name -> creto.v1.ApprovalComment
+	10, // 10: creto.v1.ApprovalDetail.bases:type_name -> creto.v1.ApproverBasis
+	9,  // 11: creto.v1.ApprovalDetail.review:type_name -> creto.v1.ApprovalComment
+	6,  // 12: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
+	5,  // 13: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
+	4,  // 14: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
+	32, // 15: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 16: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
+	23, // 17: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
+	24, // 18: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
+	30, // 19: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
+	32, // 20: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 21: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
+	32, // 22: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 23: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
+	2,  // 24: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
+	11, // 25: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
+	13, // 26: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
+	15, // 27: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
+	17, // 28: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
+	19, // 29: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
+	21, // 30: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
+	25, // 31: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
+	3,  // 32: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
+	12, // 33: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
+	14, // 34: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
+	16, // 35: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
+	18, // 36: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
+	20, // 37: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
+	22, // 38: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
+	26, // 39: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
+	32, // [32:40] is the sub-list for method output_type
+	24, // [24:32] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_approval_proto_init() }

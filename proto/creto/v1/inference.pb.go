@@ -465,7 +465,11 @@ type GetTokenRequest struct {
 	// ISO 4217 code of the budgets that remaining covers. If empty, remaining is absent.
 	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	// Keys of token counts that settlements stored for the token's agent.
-	CountKeys     [][]byte `protobuf:"bytes,4,rep,name=count_keys,json=countKeys,proto3" json:"count_keys,omitempty"`
+	CountKeys [][]byte `protobuf:"bytes,4,rep,name=count_keys,json=countKeys,proto3" json:"count_keys,omitempty"`
+	// Digests of the IDs of tool calls, to look up among the actions of the token's agent.
+	ToolCalls [][]byte `protobuf:"bytes,5,rep,name=tool_calls,json=toolCalls,proto3" json:"tool_calls,omitempty"`
+	// Digest of a conversation's ID, to look up in the same way.
+	Conversation  []byte `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -528,6 +532,20 @@ func (x *GetTokenRequest) GetCountKeys() [][]byte {
 	return nil
 }
 
+func (x *GetTokenRequest) GetToolCalls() [][]byte {
+	if x != nil {
+		return x.ToolCalls
+	}
+	return nil
+}
+
+func (x *GetTokenRequest) GetConversation() []byte {
+	if x != nil {
+		return x.Conversation
+	}
+	return nil
+}
+
 type GetTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if the tenant has no such token.
@@ -539,9 +557,15 @@ type GetTokenResponse struct {
 	// The token count of each of count_keys, in order. 0 means unknown.
 	Counts []uint64 `protobuf:"varint,4,rep,packed,name=counts,proto3" json:"counts,omitempty"`
 	// The cluster's active feature level.
-	FeatureLevel  uint32 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FeatureLevel uint32 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// True if the token's delegation names tool.*, so that every tool call needs a decision.
+	Supervised bool `protobuf:"varint,6,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	// The request that allowed each of tool_calls, in order. 0 means none.
+	ToolRequests []uint64 `protobuf:"varint,7,rep,packed,name=tool_requests,json=toolRequests,proto3" json:"tool_requests,omitempty"`
+	// Log index of the conversation's last allowed or claimed action. 0 means none.
+	LastActionIndex uint64 `protobuf:"varint,8,opt,name=last_action_index,json=lastActionIndex,proto3" json:"last_action_index,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetTokenResponse) Reset() {
@@ -609,6 +633,27 @@ func (x *GetTokenResponse) GetFeatureLevel() uint32 {
 	return 0
 }
 
+func (x *GetTokenResponse) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
+}
+
+func (x *GetTokenResponse) GetToolRequests() []uint64 {
+	if x != nil {
+		return x.ToolRequests
+	}
+	return nil
+}
+
+func (x *GetTokenResponse) GetLastActionIndex() uint64 {
+	if x != nil {
+		return x.LastActionIndex
+	}
+	return 0
+}
+
 var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
@@ -663,19 +708,27 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x0festimate_reason\x18\x16 \x01(\tR\x0eestimateReason\x1a9\n" +
 	"\vBoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa0\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xfd\x01\n" +
 	"\x0fGetTokenRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x02id\x12#\n" +
 	"\bcurrency\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18\x03R\bcurrency\x12.\n" +
 	"\n" +
-	"count_keys\x18\x04 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h\x10R\tcountKeys\"\xcf\x01\n" +
+	"count_keys\x18\x04 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h\x10R\tcountKeys\x12.\n" +
+	"\n" +
+	"tool_calls\x18\x05 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h R\ttoolCalls\x12+\n" +
+	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xc0\x02\n" +
 	"\x10GetTokenResponse\x12%\n" +
 	"\x05token\x18\x01 \x01(\v2\x0f.creto.v1.TokenR\x05token\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12!\n" +
 	"\tremaining\x18\x03 \x01(\x04H\x00R\tremaining\x88\x01\x01\x12\x16\n" +
 	"\x06counts\x18\x04 \x03(\x04R\x06counts\x12#\n" +
-	"\rfeature_level\x18\x05 \x01(\rR\ffeatureLevelB\f\n" +
+	"\rfeature_level\x18\x05 \x01(\rR\ffeatureLevel\x12\x1e\n" +
+	"\n" +
+	"supervised\x18\x06 \x01(\bR\n" +
+	"supervised\x12#\n" +
+	"\rtool_requests\x18\a \x03(\x04R\ftoolRequests\x12*\n" +
+	"\x11last_action_index\x18\b \x01(\x04R\x0flastActionIndexB\f\n" +
 	"\n" +
 	"_remaining2\x9b\x01\n" +
 	"\x10InferenceService\x12D\n" +

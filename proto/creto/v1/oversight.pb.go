@@ -75,8 +75,10 @@ type GetPolicyResponse struct {
 	PublishedIndex uint64                 `protobuf:"varint,5,opt,name=published_index,json=publishedIndex,proto3" json:"published_index,omitempty"`
 	Digest         []byte                 `protobuf:"bytes,6,opt,name=digest,proto3" json:"digest,omitempty"`
 	Read           *ReadInfo              `protobuf:"bytes,7,opt,name=read,proto3" json:"read,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The running totals that the policy declares, encoded as in the body of policy.publish.
+	Totals        []byte `protobuf:"bytes,8,opt,name=totals,proto3" json:"totals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetPolicyResponse) Reset() {
@@ -154,6 +156,13 @@ func (x *GetPolicyResponse) GetDigest() []byte {
 func (x *GetPolicyResponse) GetRead() *ReadInfo {
 	if x != nil {
 		return x.Read
+	}
+	return nil
+}
+
+func (x *GetPolicyResponse) GetTotals() []byte {
+	if x != nil {
+		return x.Totals
 	}
 	return nil
 }
@@ -553,7 +562,7 @@ type Approval struct {
 	State     string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Operation string `protobuf:"bytes,6,opt,name=operation,proto3" json:"operation,omitempty"`
 	Resource  string `protobuf:"bytes,7,opt,name=resource,proto3" json:"resource,omitempty"`
-	// RFC 8785 JSON.
+	// RFC 8785 JSON. Empty if arguments_digest is set; ApprovalService.DescribeApproval returns those.
 	Parameters    []byte         `protobuf:"bytes,8,opt,name=parameters,proto3" json:"parameters,omitempty"`
 	ActionDigest  []byte         `protobuf:"bytes,9,opt,name=action_digest,json=actionDigest,proto3" json:"action_digest,omitempty"`
 	RequestDigest []byte         `protobuf:"bytes,10,opt,name=request_digest,json=requestDigest,proto3" json:"request_digest,omitempty"`
@@ -579,7 +588,11 @@ type Approval struct {
 	ChainStatus    []*ChainStatus `protobuf:"bytes,28,rep,name=chain_status,json=chainStatus,proto3" json:"chain_status,omitempty"`
 	// If not 0, the cluster was restored to this time while the request was open. Earlier approvals
 	// are void, and the action may already have run or been denied.
-	RestoredToNs  int64 `protobuf:"varint,29,opt,name=restored_to_ns,json=restoredToNs,proto3" json:"restored_to_ns,omitempty"`
+	RestoredToNs int64 `protobuf:"varint,29,opt,name=restored_to_ns,json=restoredToNs,proto3" json:"restored_to_ns,omitempty"`
+	// For an erasable action: the salted digest of its arguments, which are an addendum of the request.
+	ArgumentsDigest []byte `protobuf:"bytes,30,opt,name=arguments_digest,json=argumentsDigest,proto3" json:"arguments_digest,omitempty"`
+	// True if policy allowed the action, so that nobody was asked.
+	Allowed       bool `protobuf:"varint,31,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -817,6 +830,20 @@ func (x *Approval) GetRestoredToNs() int64 {
 	return 0
 }
 
+func (x *Approval) GetArgumentsDigest() []byte {
+	if x != nil {
+		return x.ArgumentsDigest
+	}
+	return nil
+}
+
+func (x *Approval) GetAllowed() bool {
+	if x != nil {
+		return x.Allowed
+	}
+	return false
+}
+
 type GetApprovalRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -941,9 +968,11 @@ type ListApprovalsRequest struct {
 	// Filter by the requesting identity. Empty means all.
 	Agent []byte `protobuf:"bytes,6,opt,name=agent,proto3" json:"agent,omitempty"`
 	// Return only requests that ask this human, or whose delegation chain includes them.
-	Involving     []byte `protobuf:"bytes,7,opt,name=involving,proto3" json:"involving,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Involving []byte `protobuf:"bytes,7,opt,name=involving,proto3" json:"involving,omitempty"`
+	// Also return the recorded actions that needed no approval. Requires agent.
+	IncludeAllowed bool `protobuf:"varint,8,opt,name=include_allowed,json=includeAllowed,proto3" json:"include_allowed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListApprovalsRequest) Reset() {
@@ -1023,6 +1052,13 @@ func (x *ListApprovalsRequest) GetInvolving() []byte {
 		return x.Involving
 	}
 	return nil
+}
+
+func (x *ListApprovalsRequest) GetIncludeAllowed() bool {
+	if x != nil {
+		return x.IncludeAllowed
+	}
+	return false
 }
 
 type ListApprovalsResponse struct {
@@ -1160,7 +1196,7 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\n" +
 	"\x18creto/v1/oversight.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"3\n" +
 	"\x10GetPolicyRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xe3\x01\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xfb\x01\n" +
 	"\x11GetPolicyResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04hard\x18\x02 \x01(\tR\x04hard\x12\x12\n" +
@@ -1168,7 +1204,8 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\x06chains\x18\x04 \x03(\v2\x0f.creto.v1.ChainR\x06chains\x12'\n" +
 	"\x0fpublished_index\x18\x05 \x01(\x04R\x0epublishedIndex\x12\x16\n" +
 	"\x06digest\x18\x06 \x01(\fR\x06digest\x12&\n" +
-	"\x04read\x18\a \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe4\x01\n" +
+	"\x04read\x18\a \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x16\n" +
+	"\x06totals\x18\b \x01(\fR\x06totals\"\xe4\x01\n" +
 	"\x05Chain\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x05steps\x18\x02 \x03(\v2\x0e.creto.v1.StepR\x05steps\x12\x17\n" +
@@ -1200,7 +1237,7 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\x05chain\x18\x01 \x01(\v2\x0f.creto.v1.ChainR\x05chain\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x1f\n" +
 	"\vdeadline_ns\x18\x03 \x01(\x03R\n" +
-	"deadlineNs\"\xcc\a\n" +
+	"deadlineNs\"\x91\b\n" +
 	"\bApproval\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x1d\n" +
@@ -1239,7 +1276,9 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\rpolicy_digest\x18\x1a \x01(\fR\fpolicyDigest\x12'\n" +
 	"\x0frendered_digest\x18\x1b \x01(\fR\x0erenderedDigest\x128\n" +
 	"\fchain_status\x18\x1c \x03(\v2\x15.creto.v1.ChainStatusR\vchainStatus\x12$\n" +
-	"\x0erestored_to_ns\x18\x1d \x01(\x03R\frestoredToNs\"\x97\x01\n" +
+	"\x0erestored_to_ns\x18\x1d \x01(\x03R\frestoredToNs\x12)\n" +
+	"\x10arguments_digest\x18\x1e \x01(\fR\x0fargumentsDigest\x12\x18\n" +
+	"\aallowed\x18\x1f \x01(\bR\aallowed\"\x97\x01\n" +
 	"\x12GetApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\n" +
@@ -1247,7 +1286,7 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"m\n" +
 	"\x13GetApprovalResponse\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x8a\x02\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb3\x02\n" +
 	"\x14ListApprovalsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05state\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x05state\x12#\n" +
@@ -1255,7 +1294,8 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\tpage_size\x18\x04 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
 	"\x06cursor\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12\x1d\n" +
 	"\x05agent\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\x12%\n" +
-	"\tinvolving\x18\a \x01(\fB\a\xbaH\x04z\x02\x18\x10R\tinvolving\"\x92\x01\n" +
+	"\tinvolving\x18\a \x01(\fB\a\xbaH\x04z\x02\x18\x10R\tinvolving\x12'\n" +
+	"\x0finclude_allowed\x18\b \x01(\bR\x0eincludeAllowed\"\x92\x01\n" +
 	"\x15ListApprovalsResponse\x120\n" +
 	"\tapprovals\x18\x01 \x03(\v2\x12.creto.v1.ApprovalR\tapprovals\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
