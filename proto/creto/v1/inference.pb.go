@@ -558,7 +558,7 @@ type GetTokenResponse struct {
 	Counts []uint64 `protobuf:"varint,4,rep,packed,name=counts,proto3" json:"counts,omitempty"`
 	// The cluster's active feature level.
 	FeatureLevel uint32 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	// True if the token's delegation names tool.*, so that every tool call needs a decision.
+	// True if the token's agent is supervised, so that every tool call needs a decision.
 	Supervised bool `protobuf:"varint,6,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	// The request that allowed each of tool_calls, in order. 0 means none.
 	ToolRequests []uint64 `protobuf:"varint,7,rep,packed,name=tool_requests,json=toolRequests,proto3" json:"tool_requests,omitempty"`

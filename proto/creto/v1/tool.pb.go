@@ -89,7 +89,7 @@ type FilterOperationsResponse struct {
 	Read      *ReadInfo              `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	// The resource that was evaluated.
 	Resource string `protobuf:"bytes,3,opt,name=resource,proto3" json:"resource,omitempty"`
-	// True if the token's delegation names tool.*.
+	// True if the token's agent is supervised.
 	Supervised    bool `protobuf:"varint,4,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -153,28 +153,32 @@ func (x *FilterOperationsResponse) GetSupervised() bool {
 	return false
 }
 
-type FindProposalRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	RequestId     uint64                 `protobuf:"varint,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+type PrepareApprovalRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Agent  []byte                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
+	Action *ApprovalAction        `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	// Optional. As in RequestApprovalRequest.
+	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Supersedes     uint64 `protobuf:"varint,5,opt,name=supersedes,proto3" json:"supersedes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
-func (x *FindProposalRequest) Reset() {
-	*x = FindProposalRequest{}
+func (x *PrepareApprovalRequest) Reset() {
+	*x = PrepareApprovalRequest{}
 	mi := &file_creto_v1_tool_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FindProposalRequest) String() string {
+func (x *PrepareApprovalRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FindProposalRequest) ProtoMessage() {}
+func (*PrepareApprovalRequest) ProtoMessage() {}
 
-func (x *FindProposalRequest) ProtoReflect() protoreflect.Message {
+func (x *PrepareApprovalRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_creto_v1_tool_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -186,50 +190,74 @@ func (x *FindProposalRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FindProposalRequest.ProtoReflect.Descriptor instead.
-func (*FindProposalRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use PrepareApprovalRequest.ProtoReflect.Descriptor instead.
+func (*PrepareApprovalRequest) Descriptor() ([]byte, []int) {
 	return file_creto_v1_tool_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *FindProposalRequest) GetTenant() []byte {
+func (x *PrepareApprovalRequest) GetTenant() []byte {
 	if x != nil {
 		return x.Tenant
 	}
 	return nil
 }
 
-func (x *FindProposalRequest) GetRequestId() uint64 {
+func (x *PrepareApprovalRequest) GetAgent() []byte {
 	if x != nil {
-		return x.RequestId
+		return x.Agent
+	}
+	return nil
+}
+
+func (x *PrepareApprovalRequest) GetAction() *ApprovalAction {
+	if x != nil {
+		return x.Action
+	}
+	return nil
+}
+
+func (x *PrepareApprovalRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *PrepareApprovalRequest) GetSupersedes() uint64 {
+	if x != nil {
+		return x.Supersedes
 	}
 	return 0
 }
 
-type FindProposalResponse struct {
+type PrepareApprovalResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Log index of the model call's reservation. 0 if no gateway recorded the proposal.
-	CallId uint64 `protobuf:"varint,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
-	// Log index of its settlement.
-	SettlementIndex uint64    `protobuf:"varint,2,opt,name=settlement_index,json=settlementIndex,proto3" json:"settlement_index,omitempty"`
-	Read            *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The earlier request with this key and action. 0 means none.
+	RequestId uint64 `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// The key to put in the signed body. Empty without an idempotency key.
+	Key []byte `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// True if the parameters must be in the signed body and not in an addendum.
+	Plain bool `protobuf:"varint,3,opt,name=plain,proto3" json:"plain,omitempty"`
+	// With supersedes: the salt that the addendum must have.
+	Salt          []byte `protobuf:"bytes,4,opt,name=salt,proto3" json:"salt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FindProposalResponse) Reset() {
-	*x = FindProposalResponse{}
+func (x *PrepareApprovalResponse) Reset() {
+	*x = PrepareApprovalResponse{}
 	mi := &file_creto_v1_tool_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FindProposalResponse) String() string {
+func (x *PrepareApprovalResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FindProposalResponse) ProtoMessage() {}
+func (*PrepareApprovalResponse) ProtoMessage() {}
 
-func (x *FindProposalResponse) ProtoReflect() protoreflect.Message {
+func (x *PrepareApprovalResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_creto_v1_tool_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -241,28 +269,35 @@ func (x *FindProposalResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FindProposalResponse.ProtoReflect.Descriptor instead.
-func (*FindProposalResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use PrepareApprovalResponse.ProtoReflect.Descriptor instead.
+func (*PrepareApprovalResponse) Descriptor() ([]byte, []int) {
 	return file_creto_v1_tool_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *FindProposalResponse) GetCallId() uint64 {
+func (x *PrepareApprovalResponse) GetRequestId() uint64 {
 	if x != nil {
-		return x.CallId
+		return x.RequestId
 	}
 	return 0
 }
 
-func (x *FindProposalResponse) GetSettlementIndex() uint64 {
+func (x *PrepareApprovalResponse) GetKey() []byte {
 	if x != nil {
-		return x.SettlementIndex
+		return x.Key
 	}
-	return 0
+	return nil
 }
 
-func (x *FindProposalResponse) GetRead() *ReadInfo {
+func (x *PrepareApprovalResponse) GetPlain() bool {
 	if x != nil {
-		return x.Read
+		return x.Plain
+	}
+	return false
+}
+
+func (x *PrepareApprovalResponse) GetSalt() []byte {
+	if x != nil {
+		return x.Salt
 	}
 	return nil
 }
@@ -271,7 +306,7 @@ var File_creto_v1_tool_proto protoreflect.FileDescriptor
 
 const file_creto_v1_tool_proto_rawDesc = "" +
 	"\n" +
-	"\x13creto/v1/tool.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\x92\x01\n" +
+	"\x13creto/v1/tool.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x17creto/v1/approval.proto\x1a\x15creto/v1/common.proto\"\x92\x01\n" +
 	"\x17FilterOperationsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x120\n" +
 	"\n" +
@@ -285,18 +320,24 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"\bresource\x18\x03 \x01(\tR\bresource\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x04 \x01(\bR\n" +
-	"supervised\"U\n" +
-	"\x13FindProposalRequest\x12\x1f\n" +
+	"supervised\"\xe5\x01\n" +
+	"\x16PrepareApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
+	"\x05agent\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x05agent\x128\n" +
+	"\x06action\x18\x03 \x01(\v2\x18.creto.v1.ApprovalActionB\x06\xbaH\x03\xc8\x01\x01R\x06action\x121\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x0eidempotencyKey\x12\x1e\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\x04R\trequestId\"\x82\x01\n" +
-	"\x14FindProposalResponse\x12\x17\n" +
-	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12)\n" +
-	"\x10settlement_index\x18\x02 \x01(\x04R\x0fsettlementIndex\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\xb7\x01\n" +
+	"supersedes\x18\x05 \x01(\x04R\n" +
+	"supersedes\"t\n" +
+	"\x17PrepareApprovalResponse\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
+	"\x05plain\x18\x03 \x01(\bR\x05plain\x12\x12\n" +
+	"\x04salt\x18\x04 \x01(\fR\x04salt2\xc0\x01\n" +
 	"\vToolService\x12Y\n" +
-	"\x10FilterOperations\x12!.creto.v1.FilterOperationsRequest\x1a\".creto.v1.FilterOperationsResponse\x12M\n" +
-	"\fFindProposal\x12\x1d.creto.v1.FindProposalRequest\x1a\x1e.creto.v1.FindProposalResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x10FilterOperations\x12!.creto.v1.FilterOperationsRequest\x1a\".creto.v1.FilterOperationsResponse\x12V\n" +
+	"\x0fPrepareApproval\x12 .creto.v1.PrepareApprovalRequest\x1a!.creto.v1.PrepareApprovalResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_tool_proto_rawDescOnce sync.Once
@@ -314,17 +355,18 @@ var file_creto_v1_tool_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_creto_v1_tool_proto_goTypes = []any{
 	(*FilterOperationsRequest)(nil),  // 0: creto.v1.FilterOperationsRequest
 	(*FilterOperationsResponse)(nil), // 1: creto.v1.FilterOperationsResponse
-	(*FindProposalRequest)(nil),      // 2: creto.v1.FindProposalRequest
-	(*FindProposalResponse)(nil),     // 3: creto.v1.FindProposalResponse
+	(*PrepareApprovalRequest)(nil),   // 2: creto.v1.PrepareApprovalRequest
+	(*PrepareApprovalResponse)(nil),  // 3: creto.v1.PrepareApprovalResponse
 	(*ReadInfo)(nil),                 // 4: creto.v1.ReadInfo
+	(*ApprovalAction)(nil),           // 5: creto.v1.ApprovalAction
 }
 var file_creto_v1_tool_proto_depIdxs = []int32{
 	4, // 0: creto.v1.FilterOperationsResponse.read:type_name -> creto.v1.ReadInfo
-	4, // 1: creto.v1.FindProposalResponse.read:type_name -> creto.v1.ReadInfo
+	5, // 1: creto.v1.PrepareApprovalRequest.action:type_name -> creto.v1.ApprovalAction
 	0, // 2: creto.v1.ToolService.FilterOperations:input_type -> creto.v1.FilterOperationsRequest
-	2, // 3: creto.v1.ToolService.FindProposal:input_type -> creto.v1.FindProposalRequest
+	2, // 3: creto.v1.ToolService.PrepareApproval:input_type -> creto.v1.PrepareApprovalRequest
 	1, // 4: creto.v1.ToolService.FilterOperations:output_type -> creto.v1.FilterOperationsResponse
-	3, // 5: creto.v1.ToolService.FindProposal:output_type -> creto.v1.FindProposalResponse
+	3, // 5: creto.v1.ToolService.PrepareApproval:output_type -> creto.v1.PrepareApprovalResponse
 	4, // [4:6] is the sub-list for method output_type
 	2, // [2:4] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
@@ -337,6 +379,7 @@ func file_creto_v1_tool_proto_init() {
 	if File_creto_v1_tool_proto != nil {
 		return
 	}
+	file_creto_v1_approval_proto_init()
 	file_creto_v1_common_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -20,7 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	ToolService_FilterOperations_FullMethodName = "/creto.v1.ToolService/FilterOperations"
-	ToolService_FindProposal_FullMethodName     = "/creto.v1.ToolService/FindProposal"
+	ToolService_PrepareApproval_FullMethodName  = "/creto.v1.ToolService/PrepareApproval"
 )
 
 // ToolServiceClient is the client API for ToolService service.
@@ -32,8 +32,8 @@ type ToolServiceClient interface {
 	// FilterOperations returns the operations that the token's delegation or the policy forbids
 	// whatever their arguments. It logs nothing, and says nothing about the others.
 	FilterOperations(ctx context.Context, in *FilterOperationsRequest, opts ...grpc.CallOption) (*FilterOperationsResponse, error)
-	// FindProposal returns the model call whose response proposed an action.
-	FindProposal(ctx context.Context, in *FindProposalRequest, opts ...grpc.CallOption) (*FindProposalResponse, error)
+	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
+	PrepareApproval(ctx context.Context, in *PrepareApprovalRequest, opts ...grpc.CallOption) (*PrepareApprovalResponse, error)
 }
 
 type toolServiceClient struct {
@@ -54,10 +54,10 @@ func (c *toolServiceClient) FilterOperations(ctx context.Context, in *FilterOper
 	return out, nil
 }
 
-func (c *toolServiceClient) FindProposal(ctx context.Context, in *FindProposalRequest, opts ...grpc.CallOption) (*FindProposalResponse, error) {
+func (c *toolServiceClient) PrepareApproval(ctx context.Context, in *PrepareApprovalRequest, opts ...grpc.CallOption) (*PrepareApprovalResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(FindProposalResponse)
-	err := c.cc.Invoke(ctx, ToolService_FindProposal_FullMethodName, in, out, cOpts...)
+	out := new(PrepareApprovalResponse)
+	err := c.cc.Invoke(ctx, ToolService_PrepareApproval_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ type ToolServiceServer interface {
 	// FilterOperations returns the operations that the token's delegation or the policy forbids
 	// whatever their arguments. It logs nothing, and says nothing about the others.
 	FilterOperations(context.Context, *FilterOperationsRequest) (*FilterOperationsResponse, error)
-	// FindProposal returns the model call whose response proposed an action.
-	FindProposal(context.Context, *FindProposalRequest) (*FindProposalResponse, error)
+	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
+	PrepareApproval(context.Context, *PrepareApprovalRequest) (*PrepareApprovalResponse, error)
 	mustEmbedUnimplementedToolServiceServer()
 }
 
@@ -88,8 +88,8 @@ type UnimplementedToolServiceServer struct{}
 func (UnimplementedToolServiceServer) FilterOperations(context.Context, *FilterOperationsRequest) (*FilterOperationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FilterOperations not implemented")
 }
-func (UnimplementedToolServiceServer) FindProposal(context.Context, *FindProposalRequest) (*FindProposalResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method FindProposal not implemented")
+func (UnimplementedToolServiceServer) PrepareApproval(context.Context, *PrepareApprovalRequest) (*PrepareApprovalResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PrepareApproval not implemented")
 }
 func (UnimplementedToolServiceServer) mustEmbedUnimplementedToolServiceServer() {}
 func (UnimplementedToolServiceServer) testEmbeddedByValue()                     {}
@@ -130,20 +130,20 @@ func _ToolService_FilterOperations_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ToolService_FindProposal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(FindProposalRequest)
+func _ToolService_PrepareApproval_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PrepareApprovalRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ToolServiceServer).FindProposal(ctx, in)
+		return srv.(ToolServiceServer).PrepareApproval(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ToolService_FindProposal_FullMethodName,
+		FullMethod: ToolService_PrepareApproval_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ToolServiceServer).FindProposal(ctx, req.(*FindProposalRequest))
+		return srv.(ToolServiceServer).PrepareApproval(ctx, req.(*PrepareApprovalRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -160,8 +160,8 @@ var ToolService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _ToolService_FilterOperations_Handler,
 		},
 		{
-			MethodName: "FindProposal",
-			Handler:    _ToolService_FindProposal_Handler,
+			MethodName: "PrepareApproval",
+			Handler:    _ToolService_PrepareApproval_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
