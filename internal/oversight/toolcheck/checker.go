@@ -1,0 +1,316 @@
+// Package toolcheck obtains the permission to run a tool call, and reports how the call ended. The
+// MCP gates and the hooks of coding agents share it.
+package toolcheck
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	// pollInterval is the longest time between two calls of Call.Progress.
+	pollInterval = 5 * time.Second
+	// startWindow is how long a claim allows its action to start.
+	startWindow = time.Minute
+	retryDelay  = time.Second
+)
+
+// Checker checks the calls of one agent. It is safe for concurrent use, and must not be copied.
+type Checker struct {
+	// Cluster is authenticated with the agent's token, and retries failed RPCs.
+	Cluster grpc.ClientConnInterface
+	Tenant  nhi.ID
+	// StateDir stores the idempotency keys of unfinished calls. It is created when needed.
+	StateDir string
+	// Agent separates the calls of agents that share StateDir. It is optional, and can be any text.
+	Agent string
+	// Timeout limits one RPC, including retries.
+	Timeout time.Duration
+	// Logf receives messages for the user. It may be nil.
+	Logf func(format string, args ...any)
+
+	mu      sync.Mutex
+	account string // of the token; empty until it is needed
+}
+
+// Call is one attempt to use a tool.
+type Call struct {
+	Operation string
+	// Arguments is a JSON object. Empty and null mean {}.
+	Arguments json.RawMessage
+	// ID is the provider's ID of the call, and Conversation the client's session or thread. Both are
+	// optional. A call with an ID runs once, and an approval serves only its own conversation.
+	ID, Conversation string
+	// Wait is how long to wait for approval.
+	Wait time.Duration
+	// StartWithin, if not 0, is how late an approved call may still start. After that, Authorize
+	// leaves the approval for a repeat of the call, which has the client's whole timeout to run in.
+	StartWithin time.Duration
+	// StopWaiting, if it is closed, ends the wait early.
+	StopWaiting <-chan struct{}
+	// Progress, if set, is called every few seconds during the wait.
+	Progress func(message string)
+}
+
+// Execution is the permission to run one call. It has no arguments except Edited, and can be passed
+// to another process as JSON.
+type Execution struct {
+	// Request is the claimed request. It is 0 if a cluster below feature level 4 allowed the call.
+	Request uint64 `json:"request,omitempty"`
+	Fence   string `json:"fence,omitempty"`
+	// Approved is true if people approved the call, and false if policy allowed it.
+	Approved bool `json:"approved,omitempty"`
+	// Edited has the arguments to use instead of the call's, if an approver replaced them.
+	Edited json.RawMessage `json:"edited,omitempty"`
+	// State names the call's file in StateDir, if it has one. Until Forget or Report removes that
+	// file, a repeat of the call is told that the call has already run.
+	State string `json:"state,omitempty"`
+}
+
+// attempt is one run of Authorize.
+type attempt struct {
+	*Checker
+	Call
+	Execution
+	started   time.Time
+	arguments []byte // canonical, as the call had them
+	key       string // idempotency key of the call's requests
+	// released is set once the server has turned out to predate erasable arguments.
+	released bool
+}
+
+// Authorize returns the permission to run a call. Otherwise the error's text tells the model why
+// there is none, and what to do. A repeat of a pending call continues its request, also from another
+// process. An allowed call takes one RPC.
+func (c *Checker) Authorize(ctx context.Context, call Call) (*Execution, error) {
+	a := &attempt{Checker: c, Call: call, started: time.Now()}
+	if string(call.Arguments) == "null" {
+		a.Arguments = nil
+	}
+	var err error
+	if a.arguments, err = kind.CanonicalArguments(a.Arguments); err != nil {
+		return nil, invalidArguments(err)
+	}
+	if err := a.findKey(ctx); err != nil {
+		return nil, Explain(call.Operation, err)
+	}
+	if err = a.obtain(ctx); err == nil {
+		return &a.Execution, nil
+	}
+	// Once the model has a final answer, an identical call is a new request.
+	if !IsPending(err) && !creto.Unavailable(err) && ctx.Err() == nil {
+		c.Forget(&a.Execution)
+	}
+	if err = Explain(call.Operation, err); a.Edited != nil {
+		err = fmt.Errorf("%w\n%s", err, EditNote(a.Edited))
+	}
+	return nil, err
+}
+
+// obtain requests the action and follows approvers' edits until it can run.
+func (a *attempt) obtain(ctx context.Context) error {
+	for supersedes := uint64(0); ; {
+		d, err := a.request(ctx, supersedes)
+		if err != nil || d == nil {
+			return err
+		}
+		waited := d.GetOutcome() == "pending" || holdOf(d) > 0
+		if d, err = a.await(ctx, d); err != nil {
+			return err
+		}
+		if outcome := d.GetOutcome(); outcome != "approved" && outcome != "edited" {
+			return outcomeError(d)
+		}
+		if waited && a.StartWithin > 0 && time.Since(a.started) > a.StartWithin {
+			return decidedError(d)
+		}
+		if d.GetOutcome() == "edited" {
+			if a.Edited, err = suggestedArguments(d, a.arguments); err != nil {
+				return invalidArguments(err)
+			}
+			supersedes = d.GetApproval().GetRequestId()
+			continue
+		}
+		err = a.claim(ctx, d.GetApproval().GetRequestId())
+		if reasonOf(err) == kind.ReasonOnHold { // the local clock is ahead of the cluster's
+			return stillWaiting(d)
+		}
+		if reasonOf(err) == kind.ReasonRestored && status.Code(err) == codes.PermissionDenied {
+			continue // the request is pending again
+		}
+		return err
+	}
+}
+
+// action returns the action to request. Without a resource, the server uses the token's account.
+func (a *attempt) action(ctx context.Context) (*cretov1.ApprovalAction, error) {
+	arguments := a.arguments
+	if a.Edited != nil {
+		arguments = a.Edited
+	}
+	if a.released {
+		return a.plainAction(ctx, arguments)
+	}
+	return &cretov1.ApprovalAction{Operation: a.Operation, Parameters: string(arguments), Erasable: true}, nil
+}
+
+// request evaluates policy. It returns nil if the action may run without approval.
+func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.ApprovalDetail, error) {
+	action, err := a.action(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rpcCtx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	resp, err := cretov1.NewApprovalServiceClient(a.Cluster).RequestApproval(rpcCtx, &cretov1.RequestApprovalRequest{
+		Tenant: a.Tenant[:], Action: action, IdempotencyKey: fmt.Sprintf("mcp/%s/%d", a.key, supersedes), Supersedes: supersedes,
+		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
+	})
+	switch {
+	case status.Code(err) == codes.InvalidArgument && !a.released && a.serverIsReleased(rpcCtx):
+		a.released = true
+		return a.request(ctx, supersedes)
+	case err != nil:
+		if creto.Unavailable(err) || ctx.Err() != nil { // a request may exist, although the response was lost
+			a.saveKey()
+		}
+		return nil, err
+	case resp.GetAllowed():
+		if claim := resp.GetClaim(); claim != nil {
+			a.Request, a.Fence = resp.GetDetail().GetApproval().GetRequestId(), claim.GetFencingToken()
+		}
+		return nil, nil
+	case resp.GetDetail() == nil:
+		return nil, NotRun("the cluster returned no decision.")
+	}
+	a.saveKey()
+	return resp.GetDetail(), nil
+}
+
+// await returns a request once it is decided and its hold has passed.
+func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov1.ApprovalDetail, error) {
+	ctx, cancel := context.WithDeadline(ctx, a.started.Add(a.Wait))
+	defer cancel()
+	go func() {
+		select {
+		case <-a.StopWaiting:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	for first := true; ; first = false {
+		hold := holdOf(d)
+		if d.GetOutcome() != "pending" && hold == 0 {
+			return d, nil
+		}
+		if first {
+			a.logf("%s: %s", a.Operation, waitingText(d))
+		}
+		if ctx.Err() != nil {
+			return nil, stillWaiting(d)
+		}
+		if a.Progress != nil {
+			a.Progress(waitingText(d))
+		}
+		sleep(ctx, min(hold, pollInterval))
+		resp, err := cretov1.NewApprovalServiceClient(a.Cluster).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{
+			Tenant: a.Tenant[:], RequestId: d.GetApproval().GetRequestId(),
+			WaitMs: uint32(pollInterval.Milliseconds()), KnownComments: uint32(len(d.GetComments())),
+		})
+		switch {
+		case lost(d, resp.GetDetail(), err):
+			return nil, lostError(d)
+		case err == nil:
+			d = resp.GetDetail()
+		case ctx.Err() != nil:
+			return nil, stillWaiting(d)
+		case creto.Unavailable(err):
+			sleep(ctx, retryDelay)
+		default:
+			return nil, err
+		}
+	}
+}
+
+// holdOf returns how long an approved request is still on hold.
+func holdOf(d *cretov1.ApprovalDetail) time.Duration {
+	if d.GetOutcome() != "approved" {
+		return 0
+	}
+	return max(0, time.Until(time.Unix(0, d.GetNotBeforeNs())))
+}
+
+// lost reports whether a request is gone, or its ID now names another one. Both happen when a restore
+// loses the request.
+func lost(was, now *cretov1.ApprovalDetail, err error) bool {
+	if err != nil {
+		return status.Code(err) == codes.NotFound
+	}
+	return !bytes.Equal(was.GetApproval().GetRequestDigest(), now.GetApproval().GetRequestDigest())
+}
+
+func (a *attempt) claim(ctx context.Context, request uint64) error {
+	action, err := a.action(ctx)
+	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	// Cancelling a claim in flight would leave it unreported.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.Timeout, startWindow))
+	defer cancel()
+	claim, err := cretov1.NewApprovalServiceClient(a.Cluster).ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
+		Tenant: a.Tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
+	})
+	if err != nil {
+		return err
+	}
+	a.Request, a.Fence, a.Approved = request, claim.GetFencingToken(), true
+	return nil
+}
+
+// Report calls Forget and records how a call ended. It can be repeated if it fails.
+func (c *Checker) Report(ctx context.Context, e *Execution, succeeded bool) error {
+	c.Forget(e)
+	if e.Request == 0 {
+		return nil
+	}
+	req := &cretov1.ReportApprovalRequest{Tenant: c.Tenant[:], RequestId: e.Request, FencingToken: e.Fence, Result: "failed"}
+	if succeeded {
+		req.Result = "executed"
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	if _, err := cretov1.NewApprovalServiceClient(c.Cluster).ReportApproval(ctx, req); err != nil {
+		return fmt.Errorf("report request %d as %s: %w", e.Request, req.GetResult(), err)
+	}
+	return nil
+}
+
+func (c *Checker) logf(format string, args ...any) {
+	if c.Logf != nil {
+		c.Logf(format, args...)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
