@@ -33,6 +33,10 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotExecutor, Hint: "the grant belongs to the key and the chain that asked for it"})
 	case b.ActionDigest != r.Digest:
 		return refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "another action was approved: ask for this one"})
+	case r.Conversation != (nhi.Digest{}) && b.Conversation != (nhi.Digest{}) && b.Conversation != r.Conversation:
+		return refuse(verify.OutcomeConflict, kind.Refusal{
+			Reason: kind.ReasonConversation, Hint: "the request belongs to another conversation; request the action again with a new idempotency key",
+		})
 	}
 	r.settle(v, at.Time)
 	switch r.status.State {
@@ -45,6 +49,9 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		return refuse(verify.OutcomeNeedsApproval, kind.Refusal{Reason: kind.ReasonNotApproved, State: r.status.State, Hint: "it has not been approved yet"})
 	default:
 		return r.over()
+	}
+	if r.erased(v) {
+		return r.refuseErased()
 	}
 	if at.Time < r.status.Opens {
 		return refuse(verify.OutcomeNotYetValid, kind.Refusal{
@@ -64,30 +71,10 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 			Reason: kind.ReasonScope, Hint: "the delegation chain does not cover the action or what it reserves: " + err.Error(),
 		})
 	}
-	s := &r.status
-	s.Claim = v.NextIndex()
-	s.StartBy = at.Time + int64(StartWindow)
-	s.ReportBy = s.StartBy + int64(ReportWindow)
-	if len(r.Reserve) > 0 {
-		if o.cfg.Reserver == nil {
-			return refuse(verify.OutcomeUnsupported, kind.Refusal{Reason: kind.ReasonNoMeter, Hint: "this ledger reserves nothing"})
-		}
-		want := make([]Reservation, len(r.Reserve))
-		for i, w := range r.Reserve {
-			want[i] = Reservation{
-				Account: w.Account, Meter: w.Meter, Amount: w.Amount, TTL: int64(StartWindow + ReportWindow), Quotes: ev.Verdict.Quotes,
-				ByToken: ev.Gateway != nil,
-			}
-		}
-		leases, writes, timers, refused := o.cfg.Reserver.ReserveAll(v, at, ev.Chain, ev.Agent, want)
-		if refused != nil {
-			return ledger.Decision{Outcome: refused.Outcome, Detail: refused.Detail}
-		}
-		s.Leases = leases
-		r.writes = append(r.writes, writes...)
-		r.timers = append(r.timers, timers...)
+	if refused := o.start(v, ev, at, r, b.Call, b.Conversation); refused != nil {
+		return *refused
 	}
-	s.Token = r.fencingToken(v)
+	s := &r.status
 	writes, done, refused := o.perform(v, at, &r.requestRow, r.id)
 	switch {
 	case refused != nil:
@@ -100,7 +87,43 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		r.become(kind.StateClaimed, at.Time)
 		r.timers = append(r.timers, ledger.Timer{Due: s.ReportBy, Name: timerReport, Ref: requestKey(r.id)})
 	}
-	return o.accept(v, r, at.Time, kind.Claimed{Token: s.Token, StartBy: s.StartBy, Leases: s.Leases, ReportBy: s.ReportBy})
+	return o.accept(v, r, at.Time, s.claimed())
+}
+
+// start makes the current event the request's claim. It reserves quota, sets the fencing token and
+// indexes the tool call, but leaves the state to its caller.
+func (o *Oversight) start(v ledger.View, ev *ledger.Event, at ledger.Stamp, r *request, call, conversation nhi.Digest) *ledger.Decision {
+	s := &r.status
+	s.Claim = v.NextIndex()
+	s.StartBy = at.Time + int64(StartWindow)
+	s.ReportBy = s.StartBy + int64(ReportWindow)
+	if len(r.Reserve) > 0 {
+		if o.cfg.Reserver == nil {
+			return new(refuse(verify.OutcomeUnsupported, kind.Refusal{Reason: kind.ReasonNoMeter, Hint: "this ledger reserves nothing"}))
+		}
+		want := make([]Reservation, len(r.Reserve))
+		for i, w := range r.Reserve {
+			want[i] = Reservation{
+				Account: w.Account, Meter: w.Meter, Amount: w.Amount, TTL: int64(StartWindow + ReportWindow), Quotes: ev.Verdict.Quotes,
+				ByToken: ev.Gateway != nil,
+			}
+		}
+		leases, writes, timers, refused := o.cfg.Reserver.ReserveAll(v, at, ev.Chain, ev.Agent, want)
+		if refused != nil {
+			return &ledger.Decision{Outcome: refused.Outcome, Detail: refused.Detail}
+		}
+		s.Leases = leases
+		r.writes = append(r.writes, writes...)
+		r.timers = append(r.timers, timers...)
+	}
+	s.Token = r.fencingToken(v)
+	s.Call, s.Conversation = call, conversation
+	r.writes = append(r.writes, r.callRows()...)
+	return nil
+}
+
+func (s *statusRow) claimed() *kind.Claimed {
+	return &kind.Claimed{Token: s.Token, StartBy: s.StartBy, Leases: s.Leases, ReportBy: s.ReportBy}
 }
 
 // executorKey is the key that a grant is bound to. It is zero for a token, since any node can sign
@@ -121,15 +144,22 @@ func executorKey(ev *ledger.Event) nhi.KeyID {
 //
 //	SHA-256("creto/fence/v1\0" ‖ ledger ‖ tenant ‖ claim ‖ request ‖ action digest)
 //
-// with both indices as 8 bytes big-endian.
+// with both indices as 8 bytes big-endian. The digest of an erasable action changes with its salt, so
+// with an idempotency key, which contains its slot, its token is
+//
+//	SHA-256("creto/fence/v3\0" ‖ ledger ‖ tenant ‖ agent ‖ key ‖ digest of the action without arguments)
 func (r *request) fencingToken(v ledger.View) kind.FencingToken {
 	identity := cmp.Or(r.IdempotencyKey, r.Payload)
 	label, subject := "creto/fence/v2\x00", slices.Concat(r.Agent[:], identity[:])
 	if v.Active() < level.Resilience {
 		label, subject = "creto/fence/v1\x00", binary.BigEndian.AppendUint64(requestKey(r.status.Claim), r.id)
 	}
+	action := r.Digest
+	if r.Action.Erasable() && r.IdempotencyKey != (nhi.Digest{}) {
+		label, action = "creto/fence/v3\x00", digestWithoutArguments(r.Action)
+	}
 	ledgerID, tenant := v.LedgerID(), v.Tenant().ID
-	sum := sha256.Sum256(slices.Concat([]byte(label), ledgerID[:], tenant[:], subject, r.Digest[:]))
+	sum := sha256.Sum256(slices.Concat([]byte(label), ledgerID[:], tenant[:], subject, action[:]))
 	return kind.FencingToken(sum[:])
 }
 

@@ -93,13 +93,15 @@ func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.Decide
 	if refused := r.checkBallot(by.ID, ballot); refused != nil {
 		return *refused
 	}
-	row := voteRow{Choice: b.Choice, Reason: b.Reason, Parameters: b.Parameters, Assurance: by.Assurance, Passkey: by.Passkey}
+	row := voteRow{Choice: b.Choice, Reason: b.Reason, Parameters: b.Parameters, Arguments: b.Arguments, Assurance: by.Assurance, Passkey: by.Passkey}
 	switch b.Choice {
 	case kind.BreakGlass:
 		return o.breakGlass(v, r, by, row, at)
 	case kind.Edit:
-		edited := r.Action
-		edited.Parameters = b.Parameters
+		if err := r.checkEditForm(b); err != nil {
+			return refuseInvalid(err)
+		}
+		edited := row.edited(r.Action)
 		if _, err := edited.Check(); err != nil {
 			return refuseInvalid(err)
 		}
@@ -175,6 +177,9 @@ func (o *Oversight) breakGlass(v ledger.View, r *request, by *approver.Actor, ro
 	}
 	if r.settle(v, at); r.status.State != kind.StatePending {
 		return r.over()
+	}
+	if r.erased(v) {
+		return r.refuseErased()
 	}
 	row.Index, row.Time, row.Cast = v.NextIndex(), at, true
 	r.setVote(by.ID, row)

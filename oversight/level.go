@@ -14,7 +14,7 @@ import (
 // level2Error returns the error that a level 2 binary gives for a request or policy with newer
 // fields, while the ledger is below level 3.
 func level2Error(v ledger.View, ev *nhi.Event) error {
-	if v.Active() >= level.Oversight {
+	if v.Active() >= level.Oversight || ev.Kind != kind.Request && ev.Kind != kind.Publish {
 		return nil
 	}
 	if ev.Kind == kind.Request {
@@ -42,10 +42,67 @@ func level2Error(v ledger.View, ev *nhi.Event) error {
 	}), kind.MaxChainsBytes)
 }
 
-// checkLevel reports level2Error at the edge, with the fix.
-func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
-	if level2Error(v, ev) != nil {
-		return fmt.Errorf("%s uses fields of feature level %d; upgrade all nodes, then run creto cluster finalize", ev.Kind, level.Oversight)
+// The bodies that level.ToolControl extends, as a level 3 binary declares them.
+type (
+	level3Request struct {
+		Action struct {
+			Operation  string `cbor:"1,keyasint"`
+			Resource   string `cbor:"2,keyasint"`
+			Parameters []byte `cbor:"3,keyasint"`
+			Agent      nhi.ID `cbor:"4,keyasint"`
+			Run        string `cbor:"5,keyasint"`
+		} `cbor:"1,keyasint"`
+		Rendered   nhi.Digest         `cbor:"2,keyasint"`
+		Reasoning  nhi.Digest         `cbor:"3,keyasint,omitzero"`
+		Reserve    []kind.Reservation `cbor:"4,keyasint,omitempty"`
+		TTL        int64              `cbor:"5,keyasint,omitzero"`
+		Key        nhi.Digest         `cbor:"6,keyasint,omitzero"`
+		Memory     nhi.Digest         `cbor:"7,keyasint,omitzero"`
+		Checkpoint nhi.Digest         `cbor:"8,keyasint,omitzero"`
+		Supersedes uint64             `cbor:"9,keyasint,omitzero"`
+	}
+	level3Claim struct {
+		Request      uint64     `cbor:"1,keyasint"`
+		ActionDigest nhi.Digest `cbor:"2,keyasint"`
+	}
+	level3Decide struct {
+		Ballots    []kind.Ballot `cbor:"1,keyasint"`
+		Choice     kind.Choice   `cbor:"2,keyasint"`
+		Reason     nhi.Digest    `cbor:"3,keyasint,omitzero"`
+		Parameters []byte        `cbor:"4,keyasint,omitempty"`
+		Atomic     bool          `cbor:"5,keyasint,omitzero"`
+		By         kind.Actor    `cbor:"20,keyasint,omitzero"`
+	}
+)
+
+// level3Error returns the error that a level 3 binary gives when it decodes a request, claim or
+// decision, while the ledger is below level.ToolControl. It must precede every other check of the body.
+func level3Error(v ledger.View, ev *nhi.Event) error {
+	const maxBody = 64 << 10
+	if v.Active() >= level.ToolControl {
+		return nil
+	}
+	switch ev.Kind {
+	case kind.Request:
+		return canon.UnmarshalMax(ev.Body, new(level3Request), maxBody)
+	case kind.Claim:
+		return canon.UnmarshalMax(ev.Body, new(level3Claim), maxBody)
+	case kind.Decide:
+		return canon.UnmarshalMax(ev.Body, new(level3Decide), maxBody)
 	}
 	return nil
+}
+
+// checkLevel reports level3Error and level2Error at the edge, with the fix.
+func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
+	var needed int
+	switch {
+	case level3Error(v, ev) != nil:
+		needed = level.ToolControl
+	case level2Error(v, ev) != nil:
+		needed = level.Oversight
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s uses fields of feature level %d; upgrade all nodes, then run creto cluster finalize", ev.Kind, needed)
 }

@@ -1,6 +1,7 @@
 package oversight
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -63,6 +65,11 @@ type Config struct {
 	Ancestors func(v ledger.View, account nhi.ID) []nhi.ID
 	// Notifier is optional. It is used from feature level 3.
 	Notifier Notifier
+	// ParseTool is optional. It describes the input of a tool.* action to policies, as context.parsed.
+	ParseTool func(req *authz.Request) (authz.Value, bool)
+	// PeriodEnd returns the end of the calendar period that contains a time, in the tenant's time zone.
+	// It must be a pure function, and is optional: periods then roll.
+	PeriodEnd func(v ledger.View, period kind.Period, at int64) int64
 }
 
 // Oversight decides oversight's events. It holds no state, so every Oversight with the same Config decides alike. It is safe
@@ -98,17 +105,22 @@ func (o *Oversight) Kinds() []ledger.Kind {
 			Open: openAct, Check: approver.CheckBody,
 		}
 	}
+	decide := act(kind.Decide)
+	decide.Hold = holdAll(checkLevel, checkEditForm)
 	publish := ledger.AdminRight()
 	publish.Permit = true
 	return append([]ledger.Kind{
 		{Name: kind.Publish, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: checkLevel},
-		forTokens(ledger.Kind{Name: kind.Request, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open, Check: checkRequest, Hold: checkLevel}),
+		forTokens(ledger.Kind{
+			Name: kind.Request, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open,
+			Check: checkRequest, Hold: checkLevel,
+		}),
 		{Name: kind.Vote, Class: ledger.Ask, Handler: o, InApply: true, Object: registry.ClassApproval, Open: open, Check: checkBody(kind.DecodeVoteBody)},
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: checkBody(kind.DecodeRefBody)},
-		forTokens(ledger.Kind{Name: kind.Claim, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: checkBody(kind.DecodeClaimBody), Hold: checkUnrecordedRestore}),
+		forTokens(ledger.Kind{Name: kind.Claim, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: checkBody(kind.DecodeClaimBody), Hold: holdAll(checkLevel, checkUnrecordedRestore)}),
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: checkBody(kind.DecodeReportBody)}),
 		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: checkBody(kind.DecodeRefBody)}),
-		forTokens(act(kind.Comment)), act(kind.Decide), act(kind.Review), act(kind.Standing), act(kind.RevokeStanding), act(kind.Stop),
+		forTokens(act(kind.Comment)), decide, act(kind.Review), act(kind.Standing), act(kind.RevokeStanding), act(kind.Stop),
 	}, approver.Kinds()...)
 }
 
@@ -174,6 +186,20 @@ func checkBody[T any](decode func([]byte) (*T, error)) func(*nhi.Event) error {
 	}
 }
 
+type holdFunc = func(context.Context, ledger.View, *nhi.Event, *nhi.PublicKey) error
+
+// holdAll combines checks for ledger.Kind.Hold. The first error wins.
+func holdAll(checks ...holdFunc) holdFunc {
+	return func(ctx context.Context, v ledger.View, ev *nhi.Event, key *nhi.PublicKey) error {
+		for _, check := range checks {
+			if err := check(ctx, v, ev, key); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
 // Name is the part of oversight's timer names before the dot.
 func (o *Oversight) Name() string { return handlerName }
 
@@ -183,14 +209,15 @@ func (o *Oversight) Tables() []ledger.Table { return o.tables }
 // Decide decides about an event of one of oversight's kinds.
 func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	if badTime(ev.Kind, at.Quality.Code, v.Tenant().Strict) {
-		return refuse(verify.OutcomeTimeQuality, kind.Refusal{
-			Reason: kind.ReasonTimeQuality, Hint: "consensus time is not certified at the moment: try again with a new id",
-		})
+		return refuseBadTime()
 	}
 	if ev.Kind == kind.Request || ev.Kind == kind.Claim || ev.Kind == kind.Standing {
 		if refused := checkSignedAfterRestore(v, ev); refused != nil {
 			return *refused
 		}
+	}
+	if err := level3Error(v, ev.Event); err != nil {
+		return refuseInvalid(err)
 	}
 	switch ev.Kind {
 	case kind.Publish:
@@ -223,6 +250,12 @@ func badTime(kindName string, q verify.QualityCode, strict bool) bool {
 		return strict && kindName == kind.Claim
 	}
 	return false
+}
+
+func refuseBadTime() ledger.Decision {
+	return refuse(verify.OutcomeTimeQuality, kind.Refusal{
+		Reason: kind.ReasonTimeQuality, Hint: "consensus time is not certified at the moment: try again with a new id",
+	})
 }
 
 // Expire applies the deadlines of a request that have passed. It does nothing that the next event about the request would

@@ -64,6 +64,13 @@ type Approval struct {
 	ReviewNote   nhi.Digest // addendum of the review's leaf
 
 	Restores []ledger.Restore // that voided its approvals, oldest first
+
+	Allowed            bool       // policy allowed the action, and its request is also its claim
+	Execution          nhi.Digest // of an allowed action
+	Call               nhi.Digest // kind.CallDigest of the claim's tool call, or else of the request's
+	Conversation       nhi.Digest // in the same way
+	ArgumentsErased    bool       // so it cannot be approved or claimed
+	SuggestedArguments nhi.Digest // addendum of the leaf at Denial; replaces Suggested for an erasable action
 }
 
 // RestoredTo returns the cutoff of the last restore that voided the request's approvals, or 0.
@@ -112,8 +119,9 @@ type Vote struct {
 	Reason    nhi.Digest // addendum of the vote's leaf; zero = none
 	Withdrawn uint64     // index of its withdrawal; 0 = none
 	Assurance kind.Assurance
-	Passkey   uint64 // index of its enrollment
-	Standing  bool   // Index is a standing grant
+	Passkey   uint64     // index of its enrollment
+	Standing  bool       // Index is a standing grant
+	Arguments nhi.Digest // addendum of the vote's leaf that an edit of an erasable action suggests
 }
 
 // GetApproval returns a request as of a view. A deadline that passed since the last tick is not yet applied.
@@ -132,9 +140,10 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 		Members: r.Members, Bases: r.Bases, PolicyIndex: r.PolicyIndex, Memory: r.Memory, Checkpoint: r.Checkpoint, Revision: s.Revision,
 		Comments: int(s.Comments), Supersedes: r.Supersedes, SupersededBy: s.SupersededBy, BreakGlass: s.BreakGlass,
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
+		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
 	}
 	if one := r.denial(); one != nil {
-		a.Denial, a.Suggested = one.Index, one.Parameters
+		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments
 	}
 	t := r.tally(v)
 	for i := range r.Chains {
@@ -161,6 +170,7 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 		a.Votes = append(a.Votes, Vote{
 			Human: one.human, Choice: one.Choice, Index: one.Index, Time: one.Time, Counted: r.counts(one), Reason: one.Reason,
 			Withdrawn: one.Withdrawn, Assurance: cmp.Or(one.Assurance, kind.AssuranceKey), Passkey: one.Passkey, Standing: one.Standing,
+			Arguments: one.Arguments,
 		})
 	}
 	slices.SortFunc(a.Votes, func(a, b Vote) int { return cmp.Compare(a.Index, b.Index) })
@@ -169,11 +179,11 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 
 // StateOf returns the state of a request alone.
 func StateOf(v ledger.View, id uint64) (kind.State, bool) {
-	value, ok := v.Get(TableStatus, requestKey(id))
+	s, ok := loadStatus(v, id)
 	if !ok {
 		return 0, false
 	}
-	state := decodeRow[statusRow](TableStatus, requestKey(id), value).State
+	state := s.State
 	if state == kind.StateApproved {
 		if restore, ok := ledger.LastRestore(v); ok && id < restore.Index {
 			r, _ := load(v, id) // which may reopen it
@@ -185,15 +195,11 @@ func StateOf(v ledger.View, id uint64) (kind.State, bool) {
 
 // Unchanged reports whether a request is pending and has a given number of comments.
 func Unchanged(v ledger.View, id uint64, comments uint32) bool {
-	value, ok := v.Get(TableStatus, requestKey(id))
-	if !ok {
-		return false
-	}
-	s := decodeRow[statusRow](TableStatus, requestKey(id), value)
-	return s.State == kind.StatePending && s.Comments == comments
+	s, ok := loadStatus(v, id)
+	return ok && s.State == kind.StatePending && s.Comments == comments
 }
 
-// ListQuery selects requests. Zero fields select everything.
+// ListQuery selects requests. Zero fields select everything except allowed actions.
 type ListQuery struct {
 	State  kind.State
 	Human  nhi.ID // whom the request asks, or may come to ask
@@ -202,6 +208,9 @@ type ListQuery struct {
 	Limit  int    // of the answer
 
 	Involving nhi.ID // see Approval.Involves
+
+	IncludeAllowed bool // also the recorded actions that needed no approval
+	OnlyAllowed    bool // only those
 }
 
 // maxScan bounds the index rows that one page looks at.
@@ -212,6 +221,8 @@ const maxScan = 10_000
 func ListApprovals(v ledger.View, q ListQuery) (list []*Approval, next uint64) {
 	table, prefix := TableRequest, []byte(nil)
 	switch {
+	case (q.IncludeAllowed || q.OnlyAllowed) && q.Human.IsZero():
+		table = TableStatus // the only one that has allowed actions
 	case !q.Human.IsZero() && q.State == kind.StatePending:
 		table, prefix = TableByHuman, append(q.Human[:], phasePending)
 	case !q.Agent.IsZero():
@@ -288,6 +299,19 @@ func listOfHuman(v ledger.View, q ListQuery) (list []*Approval, next uint64) {
 	return list, next
 }
 
+// mentions reports whether a request's row contains an ID, or the ID is zero. Searching a row is
+// cheaper than decoding it.
+func mentions(v ledger.View, request uint64, id nhi.ID) bool {
+	if id.IsZero() {
+		return true
+	}
+	row, ok := v.Get(TableRequest, requestKey(request))
+	if !ok {
+		row, _ = v.Get(TableStatus, requestKey(request))
+	}
+	return bytes.Contains(row, id[:])
+}
+
 // matches returns a request if the query selects it.
 func (q *ListQuery) matches(v ledger.View, id uint64) (*Approval, bool) {
 	if q.State != 0 {
@@ -295,14 +319,11 @@ func (q *ListQuery) matches(v ledger.View, id uint64) (*Approval, bool) {
 			return nil, false
 		}
 	}
-	if !q.Involving.IsZero() {
-		// Most requests do not involve the person, and searching the row is cheaper than decoding it.
-		if row, _ := v.Get(TableRequest, requestKey(id)); !bytes.Contains(row, q.Involving[:]) {
-			return nil, false
-		}
+	if !mentions(v, id, q.Involving) || !mentions(v, id, q.Agent) {
+		return nil, false
 	}
 	a, ok := GetApproval(v, id)
-	if !ok || !q.Agent.IsZero() && a.Agent != q.Agent || !q.Involving.IsZero() && !a.Involves(q.Involving) {
+	if !ok || q.OnlyAllowed && !a.Allowed || !q.Agent.IsZero() && a.Agent != q.Agent || !q.Involving.IsZero() && !a.Involves(q.Involving) {
 		return nil, false
 	}
 	if !q.Human.IsZero() && !slices.ContainsFunc(a.Chains, func(c ChainStatus) bool {

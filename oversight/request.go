@@ -38,6 +38,9 @@ func checkRequest(ev *nhi.Event) error {
 	if b.Action.Agent != ev.Agent {
 		return &kind.InvalidError{Field: "agent", Reason: "of the action is not the signer"}
 	}
+	if b.Action.Erasable() && !slices.Contains(ev.Addenda, b.Action.Arguments) {
+		return errArgumentsMissing
+	}
 	return cmp.Or(checkAddendum(ev, b.Reasoning), checkAddendum(ev, b.Memory), checkAddendum(ev, b.Checkpoint))
 }
 
@@ -69,9 +72,10 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		Agent: ev.Agent, Key: executorKey(ev), Link: ev.Link, Account: ev.Account, Action: b.Action, Digest: b.Action.Digest(),
 		Rendered: b.Rendered, Reason: b.Reasoning, Reserve: b.Reserve, Payload: ev.PayloadDigest, Policies: ev.Verdict.Policies,
 		Members: members(ev), Created: at.Time, Nonce: ev.Nonce, Memory: b.Memory, Checkpoint: b.Checkpoint, Supersedes: b.Supersedes,
+		Call: b.Call, Conversation: b.Conversation,
 	}
-	if first, ok := FindRequest(v, ev.Agent, b.Key, r.Digest); ok {
-		return refuse(verify.OutcomeExists, kind.Refusal{Reason: kind.ReasonDuplicate, Index: first, Hint: "a request with this key and action exists"})
+	if refused := checkDuplicate(v, b); refused != nil {
+		return *refused
 	}
 	if stop, ok := Stopped(v, r.Members); ok {
 		return refuseStopped(stop)
@@ -96,6 +100,9 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 	if allowed && o.performs(v, r.Action.Operation) {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonOperation, Hint: nobodyDecides(r.Action.Operation)})
+	}
+	if allowed && b.Execution != (nhi.Digest{}) {
+		return o.recordAllowed(v, ev, at, b, r, writes)
 	}
 	if allowed && b.Key != (nhi.Digest{}) {
 		return ledger.Decision{Detail: canon.MustMarshal(kind.Opened{}), Writes: writes}
@@ -135,9 +142,8 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	if v.Active() >= level.Oversight {
 		r.PolicyIndex = index
 	}
-	if v.Active() >= level.Resilience {
-		r.IdempotencyKey = b.Key
-	}
+	id := v.NextIndex()
+	writes = append(writes, r.bindKey(v, b, id)...)
 
 	s := &statusRow{State: kind.StatePending, Since: at.Time, Steps: make([]stepRow, len(r.Chains)), Leases: []uint64{}}
 	var end int64
@@ -169,12 +175,7 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		})
 	}
 
-	id := v.NextIndex()
-	statement := kind.RequestStatement{
-		V: 1, Ledger: v.LedgerID(), Tenant: ev.Tenant, Request: id, Payload: r.Payload, Action: r.Digest, Rendered: r.Rendered,
-		Policy: r.Policy, Chains: r.Chains, End: r.End, Policies: r.Policies, Created: r.Created,
-	}
-	r.Request = statement.Digest()
+	r.Request = r.statementDigest(v, id)
 	req := &request{id: id, requestRow: *r, status: *s, was: *s}
 	req.writes = append(writes,
 		ledger.Write{Table: TableRequest, Key: requestKey(id), Value: canon.MustMarshal(r)},
@@ -186,37 +187,25 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	for _, h := range humans {
 		req.writes = append(req.writes, ledger.Write{Table: TableByHuman, Key: humanKey(h, phasePending, id)})
 	}
-	if b.Key != (nhi.Digest{}) {
-		req.writes = append(req.writes, ledger.Write{Table: TableByKey, Key: idempotencyKey(r.Agent, b.Key, r.Digest), Value: requestKey(id)})
-	}
 	opened := kind.Opened{Request: id, ShortCode: kind.ShortCode(r.Request), Deadline: r.End, RequestDigest: r.Request, End: r.End}
 	for i := range s.Steps {
 		opened.Deadline = min(opened.Deadline, s.Steps[i].Deadline)
 		req.timers = append(req.timers, stepTimer(id, i, s.Steps[i].Deadline))
 	}
 	if v.Active() >= level.Oversight {
-		if req.applyStandingGrants(v, at.Time); req.status.State == kind.StatePending {
+		if req.applyStandingGrants(v, matchedGrants(ev), at.Time); req.status.State == kind.StatePending {
 			req.askAll(at.Time)
 		}
 	}
 	return o.accept(v, req, at.Time, opened)
 }
 
-func idempotencyKey(agent nhi.ID, key, action nhi.Digest) []byte {
-	sum := sha256.Sum256(slices.Concat(key[:], action[:]))
-	return slices.Concat(agent[:], sum[:])
-}
-
-// FindRequest returns the request that an agent opened with an idempotency key for an action.
-func FindRequest(v ledger.View, agent nhi.ID, key, action nhi.Digest) (request uint64, ok bool) {
-	if key == (nhi.Digest{}) {
-		return 0, false
+func (r *requestRow) statementDigest(v ledger.View, id uint64) nhi.Digest {
+	statement := kind.RequestStatement{
+		V: 1, Ledger: v.LedgerID(), Tenant: v.Tenant().ID, Request: id, Payload: r.Payload, Action: r.Digest, Rendered: r.Rendered,
+		Policy: r.Policy, Chains: r.Chains, End: r.End, Policies: r.Policies, Created: r.Created,
 	}
-	value, ok := v.Get(TableByKey, idempotencyKey(agent, key, action))
-	if !ok {
-		return 0, false
-	}
-	return keyIndex(value), true
+	return statement.Digest()
 }
 
 // supersede links a new request to the one whose suggested parameters it uses. A suggestion can be
@@ -231,7 +220,7 @@ func supersede(v ledger.View, r *requestRow) ([]ledger.Write, *ledger.Decision) 
 	}
 	suggested := old.Action
 	if one := old.denial(); one != nil && one.Choice == kind.Edit {
-		suggested.Parameters = one.Parameters
+		suggested = one.edited(old.Action)
 	}
 	restore, _ := ledger.LastRestore(v)
 	switch digest := suggested.Digest(); {

@@ -18,14 +18,14 @@ const (
 	TablePolicy  ledger.Table = 0x40 // index → digests, chains and who published, written once
 	TableText    ledger.Table = 0x41 // index → both texts of the policy, written once
 	TableRequest ledger.Table = 0x42 // request → all that was frozen when it was opened, written once
-	TableStatus  ledger.Table = 0x43 // request → where it stands
+	TableStatus  ledger.Table = 0x43 // request → where it stands; the only row of an allowed action
 	TableVote    ledger.Table = 0x44 // request ‖ human → the one vote of that human
 	TableByState ledger.Table = 0x45 // state ‖ request → nothing
 	TableByHuman ledger.Table = 0x46 // human ‖ 0 pending, 1 past ‖ request → nothing
 	TableByAgent ledger.Table = 0x47 // agent ‖ request → nothing
 	TablePending ledger.Table = 0x48 // agent ‖ request → nothing, while the request is pending
 
-	TableByKey           ledger.Table = 0x49 // agent ‖ SHA-256(idempotency key ‖ action digest) → request
+	TableByKey           ledger.Table = 0x49 // agent ‖ digest → request; see lookup.go
 	TableComment         ledger.Table = 0x4a // request ‖ index → Comment
 	TableStanding        ledger.Table = 0x4b // index → StandingGrant
 	TableStandingByAgent ledger.Table = 0x4c // agent ‖ index → nothing, while the grant is usable
@@ -115,6 +115,13 @@ type requestRow struct {
 	PolicyIndex uint64     `cbor:"26,keyasint,omitzero"`
 
 	IdempotencyKey nhi.Digest `cbor:"27,keyasint,omitzero"` // from feature level 4
+
+	// The remaining fields need level.ToolControl.
+
+	Slot         uint32     `cbor:"28,keyasint,omitzero"` // see Series
+	Execution    nhi.Digest `cbor:"29,keyasint,omitzero"` // set only for an allowed action
+	Call         nhi.Digest `cbor:"30,keyasint,omitzero"`
+	Conversation nhi.Digest `cbor:"31,keyasint,omitzero"`
 }
 
 // statusRow is where a request stands.
@@ -145,6 +152,14 @@ type statusRow struct {
 	SupersededBy uint64     `cbor:"21,keyasint,omitzero"` // index of the event that used the suggested parameters
 
 	Restores []ledger.Restore `cbor:"22,keyasint,omitempty"` // that reopened it, oldest first; from feature level 4
+
+	// The remaining fields need level.ToolControl.
+
+	// Allowed replaces the row in TableRequest for an action that needed no approval. There can be
+	// many of those, and lists of requests should not have to skip them.
+	Allowed      *requestRow `cbor:"23,keyasint,omitempty"`
+	Call         nhi.Digest  `cbor:"24,keyasint,omitzero"` // of the claim
+	Conversation nhi.Digest  `cbor:"25,keyasint,omitzero"` // of the claim
 }
 
 // stepRow is where one chain of a request stands.
@@ -168,6 +183,7 @@ type voteRow struct {
 	Passkey    uint64         `cbor:"8,keyasint,omitzero"`  // index of its enrollment
 	Parameters []byte         `cbor:"9,keyasint,omitempty"` // suggested by an edit
 	Standing   bool           `cbor:"10,keyasint,omitzero"` // Index is a standing grant
+	Arguments  nhi.Digest     `cbor:"11,keyasint,omitzero"` // addendum suggested by an edit of an erasable action
 }
 
 func requestKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }

@@ -136,7 +136,7 @@ func (s *service) ListApprovals(ctx context.Context, req *cretov1.ListApprovalsR
 	if err != nil {
 		return nil, err
 	}
-	q := ListQuery{Limit: defaultPageSize}
+	q := ListQuery{Limit: defaultPageSize, IncludeAllowed: req.GetIncludeAllowed()}
 	if req.GetState() != "" {
 		var ok bool
 		if q.State, ok = kind.ParseState(req.GetState()); !ok {
@@ -223,7 +223,11 @@ func (a *Approval) Proto() *cretov1.Approval {
 		Resource: a.Action.Resource, Parameters: a.Action.Parameters, ActionDigest: a.ActionDigest[:], RequestDigest: a.RequestDigest[:],
 		Policies: a.Policies, Eligible: protoIDs(a.Eligible), CreatedNs: a.Created, DeadlineNs: a.Deadline, NotAfterNs: a.NotAfter,
 		StartByNs: a.StartBy, PayloadDigest: a.PayloadDigest[:], PolicyDigest: a.PolicyDigest[:], RenderedDigest: a.Rendered[:],
-		RestoredToNs: a.RestoredTo(),
+		RestoredToNs: a.RestoredTo(), Allowed: a.Allowed,
+	}
+	if a.Action.Erasable() {
+		// Released clients must not take {} for the arguments.
+		out.Parameters, out.ArgumentsDigest = nil, a.Action.Arguments[:]
 	}
 	if a.Link != (nhi.LinkID{}) {
 		out.LinkId = a.Link[:]

@@ -34,15 +34,18 @@ type vote struct {
 // load reads a request with its votes, and reopens it if the tenant was restored since.
 func load(v ledger.View, id uint64) (*request, bool) {
 	key := requestKey(id)
+	status, hasStatus := loadStatus(v, id)
+	if hasStatus && status.Allowed != nil {
+		return &request{id: id, requestRow: *status.Allowed, status: *status, was: *status}, true
+	}
 	value, ok := v.Get(TableRequest, key)
 	if !ok {
 		return nil, false
 	}
-	r := &request{id: id, requestRow: *decodeRow[requestRow](TableRequest, key, value)}
-	if value, ok = v.Get(TableStatus, key); !ok {
+	if !hasStatus {
 		panic(&CorruptRowError{Table: TableStatus, Key: key, Err: errMissing})
 	}
-	r.status = *decodeRow[statusRow](TableStatus, key, value)
+	r := &request{id: id, requestRow: *decodeRow[requestRow](TableRequest, key, value), status: *status}
 	if len(r.status.Steps) != len(r.Chains) {
 		panic(&CorruptRowError{Table: TableStatus, Key: key, Err: errMissing})
 	}
@@ -57,6 +60,14 @@ func load(v ledger.View, id uint64) (*request, bool) {
 	r.voidVotes(v)
 	r.reopen(v)
 	return r, true
+}
+
+func loadStatus(v ledger.View, id uint64) (*statusRow, bool) {
+	value, ok := v.Get(TableStatus, requestKey(id))
+	if !ok {
+		return nil, false
+	}
+	return decodeRow[statusRow](TableStatus, requestKey(id), value), true
 }
 
 // voidVotes marks the votes that later events have invalidated. Denials survive a new revision, or
@@ -94,7 +105,7 @@ func (r *request) settle(v ledger.View, at int64) {
 		if at >= r.status.ReportBy {
 			r.become(kind.StateUnknown, r.status.ReportBy)
 			r.leaf(kind.Unknown, kind.Resolution{State: kind.StateUnknown, Time: r.status.ReportBy})
-			if v.Active() >= level.Oversight {
+			if v.Active() >= level.Oversight && r.status.Allowed == nil {
 				r.requireReview()
 			}
 		}
@@ -162,6 +173,12 @@ func stepTimer(id uint64, chain int, due int64) ledger.Timer {
 func (r *request) become(s kind.State, since int64) {
 	old := r.status.State
 	r.status.State, r.status.Since = s, since
+	if old == kind.StateClaimed {
+		r.timers = append(r.timers, ledger.Timer{Due: r.was.ReportBy, Name: timerReport, Ref: requestKey(r.id), Cancel: true})
+	}
+	if r.status.Allowed != nil {
+		return // it is in no queue, and nobody is notified
+	}
 	if old == kind.StatePending {
 		r.notices = nil // they ask for votes
 	}
@@ -184,9 +201,6 @@ func (r *request) become(s kind.State, since int64) {
 	}
 	if s != kind.StateApproved && (old == kind.StatePending || old == kind.StateApproved) {
 		r.timers = append(r.timers, ledger.Timer{Due: r.End, Name: timerEnd, Ref: requestKey(r.id), Cancel: true})
-	}
-	if old == kind.StateClaimed {
-		r.timers = append(r.timers, ledger.Timer{Due: r.was.ReportBy, Name: timerReport, Ref: requestKey(r.id), Cancel: true})
 	}
 	r.writes = append(r.writes,
 		ledger.Write{Table: TableByState, Key: stateKey(old, r.id), Delete: true},

@@ -120,14 +120,27 @@ func decideRevokeStanding(v ledger.View, by *approver.Actor, b *kind.RevokeStand
 	return ledger.Decision{Writes: g.writes()}
 }
 
+// matchingGrants returns the IDs of the usable standing grants that match an erasable action with its
+// arguments. Apply cannot read arguments, so the edge puts the result in the verdict.
+func matchingGrants(v ledger.View, a *kind.Action, arguments []byte) (ids []uint64) {
+	for _, g := range usableGrants(v, a.Agent) {
+		if g.Terms.MatchesArguments(a, arguments) {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
+func matchedGrants(*ledger.Event) []uint64 { return nil }
+
 // applyStandingGrants casts the votes of matching grants on a new request, oldest grant first,
-// until the request is approved.
-func (r *request) applyStandingGrants(v ledger.View, at int64) {
+// until the request is approved. matched is the edge's result of matchingGrants.
+func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64) {
 	for _, g := range usableGrants(v, r.Agent) {
 		_, voted := r.voteOf(g.Human)
 		tooLong := slices.ContainsFunc(r.chainsOf(g.Human), func(c *kind.Chain) bool { return g.Terms.Duration > c.MaxStanding })
 		if r.status.State != kind.StatePending || voted || tooLong || at >= g.End ||
-			!r.asks(v, g.Human) || g.Assurance < r.minimum(g.Human) || !g.Terms.Matches(&r.Action) {
+			!r.asks(v, g.Human) || g.Assurance < r.minimum(g.Human) || !g.Terms.Matches(&r.Action) && !(r.Action.Erasable() && slices.Contains(matched, g.ID)) {
 			continue
 		}
 		g.Used++

@@ -73,6 +73,9 @@ func (o *Oversight) vote(v ledger.View, r *request, human nhi.ID, row voteRow, a
 	if refused := r.checkAssurance(human, cmp.Or(row.Assurance, kind.AssuranceKey)); refused != nil {
 		return *refused
 	}
+	if (row.Choice == kind.Approve || row.Choice == kind.Edit) && r.erased(v) {
+		return r.refuseErased()
+	}
 	row.Index, row.Time, row.Cast = v.NextIndex(), at, pending
 	r.setVote(human, row)
 	one, _ := r.voteOf(human)

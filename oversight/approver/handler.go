@@ -42,6 +42,9 @@ func DecodeBody(ev *nhi.Event) (kind.Body, error) {
 	case *kind.ApproverBody:
 		addendum = b.Contact
 	case *kind.DecideBody:
+		if b.Arguments != (nhi.Digest{}) && !slices.Contains(ev.Addenda, b.Arguments) {
+			return nil, &kind.InvalidError{Field: "arguments", Reason: "are not among the event's addenda"}
+		}
 		addendum = b.Reason
 	case *kind.CommentBody:
 		addendum = b.Text

@@ -3,6 +3,7 @@ package kind
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -62,6 +63,14 @@ func checkArguments(text []byte) error {
 			return invalid("arguments", fmt.Sprintf("are nested deeper than %d", MaxArgumentDepth))
 		}
 	}
+}
+
+// SlotKey returns the RequestBody.Key of an erasable action: key with slot as its last four bytes,
+// big-endian. Salted digests cannot show that two actions are equal, so each different action that
+// shares an idempotency key, operation, resource and run takes the next slot.
+func SlotKey(key nhi.Digest, slot uint32) nhi.Digest {
+	binary.BigEndian.PutUint32(key[len(key)-4:], slot)
+	return key
 }
 
 // CallDigest returns what the log keeps of the ID of a tool call or a conversation:

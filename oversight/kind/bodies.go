@@ -66,10 +66,11 @@ type PublishBody struct {
 	Hard   string `cbor:"1,keyasint"`           // Cedar: permits and plain forbids
 	Soft   string `cbor:"2,keyasint"`           // Cedar: forbids with @oversight("chain")
 	Chains []byte `cbor:"3,keyasint,omitempty"` // EncodeChains: the chains that soft policies and links name
+	Totals []byte `cbor:"4,keyasint,omitempty"` // EncodeTotals: the running totals; from feature level 4
 }
 
 func (b *PublishBody) check() error {
-	if n := len(b.Hard) + len(b.Soft) + len(b.Chains); n > MaxPolicyBytes {
+	if n := len(b.Hard) + len(b.Soft) + len(b.Chains) + len(b.Totals); n > MaxPolicyBytes {
 		return invalid("policy", fmt.Sprintf("has %d bytes, at most %d fit into one event", n, MaxPolicyBytes))
 	}
 	if !utf8.ValidString(b.Hard) || !utf8.ValidString(b.Soft) {
@@ -105,7 +106,8 @@ type RequestBody struct {
 
 	// Key is an idempotency key. Another request of the agent with the same key and action is refused
 	// with ReasonDuplicate and the first one's index. With a key, an action that needs no approval
-	// is accepted, with 0 in Opened.Request, instead of being refused with ReasonNotNeeded.
+	// is accepted, with 0 in Opened.Request, instead of being refused with ReasonNotNeeded. The key
+	// of an erasable action is a SlotKey.
 	Key        nhi.Digest `cbor:"6,keyasint,omitzero"`
 	Memory     nhi.Digest `cbor:"7,keyasint,omitzero"` // addendum: a JSON array of references that the agent relied on, untrusted
 	Checkpoint nhi.Digest `cbor:"8,keyasint,omitzero"` // addendum: the agent's own state

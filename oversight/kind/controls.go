@@ -1,7 +1,9 @@
 package kind
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"strings"
 
@@ -70,11 +72,38 @@ func (b *StandingBody) conditions() (equal, limits map[string]any, err error) {
 	return equal, limits, err
 }
 
-// Matches reports whether an action is within the grant's pattern.
-func (b *StandingBody) Matches(a *Action) bool {
+// covers reports whether the grant is about an action's agent, operation and resource.
+func (b *StandingBody) covers(a *Action) bool {
 	prefix, wildcard := strings.CutSuffix(b.Resource, "*")
 	resource := a.Resource == b.Resource || wildcard && strings.HasPrefix(a.Resource, prefix)
-	if a.Agent != b.Agent || a.Operation != b.Operation || !resource {
+	return a.Agent == b.Agent && a.Operation == b.Operation && resource
+}
+
+// MatchesArguments is Matches for an erasable action and its arguments. It compares the members that
+// the grant names in the form of [PlainParameters]. It uses floating point, so Apply must not call it.
+func (b *StandingBody) MatchesArguments(a *Action, arguments []byte) bool {
+	equal, limits, err := b.conditions()
+	var members map[string]json.RawMessage
+	if err != nil || !b.covers(a) || json.Unmarshal(arguments, &members) != nil {
+		return false
+	}
+	maps.DeleteFunc(members, func(name string, _ json.RawMessage) bool {
+		return equal[ContextName(name)] == nil && limits[ContextName(name)] == nil
+	})
+	named, err := json.Marshal(members)
+	if err != nil {
+		return false
+	}
+	plain := *a
+	plain.Arguments = nhi.Digest{}
+	plain.Parameters, err = PlainParameters(named)
+	return err == nil && b.Matches(&plain)
+}
+
+// Matches reports whether an action is within the grant's pattern. An erasable action matches only
+// a grant without conditions; see MatchesArguments.
+func (b *StandingBody) Matches(a *Action) bool {
+	if !b.covers(a) {
 		return false
 	}
 	params, actionErr := a.Check()

@@ -83,6 +83,9 @@ type Opened struct {
 	Deadline      int64      `cbor:"3,keyasint"` // ns: of the first step that has one
 	RequestDigest nhi.Digest `cbor:"4,keyasint"`
 	End           int64      `cbor:"5,keyasint"` // ns: after it nothing is decided or claimed
+
+	// Claimed is set if policy allowed the action and the request is also its claim. It needs feature level 4.
+	Claimed *Claimed `cbor:"6,keyasint,omitempty"`
 }
 
 // DecodeOpened parses the detail of an accepted approval.request.
@@ -177,6 +180,12 @@ const (
 	ReasonTaken           Reason = "taken"            // the passkey or external user belongs to another person
 	ReasonPasskeyUnknown  Reason = "passkey_unknown"  // never enrolled for this person, or revoked
 	ReasonPasskeyReplayed Reason = "passkey_replayed" // the assertion was used before, or has expired
+)
+
+// The reasons of feature level 4.
+const (
+	ReasonErased       Reason = "arguments_erased"   // the action's arguments, or the suggested ones, were erased
+	ReasonConversation Reason = "other_conversation" // the claim names another conversation than the request
 )
 
 // Refusal is the detail of a refused event of oversight, except where the meter refused a claim: then it is the meter's.

@@ -65,13 +65,9 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	if !ok {
 		return nil, errNoRequest
 	}
-	d := &cretov1.ApprovalDetail{
-		Approval: a.Proto(), Outcome: a.Outcome(), SuggestedParameters: string(a.Suggested), Names: s.names,
-		Action: &cretov1.ApprovalAction{Operation: a.Action.Operation, Resource: a.Action.Resource, Parameters: string(a.Action.Parameters), Run: a.Action.Run},
-		Reason: s.text(a.ID, a.Reasoning), Supersedes: a.Supersedes, SupersededBy: a.SupersededBy, ReviewDue: a.ReviewDue,
-		NotBeforeNs: a.Opens, PolicyIndex: a.PolicyIndex, ClaimIndex: a.Claim, ReportIndex: a.Report,
-		ConsoleUrl: s.cfg.RequestURL(s.Tenant().ID, a.ID),
-	}
+	d := s.summary(a)
+	d.Names, d.Reason = s.names, s.text(a.ID, a.Reasoning)
+	s.addArguments(d, a)
 	if e, err := s.snap.Event(s.Tenant().Slot, a.ID); err == nil {
 		d.Erased = e.Erased != nil && len(e.Leaf.Addenda) > 0
 	}
@@ -93,11 +89,37 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	s.addDelegation(d, a)
 	s.addApprovers(d, a)
 	s.addThread(d, a)
-	texts := authz.PolicyTexts([]byte(oversight.SoftPolicy(s.View, a.PolicyIndex)))
+	policy := oversight.SoftPolicy
+	if a.Allowed {
+		policy = oversight.HardPolicy
+	}
+	texts := authz.PolicyTexts([]byte(policy(s.View, a.PolicyIndex)))
 	for _, id := range a.Policies {
 		d.Rules = append(d.Rules, &cretov1.PolicyRule{Id: id, Text: texts[id]})
 	}
 	return d, nil
+}
+
+// summary returns the part of a request's detail that needs no decryption.
+func (s *State) summary(a *oversight.Approval) *cretov1.ApprovalDetail {
+	return &cretov1.ApprovalDetail{
+		Approval: a.Proto(), Outcome: a.Outcome(), Supersedes: a.Supersedes, SupersededBy: a.SupersededBy, ReviewDue: a.ReviewDue,
+		Action:      &cretov1.ApprovalAction{Operation: a.Action.Operation, Resource: a.Action.Resource, Run: a.Action.Run, Erasable: a.Action.Erasable()},
+		NotBeforeNs: a.Opens, PolicyIndex: a.PolicyIndex, ClaimIndex: a.Claim, ReportIndex: a.Report,
+		ConsoleUrl: s.cfg.RequestURL(s.Tenant().ID, a.ID),
+	}
+}
+
+func (s *State) addArguments(d *cretov1.ApprovalDetail, a *oversight.Approval) {
+	if !a.Action.Erasable() {
+		d.Action.Parameters, d.SuggestedParameters = string(a.Action.Parameters), string(a.Suggested)
+		return
+	}
+	arguments, ok := s.salted(a.ID, a.Action.Arguments)
+	if d.ArgumentsErased = !ok; ok {
+		d.Action.Parameters, d.ArgumentsSalt = string(arguments.Data), arguments.Salt[:]
+	}
+	d.SuggestedParameters = string(s.Addendum(a.Denial, a.SuggestedArguments))
 }
 
 func (s *State) addDelegation(d *cretov1.ApprovalDetail, a *oversight.Approval) {

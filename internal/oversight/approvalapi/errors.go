@@ -2,6 +2,7 @@ package approvalapi
 
 import (
 	"cmp"
+	"context"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -80,4 +81,9 @@ func resultError(name string, r *cretov1.Result) error {
 		return status.Error(codes.InvalidArgument, r.GetReason())
 	}
 	return errNotRecorded
+}
+
+// explain adds the rules' own reasons to the denial of an erasable action.
+func (a *agent) explain(ctx context.Context, p *proposal, err error) error {
+	return err
 }

@@ -53,7 +53,8 @@ type Config struct {
 // code that calls them directly must.
 type Service struct {
 	cretov1.UnsafeApprovalServiceServer
-	cfg Config
+	cfg  Config
+	keys keyLocks
 }
 
 // New returns the service.

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -34,7 +35,7 @@ func NewAddendum(data []byte) (nhi.Addendum, nhi.Digest) {
 }
 
 // addenda returns the addenda of an event that match. Erased and pruned events have none.
-func (s *State) addenda(index uint64, match func(nhi.Digest) bool) (out [][]byte) {
+func (s *State) addenda(index uint64, match func(nhi.Digest) bool) (out []nhi.Addendum) {
 	sealed, err := s.snap.Addenda(s.Tenant().Slot, index)
 	if err != nil && !errors.Is(err, ledger.ErrNotFound) {
 		s.err = cmp.Or(s.err, err)
@@ -48,20 +49,53 @@ func (s *State) addenda(index uint64, match func(nhi.Digest) bool) (out [][]byte
 			s.err = cmp.Or(s.err, err)
 			return nil
 		}
-		out = append(out, a.Data)
+		out = append(out, a)
 	}
 	return out
 }
 
 // Addendum returns an addendum of an event, or nil if the digest is zero or the addendum was erased.
 func (s *State) Addendum(index uint64, digest nhi.Digest) []byte {
+	a, _ := s.salted(index, digest)
+	return a.Data
+}
+
+// salted is Addendum with the salt.
+func (s *State) salted(index uint64, digest nhi.Digest) (a nhi.Addendum, ok bool) {
 	if digest == (nhi.Digest{}) {
-		return nil
+		return a, false
 	}
 	if found := s.addenda(index, func(d nhi.Digest) bool { return d == digest }); len(found) > 0 {
-		return found[0]
+		return found[0], true
 	}
-	return nil
+	return a, false
+}
+
+// Arguments returns the JSON object of a request's action, whether or not the action is erasable.
+func (s *State) Arguments(request uint64) (data []byte, erased bool, err error) {
+	a, ok := oversight.GetApproval(s.View, request)
+	if !ok {
+		return nil, false, errNoRequest
+	}
+	return s.either(a.Action.Parameters, a.ID, a.Action.Arguments)
+}
+
+// SuggestedArguments is Arguments for what an approver suggested. It is nil unless the request was edited.
+func (s *State) SuggestedArguments(request uint64) (data []byte, erased bool, err error) {
+	a, ok := oversight.GetApproval(s.View, request)
+	if !ok {
+		return nil, false, errNoRequest
+	}
+	return s.either(a.Suggested, a.Denial, a.SuggestedArguments)
+}
+
+// either returns an addendum of an event, or plain if the digest is zero.
+func (s *State) either(plain []byte, index uint64, digest nhi.Digest) (data []byte, erased bool, err error) {
+	if digest == (nhi.Digest{}) {
+		return plain, false, nil
+	}
+	a, ok := s.salted(index, digest)
+	return a.Data, !ok && s.err == nil, s.err
 }
 
 // text is Addendum as valid UTF-8.
@@ -80,8 +114,8 @@ func (s *State) Personal(id nhi.ID) (p names.Personal) {
 
 // PersonalAt returns the personal data of the event that created an identity or an account.
 func (s *State) PersonalAt(index uint64) (p names.Personal) {
-	for _, data := range s.addenda(index, func(nhi.Digest) bool { return true }) {
-		if json.Unmarshal(data, &p) == nil {
+	for _, a := range s.addenda(index, func(nhi.Digest) bool { return true }) {
+		if json.Unmarshal(a.Data, &p) == nil {
 			break
 		}
 	}
