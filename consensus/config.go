@@ -16,6 +16,8 @@ import (
 const (
 	// MaxCommandSize is the longest command, in bytes: 256 KiB of payload and room for its frame.
 	MaxCommandSize = 256<<10 + 16<<10
+	// MaxLargeCommandSize is the longest command that [Node.ProposeLarge] accepts.
+	MaxLargeCommandSize = MaxCommandSize + 1<<20
 	// maxAppendEntries bounds three things in Raft: group commit, one replication request, one apply batch.
 	maxAppendEntries = 256
 	// maxInFlight bounds the proposals that wait for their commit.

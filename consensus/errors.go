@@ -29,7 +29,8 @@ var (
 	// ErrAmbiguous means that the fate of a proposal is unknown: it may be committed now, later, or never.
 	// Retrying is correct only because commands are idempotent.
 	ErrAmbiguous = errors.New("outcome unknown")
-	// ErrTooLarge means that a command is longer than [MaxCommandSize]. Nothing was proposed.
+	// ErrTooLarge means that a command is longer than [MaxCommandSize], or [MaxLargeCommandSize] for
+	// [Node.ProposeLarge]. Nothing was proposed.
 	ErrTooLarge = errors.New("command too large")
 	// ErrEmpty means that a command has no bytes. Nothing was proposed.
 	ErrEmpty = errors.New("command is empty")

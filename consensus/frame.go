@@ -27,9 +27,10 @@ const (
 	// maxMapSize bounds the fields of a request or an entry.
 	maxMapSize = 32
 	// maxStringSize bounds one string or byte string: a command, or a configuration.
-	maxStringSize = MaxCommandSize + 4096
-	// maxRequestSize bounds a request: a full batch of the longest commands.
-	maxRequestSize = maxAppendEntries*(MaxCommandSize+1024) + 4096
+	maxStringSize = MaxLargeCommandSize + 4096
+	// maxRequestSize bounds a request: a full batch of the longest commands. ProposeLarge keeps
+	// requests much shorter, but replication must not stop if some of its padding is dropped.
+	maxRequestSize = maxAppendEntries*(MaxLargeCommandSize+1024) + 4096
 	// maxAnswerSize bounds an answer, both of its values.
 	maxAnswerSize = 64 << 10
 	maxKeySize    = 32

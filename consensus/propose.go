@@ -57,15 +57,23 @@ func (n *Node) Propose(ctx context.Context, data []byte) (result any, index uint
 // ProposeAsync starts a proposal. Proposals of one goroutine are committed, if they are, in the order of its calls,
 // as long as the leadership does not change. It blocks only while Raft's queue is full, for at most a second. data
 // must not be modified afterwards.
-func (n *Node) ProposeAsync(data []byte) *Future { return n.propose(data, n.disk.check) }
+func (n *Node) ProposeAsync(data []byte) *Future {
+	return n.propose(data, MaxCommandSize, n.disk.check)
+}
+
+// ProposeLarge is [Node.ProposeAsync] for a command of up to [MaxLargeCommandSize]. Older versions
+// refuse to replicate one above [MaxCommandSize], so the caller must know that every member accepts it.
+func (n *Node) ProposeLarge(data []byte) *Future {
+	return n.propose(data, MaxLargeCommandSize, n.disk.check)
+}
 
 // ProposeUrgent is [Node.ProposeAsync] for rare, small commands that may use the disk's reserve. It
 // fails with [ErrDiskFull] only when the reserve is almost used up.
 func (n *Node) ProposeUrgent(data []byte) *Future {
-	return n.propose(data, func() error { return n.disk.checkUrgent(len(data)) })
+	return n.propose(data, MaxCommandSize, func() error { return n.disk.checkUrgent(len(data)) })
 }
 
-func (n *Node) propose(data []byte, checkSpace func() error) *Future {
+func (n *Node) propose(data []byte, limit int, checkSpace func() error) *Future {
 	f := &Future{done: make(chan struct{}), node: n}
 	refuse := func(err error) *Future {
 		f.err = fmt.Errorf("propose: %w", err)
@@ -75,8 +83,8 @@ func (n *Node) propose(data []byte, checkSpace func() error) *Future {
 	switch {
 	case len(data) == 0:
 		return refuse(ErrEmpty)
-	case len(data) > MaxCommandSize:
-		return refuse(fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), MaxCommandSize))
+	case len(data) > limit:
+		return refuse(fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), limit))
 	}
 	if err := n.unusable(); err != nil {
 		return refuse(err)
@@ -107,6 +115,11 @@ func (n *Node) propose(data []byte, checkSpace func() error) *Future {
 		return refuse(ErrPushback)
 	}
 	start := time.Now()
+	// Raft limits its cache, batches and requests by the number of entries, not by bytes. Empty entries
+	// before a large command keep the average size of an entry within MaxCommandSize.
+	for range (len(data) - 1) / MaxCommandSize {
+		n.raft.ApplyLog(raft.Log{Extensions: tickExtension}, enqueueTimeout)
+	}
 	entry := raft.Log{Data: data}
 	if n.checkpoints.due(len(data), n.cfg.checkpointEvery) {
 		entry.Extensions = checkpointMark

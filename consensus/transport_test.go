@@ -161,7 +161,7 @@ func TestFilterRefuses(t *testing.T) {
 	big := append([]byte("\x00\xde\x00\x20"), 0)[:4]
 	var err error
 	entry := append([]byte("\xa1x\xdc\x01\x00"), bytes.Repeat(append([]byte("\xc6\x00\x04\x40\x00"), make([]byte, MaxCommandSize)...), maxAppendEntries)...)
-	for i := 0; i < 3 && err == nil; i++ {
+	for i := 0; i < 6 && err == nil; i++ {
 		if i == 0 {
 			err = f.feed(big)
 		}

@@ -189,6 +189,8 @@ func (a *apply) command(e Entry) (any, error) {
 		result, err = a.eraseStep(c)
 	case CommandRewrap:
 		result, err = a.rewrap(c)
+	case CommandSecret:
+		err = a.storeSecret(c)
 	case CommandContinue:
 		result, err = a.goOn(c.Continue)
 	case CommandSkip:

@@ -24,6 +24,10 @@ const (
 	MaxVerdictNames    = 64  // chains, and policies, named by one verdict
 	MaxVerdictNameSize = 128 // bytes of one of them
 	MaxQuotesSize      = 16 << 10
+	MaxFindingsSize    = 16 << 10
+
+	// MaxLargeCommandSize applies from level.ToolControl. Only sealed addenda can use the extra bytes.
+	MaxLargeCommandSize = MaxCommandSize + nhi.MaxLargeAddendumBytes
 )
 
 // CommandType is the type of a command.
@@ -46,6 +50,8 @@ const (
 	CommandErase  CommandType = 17 // an erasure of a subject goes on
 	CommandRewrap CommandType = 18 // record keys are wrapped under the current key-encryption key
 
+	CommandSecret CommandType = 19 // stores a tenant's secret if it has none; from level 4 on
+
 	CommandDispute CommandType = 24 // an auditor holds that the signature of a leaf does not hold; from level 2 on
 )
 
@@ -55,7 +61,7 @@ type Command struct {
 	Type CommandType
 	Time int64 // the leader's proposed time, Unix nanoseconds; it becomes a Stamp by the stamp rule
 
-	Tenant    nhi.ID          // events, prune, erase: 4; zero = the system log
+	Tenant    nhi.ID          // events, prune, erase, secret: 4; zero = the system log
 	Envelopes [][]byte        // events: 5, each the encoded nhi.Envelope as the client signed it
 	Verdicts  []Verdict       // events: 6; none, or one for every event in order (zero = not asked)
 	Addenda   []SealedAddenda // events: 7; ascending by Event
@@ -74,6 +80,8 @@ type Command struct {
 	Readings []timecert.Reading // certify: 4
 
 	Skip []byte // skip: 4, an encoded SignedSkip
+
+	Secret keyring.SealedAddendum // secret: 5
 
 	Class   RetentionClass // prune: 5
 	Job     uint64         // erase: 5, rewrap: 4, the index of the act
@@ -110,7 +118,7 @@ func (c *Command) Encode() ([]byte, error) {
 	b := make([]byte, 0, n)
 	pairs := 3
 	switch c.Type {
-	case CommandPrune, CommandErase:
+	case CommandPrune, CommandErase, CommandSecret:
 		pairs += 2
 	case CommandRewrap:
 		pairs += 5
@@ -175,6 +183,9 @@ func (c *Command) Encode() ([]byte, error) {
 		b = canon.AppendUint(b, c.Job)
 	case CommandRewrap:
 		b = c.appendRewrap(b)
+	case CommandSecret:
+		b = canon.AppendBytes(append(b, 4), c.Tenant[:])
+		b = appendSealed(append(b, 5), &c.Secret)
 	case CommandContinue:
 		b = append(b, 4)
 		b = canon.AppendBytes(b, c.Continue)
@@ -246,18 +257,29 @@ func (c *Command) appendEvents(b []byte) []byte {
 			b = append(b, 2)
 			b = canon.AppendArray(b, len(a.Sealed))
 			for i := range a.Sealed {
-				s := &a.Sealed[i]
-				b = canon.AppendMap(b, 3)
-				b = append(b, 1)
-				b = canon.AppendBytes(b, s.Digest[:])
-				b = append(b, 2)
-				b = canon.AppendBytes(b, s.WrappedKey)
-				b = append(b, 3)
-				b = canon.AppendBytes(b, s.Ciphertext)
+				b = appendSealed(b, &a.Sealed[i])
 			}
 		}
 	}
 	return b
+}
+
+func appendSealed(b []byte, s *keyring.SealedAddendum) []byte {
+	b = canon.AppendMap(b, 3)
+	b = canon.AppendBytes(append(b, 1), s.Digest[:])
+	b = canon.AppendBytes(append(b, 2), s.WrappedKey)
+	return canon.AppendBytes(append(b, 3), s.Ciphertext)
+}
+
+// sizeLimit returns how long the encoding of the command can be.
+func (c *Command) sizeLimit() int {
+	limit := MaxCommandSize
+	for _, a := range c.Addenda {
+		for i := range a.Sealed {
+			limit += len(a.Sealed[i].Ciphertext)
+		}
+	}
+	return min(limit, MaxLargeCommandSize)
 }
 
 // appendTo writes the verdict; one that was not asked for has at most its quotes.
@@ -266,7 +288,7 @@ func (v *Verdict) appendTo(b []byte) []byte {
 	if v.Outcome == VerdictNone {
 		return v.appendQuotes(canon.AppendMap(b, pairs))
 	}
-	pairs += 3
+	pairs += 3 + min(len(v.Findings), 1)
 	if len(v.Chains) > 0 {
 		pairs++
 	}
@@ -296,7 +318,10 @@ func (v *Verdict) appendTo(b []byte) []byte {
 			b = canon.AppendText(b, n)
 		}
 	}
-	return v.appendQuotes(b)
+	if b = v.appendQuotes(b); v.Findings != "" {
+		b = canon.AppendBytes(append(b, 7), []byte(v.Findings))
+	}
+	return b
 }
 
 func (v *Verdict) appendQuotes(b []byte) []byte {
@@ -469,8 +494,8 @@ func standsAlone(data []byte) bool {
 
 // DecodeCommand decodes the data of a Raft entry. Envelopes and ciphertexts alias b. The error matches ErrCommand.
 func DecodeCommand(b []byte) (*Command, error) {
-	if len(b) > MaxCommandSize {
-		return nil, fmt.Errorf("%w: %d bytes are more than %d", ErrCommand, len(b), MaxCommandSize)
+	if len(b) > MaxLargeCommandSize {
+		return nil, fmt.Errorf("%w: %d bytes are more than %d", ErrCommand, len(b), MaxLargeCommandSize)
 	}
 	r := &commandReader{Reader: canon.NewReader(b)}
 	c := &Command{}
@@ -528,7 +553,7 @@ func DecodeCommand(b []byte) (*Command, error) {
 		r.key(4)
 		r.fixed(c.Tenant[:])
 		r.key(5)
-		c.Class = RetentionClass(r.uint(retentionClasses - 1))
+		c.Class = RetentionClass(r.uint(uint64(RetainArguments)))
 		left -= 2
 	case CommandErase:
 		r.key(4)
@@ -539,6 +564,12 @@ func DecodeCommand(b []byte) (*Command, error) {
 	case CommandRewrap:
 		c.decodeRewrap(r)
 		left -= 5
+	case CommandSecret:
+		r.key(4)
+		r.fixed(c.Tenant[:])
+		r.key(5)
+		r.sealed(&c.Secret)
+		left -= 2
 	case CommandContinue:
 		r.key(4)
 		c.Continue = r.bytes(maxContinuation)
@@ -552,6 +583,9 @@ func DecodeCommand(b []byte) (*Command, error) {
 	}
 	if r.err == nil && left != 0 {
 		r.fail(errors.New("the number of fields is not that of the type"))
+	}
+	if limit := c.sizeLimit(); len(b) > limit {
+		r.fail(fmt.Errorf("%d bytes are more than %d", len(b), limit))
 	}
 	if r.err == nil {
 		r.fail(r.End())
@@ -604,17 +638,20 @@ func (a *SealedAddenda) decode(r *commandReader) {
 	n := r.array(1, verify.MaxAddenda)
 	a.Sealed = make([]keyring.SealedAddendum, n)
 	for i := 0; i < n && r.err == nil; i++ {
-		s := &a.Sealed[i]
-		if r.pairs() != 3 {
-			r.fail(errors.New("a sealed addendum has three fields"))
-		}
-		r.key(1)
-		r.fixed(s.Digest[:])
-		r.key(2)
-		s.WrappedKey = r.bytes(keyring.MaxWrappedKey)
-		r.key(3)
-		s.Ciphertext = r.bytes(MaxCommandSize)
+		r.sealed(&a.Sealed[i])
 	}
+}
+
+func (r *commandReader) sealed(s *keyring.SealedAddendum) {
+	if r.pairs() != 3 {
+		r.fail(errors.New("a sealed addendum has three fields"))
+	}
+	r.key(1)
+	r.fixed(s.Digest[:])
+	r.key(2)
+	s.WrappedKey = r.bytes(keyring.MaxWrappedKey)
+	r.key(3)
+	s.Ciphertext = r.bytes(MaxLargeCommandSize)
 }
 
 func (v *Verdict) decode(r *commandReader) {
@@ -655,6 +692,12 @@ func (v *Verdict) decode(r *commandReader) {
 	}
 	if left > 0 && v.decodeQuotes(r) {
 		left--
+	}
+	if left > 0 && r.err == nil && r.Peek(7) {
+		left--
+		if v.Findings = string(r.bytes(MaxFindingsSize)); v.Findings == "" {
+			r.fail(errors.New("empty findings are not written"))
+		}
 	}
 	if r.err == nil && left != 0 {
 		r.fail(errors.New("a verdict has an unknown field"))

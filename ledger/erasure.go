@@ -226,11 +226,9 @@ func (a *apply) eraseStep(c *Command) (EraseResult, error) {
 			if err != nil {
 				return res, err
 			}
-			if erased {
-				res.Leaves++
-				job.Leaves++
-			}
-			job.note(raft, i)
+			res.Leaves += uint64(len(erased))
+			job.Leaves += uint64(len(erased))
+			job.note(raft, slices.Max(append(erased, i)))
 		}
 	}
 	if job.Phase == uint64(len(erasePhases)) {
@@ -309,25 +307,26 @@ func (j *jobRow) note(raft, index uint64) {
 	}
 }
 
-// eraseAbout erases the addenda of a leaf, if it is there and has any that are not erased. It returns the command that has erased
-// them, which may be an earlier one; 0 if there are none.
-func (a *apply) eraseAbout(ts *tenantState, index, by uint64) (erased bool, raft uint64, err error) {
+// eraseAbout erases the addenda of a leaf, if it is there and has any that are not erased. It returns the leaves that it
+// erased, including copies, and the command that has erased them, which may be an earlier one; 0 if there are none.
+func (a *apply) eraseAbout(ts *tenantState, index, by uint64) (erased []uint64, raft uint64, err error) {
 	raw, ok := a.x.Get(store.IndexKey(nil, store.TableLeaves, ts.Slot, index))
 	if !ok {
-		return false, 0, nil // pruned
+		return nil, 0, nil // pruned
 	}
 	leaf, err := verify.DecodeLeaf(raw)
 	if err != nil {
-		return false, 0, store.Corrupt("leaf %d of slot %d: %v", index, ts.Slot, err)
+		return nil, 0, store.Corrupt("leaf %d of slot %d: %v", index, ts.Slot, err)
 	}
 	if len(leaf.Addenda) == 0 {
-		return false, 0, nil
+		return nil, 0, nil
 	}
 	if raw, ok := a.x.Get(store.IndexKey(nil, store.TableErasures, ts.Slot, index)); ok {
 		before, err := decodeErasure(raw)
-		return false, before.RaftIndex, err
+		return nil, before.RaftIndex, err
 	}
-	return true, a.entry.Index, a.erase(ts, index, by)
+	erased, err = a.eraseWithCopies(ts, index, by)
+	return erased, a.entry.Index, err
 }
 
 // ErasureJob is an erasure of a subject or of a whole tenant, and how far it is.

@@ -366,7 +366,8 @@ func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, sta
 	if !cites && a.badTime(ts, &k.Kind) {
 		return Decision{Outcome: verify.OutcomeTimeQuality, Detail: staleDetail}, false
 	}
-	return k.Handler.Decide(v, &in.ev, at), false
+	d = k.Handler.Decide(v, &in.ev, at)
+	return d, d.Stale
 }
 
 // policyDetail names what decided, as far as it fits into a detail.
@@ -408,7 +409,10 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 		return EventResult{}, fmt.Errorf("%w: kind %q: detail of %d bytes", ErrIsolation, ev.Kind, len(d.Detail))
 	}
 	accepted := d.Outcome == verify.OutcomeAccepted
-	if accepted {
+	if !accepted && d.KeepWrites {
+		d = Decision{Outcome: d.Outcome, Detail: d.Detail, Writes: d.Writes, Timers: d.Timers, KeepWrites: true}
+	}
+	if accepted || d.KeepWrites {
 		if err := a.perform(ts, in.kind.handler, &d); err != nil {
 			return EventResult{}, fmt.Errorf("kind %q: %w", ev.Kind, err)
 		}
@@ -429,7 +433,7 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	a.noteReversal(&leaf)
 	a.recordSignature(ts, in.env)
 	in.env.cites++
-	if accepted || !in.kind.DiscardRefused {
+	if accepted || !in.kind.DiscardsAddenda(ts.view, ev.Event, d.Outcome) {
 		a.keepAddenda(ts, leaf.Index, ev.Addenda, in.sealed)
 	}
 	r := request{
@@ -491,7 +495,7 @@ func (a *apply) perform(ts *tenantState, h *handlerEntry, d *Decision) error {
 // follow brings about what comes after the event's own leaf.
 func (a *apply) follow(ts *tenantState, in *incoming, d *Decision, index uint64) error {
 	for _, i := range d.EraseAddenda {
-		if err := a.erase(ts, i, index); err != nil {
+		if _, err := a.eraseWithCopies(ts, i, index); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -123,6 +124,12 @@ type Decision struct {
 	EraseAddenda []uint64
 	// SetRoles replaces the roles of identities of the tenant. Only [DelegableRoles] are allowed.
 	SetRoles []RoleSetBody
+	// Stale means that the verdict no longer applies. The event gets no leaf, the other fields are
+	// ignored, and the edge evaluates policy again. Use it only from level.ToolControl.
+	Stale bool
+	// KeepWrites applies Writes and Timers although Outcome is a refusal. Use it only from
+	// level.ToolControl.
+	KeepWrites bool
 
 	effect effect // what only the ledger's own handlers bring about
 }
@@ -163,6 +170,9 @@ type Verdict struct {
 	// Quotes is the event's price for money budgets, which only the meter reads. It is independent
 	// of the policy decision and its epochs, and empty below level.PricedUsage.
 	Quotes string `cbor:"-"`
+	// Findings is what the edge derived from data that Apply cannot read, in an encoding of the kind's
+	// handler. It is not part of the leaf. It needs an Outcome, and is empty below level.ToolControl.
+	Findings string `cbor:"-"`
 }
 
 // Handler is one domain of the ledger's state. Both methods are pure functions of view, event and stamp: no clock,
@@ -232,6 +242,20 @@ type Kind struct {
 	Erased func(v View, leaf Recorded, by uint64) ([]Write, []Timer)
 	// DiscardRefused keeps the addenda of a refused event out of the store.
 	DiscardRefused bool
+
+	// The next five functions are pure and may be nil. They are used from level.ToolControl.
+
+	// LargeAddendum returns the digest of the addendum that can have nhi.MaxLargeAddendumBytes, or zero.
+	LargeAddendum func(ev *nhi.Event) nhi.Digest
+	// Discards is DiscardRefused for one refused event.
+	Discards func(ev *nhi.Event, outcome verify.OutcomeCode) bool
+	// Copies returns the leaves whose addenda are erased together with those of an accepted leaf.
+	Copies func(v View, leaf Recorded) []uint64
+	// Expires reports whether RetainArguments applies to the addenda of an accepted leaf.
+	Expires func(v View, leaf Recorded) bool
+	// Pruned returns the writes that follow when an accepted leaf is pruned.
+	Pruned func(v View, leaf *verify.Leaf) []Write
+
 	// CheckAddenda checks the event's addenda at the edge, because Apply cannot read them. It may be nil.
 	CheckAddenda func(ev *nhi.Event, addenda []nhi.Addendum) error
 	// Check is the cheap check of the body at the edge before consensus; Decide repeats it. nil = none.
@@ -241,6 +265,22 @@ type Kind struct {
 	Hold func(ctx context.Context, v View, ev *nhi.Event, pk *nhi.PublicKey) error
 
 	command CommandType // events of the kind travel in commands of this type only; 0 = in commands of events
+}
+
+// DiscardsAddenda reports whether the ledger does not store an event's addenda, given its outcome.
+func (k *Kind) DiscardsAddenda(v View, ev *nhi.Event, outcome verify.OutcomeCode) bool {
+	if outcome.Accepted() {
+		return false
+	}
+	return k.DiscardRefused || k.Discards != nil && v.Active() >= level.ToolControl && k.Discards(ev, outcome)
+}
+
+// LargeAddendumOf returns the digest of an event's large addendum, or zero if it cannot have one.
+func (k *Kind) LargeAddendumOf(v View, ev *nhi.Event) nhi.Digest {
+	if k.LargeAddendum == nil || v.Active() < level.ToolControl {
+		return nhi.Digest{}
+	}
+	return k.LargeAddendum(ev)
 }
 
 // CitedBy says whether the event is a fact that cites what was given to its signer while authority stood. What a node signs for

@@ -62,6 +62,9 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 	if r, ok := getRow[pruneRow](v, store.TableRetention, classKey(class)); ok {
 		row = *r
 	}
+	if class == RetainArguments {
+		return a.expireAddenda(ts, &row, at.Time-int64(days)*day, act)
+	}
 	p := &pruning{apply: a, ts: ts, class: class, cutoff: at.Time - int64(days)*day, from: row.Point, cites: make(map[nhi.Digest]*citation)}
 	more, err := p.collect(&row)
 	if err != nil {
@@ -245,6 +248,11 @@ func (p *pruning) remove(g *pruned) error {
 	signed := g.leaf.Signature != (nhi.Digest{})
 	// Before its level nothing bounded a client's time. What is too far ahead for a replay to be too old keeps its request row.
 	ahead := signed && p.clientTime(g.index) >= p.cutoff+replayMargin
+	if k := p.kinds[g.leaf.Kind]; k != nil && k.Pruned != nil && g.leaf.Outcome.Code.Accepted() && p.meta.Active >= level.ToolControl {
+		if err := p.perform(p.ts, k.handler, &Decision{Writes: k.Pruned(p.ts.view, g.leaf)}); err != nil {
+			return err
+		}
+	}
 	x.Drop(store.IndexKey(nil, store.TableLeaves, slot, g.index))
 	x.Drop(store.IndexKey(nil, store.TablePayloads, slot, g.index))
 	var key nhi.KeyID
@@ -267,10 +275,7 @@ func (p *pruning) remove(g *pruned) error {
 		}
 	}
 	if len(g.leaf.Addenda) > 0 {
-		for n := range nhi.MaxAddenda {
-			x.Drop(store.OrdinalKey(nil, store.TableAddenda, slot, g.index, n))
-			x.Drop(store.OrdinalKey(nil, store.TableKeyring, slot, g.index, n))
-		}
+		p.dropAddenda(slot, g.index)
 	}
 	p.list(g, key)
 	return nil
@@ -517,7 +522,8 @@ type Pruning struct {
 	Open   int    // leaves below Point that wait for something to be closed; counted up to MaxPruneOpen
 }
 
-// Retention says what a tenant keeps, by class, and how far it is pruned.
+// Retention says what a tenant keeps, by class, and how far it is pruned. It includes RetainArguments
+// only if the tenant uses it; Pruned then counts leaves whose addenda expired, and Leaf is 0.
 func (s *Snapshot) Retention(t Tenant) (out []Pruning, err error) {
 	defer store.Recover(&err)
 	v, err := s.View(t)
@@ -525,14 +531,16 @@ func (s *Snapshot) Retention(t Tenant) (out []Pruning, err error) {
 		return nil, err
 	}
 	floors := terms(v.System())
-	for c := RetainUsage; c < retentionClasses; c++ {
+	for c := RetainUsage; c <= RetainArguments; c++ {
 		p := Pruning{Class: c, Floor: floors.Floor(c)}
 		p.Days, _, _ = keptDays(v, c)
 		if row, ok := getRow[pruneRow](v, store.TableRetention, classKey(c)); ok {
 			p.Point, p.Pruned, p.Before, p.Leaf = row.Point, row.Pruned, row.Before, row.Leaf
 			p.Open = len(openLeaves(s.rows, t.Slot, c, 0))
 		}
-		out = append(out, p)
+		if c != RetainArguments || p.Days > 0 || p.Pruned > 0 {
+			out = append(out, p)
+		}
 	}
 	return out, nil
 }
@@ -643,7 +651,7 @@ func (s *Snapshot) PruneDue(t Tenant, at int64) (out []RetentionClass, err error
 	if err != nil || !certain(s.ident.genesis, q) {
 		return nil, err
 	}
-	for c := RetainUsage; c < retentionClasses; c++ {
+	for c := RetainUsage; c <= RetainArguments; c++ {
 		days, _, ok := keptDays(v, c)
 		if !ok {
 			continue

@@ -28,7 +28,12 @@ const (
 	retentionClasses                = 4
 )
 
-var classNames = [retentionClasses]string{"permanent", "usage", "approvals", "activity"}
+// RetainArguments is how long the addenda of tool calls that needed no approval are kept. No kind has
+// this class, and the leaves stay; see Kind.Expires. It needs level.ToolControl and has no floor,
+// because the tenant can erase those addenda at any time.
+const RetainArguments RetentionClass = 4
+
+var classNames = [...]string{"permanent", "usage", "approvals", "activity", "arguments"}
 
 // String returns the name used in reports, APIs and the command line.
 func (c RetentionClass) String() string {
@@ -43,9 +48,9 @@ func RetentionClasses() []RetentionClass {
 	return []RetentionClass{RetainUsage, RetainApprovals, RetainActivity}
 }
 
-// ParseRetentionClass is the inverse of String for classes that can be pruned.
+// ParseRetentionClass is the inverse of String for all classes but Permanent.
 func ParseRetentionClass(name string) (RetentionClass, bool) {
-	for c := RetainUsage; c < retentionClasses; c++ {
+	for c := RetainUsage; c <= RetainArguments; c++ {
 		if classNames[c] == name {
 			return c, true
 		}
@@ -173,22 +178,31 @@ func (b *TermsBody) Encode() ([]byte, error) { return encodeBody(b) }
 // Encode returns the canonical body.
 func (b *HoldBody) Encode() ([]byte, error) { return encodeBody(b) }
 
-func checkClasses(kind string, all []ClassDays, least uint64) error {
+func checkClasses(kind string, all []ClassDays, last RetentionClass, least uint64) error {
 	for i, c := range all {
-		if c.Class == Permanent || c.Class >= retentionClasses || i > 0 && c.Class <= all[i-1].Class || c.Days < least || c.Days > MaxRetentionDays {
+		if c.Class == Permanent || c.Class > last || i > 0 && c.Class <= all[i-1].Class || c.Days < least || c.Days > MaxRetentionDays {
 			return fmt.Errorf("%s: class %d with %d days: %w", kind, c.Class, c.Days, errBody)
 		}
 	}
 	return nil
 }
 
-func (b *RetentionBody) check() error { return checkClasses(KindRetentionSet, b.Classes, 1) }
+func (b *RetentionBody) check() error {
+	return checkClasses(KindRetentionSet, b.Classes, RetainArguments, 1)
+}
+
+func checkRetentionLevel(v View, b *RetentionBody) error {
+	if n := len(b.Classes); n > 0 && b.Classes[n-1].Class == RetainArguments && v.Active() < level.ToolControl {
+		return fmt.Errorf("retention class %s requires feature level %d; upgrade all nodes, then run creto cluster finalize", RetainArguments, level.ToolControl)
+	}
+	return nil
+}
 
 func (b *TermsBody) check() error {
 	if b.LogDays == 0 || b.LogDays > MaxRetentionDays || b.BackupDays == 0 || b.BackupDays > MaxRetentionDays {
 		return fmt.Errorf("%s: %w", KindRetentionTerms, errBody)
 	}
-	return checkClasses(KindRetentionTerms, b.Floors, MinRetentionDays)
+	return checkClasses(KindRetentionTerms, b.Floors, RetainActivity, MinRetentionDays)
 }
 
 func (b *HoldBody) check() error {
@@ -209,6 +223,7 @@ const (
 	retainTerms  = 't' // system → termsRow
 	retainHold   = 'h' // tenant: id; system: slot, id → holdRow
 	retainClass  = 'c' // tenant: class → pruneRow
+	retainExpiry = 'e' // tenant → pruneRow of RetainArguments
 	retainOpen   = 'o' // tenant: class, index → 1: passed by the prune point, and open then
 	retainClosed = 'x' // tenant → closedRow: the tenant is erased
 	retainJob    = 'j' // tenant: index of the act → jobRow
@@ -256,7 +271,12 @@ func holdKey(system bool, slot uint32, id nhi.ID) []byte {
 	return append(k, id[:]...)
 }
 
-func classKey(c RetentionClass) []byte { return []byte{retainClass, byte(c)} }
+func classKey(c RetentionClass) []byte {
+	if c == RetainArguments {
+		return []byte{retainExpiry} // rows under retainClass mean that leaves are missing
+	}
+	return []byte{retainClass, byte(c)}
+}
 
 func openKey(c RetentionClass, index uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{retainOpen, byte(c)}, index)
@@ -283,9 +303,10 @@ func (l *Log) retentionKinds() []Kind {
 	hold.Everywhere, release.Everywhere = true, true
 	terms, rotate := kind(KindRetentionTerms, bodyCheck[TermsBody]), kind(KindKEKRotate, bodyCheck[KEKBody])
 	terms.System, rotate.System = true, true
+	set := kind(KindRetentionSet, bodyCheck[RetentionBody])
+	set.Hold = checkAtEdge(checkRetentionLevel)
 	return []Kind{
-		rotate,
-		kind(KindRetentionSet, bodyCheck[RetentionBody]), terms, hold, release, kind(KindEraseSubject, bodyCheck[EraseSubjectBody]),
+		rotate, set, terms, hold, release, kind(KindEraseSubject, bodyCheck[EraseSubjectBody]),
 		kind(KindEraseTenant, bodyCheck[EraseTenantBody]),
 	}
 }
@@ -325,6 +346,9 @@ func (h *retentionHandler) Decide(v View, ev *Event, at Stamp) Decision {
 }
 
 func (h *retentionHandler) setRetention(v View, b *RetentionBody) Decision {
+	if checkRetentionLevel(v, b) != nil {
+		return refusal(verify.OutcomeInvalid)
+	}
 	t := terms(v.System())
 	for _, c := range b.Classes {
 		if floor := t.Floor(c.Class); c.Days < floor {
@@ -393,6 +417,9 @@ type Terms struct {
 func (t *Terms) Floor(c RetentionClass) uint64 {
 	if int(c) < len(t.Floors) {
 		return t.Floors[c]
+	}
+	if c == RetainArguments {
+		return 1
 	}
 	return MaxRetentionDays
 }

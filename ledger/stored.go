@@ -88,9 +88,17 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 	if e.Erased, err = s.Erased(slot, index); err != nil {
 		return nil, err
 	}
-	sealed, err := s.Addenda(slot, index)
-	e.Addenda = len(sealed)
-	return e, err
+	// Counting the record keys avoids reading the addenda, which can be large.
+	for n := range e.Leaf.Addenda {
+		_, ok, err := s.rows.Row(store.OrdinalKey(nil, store.TableKeyring, slot, index, n))
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			e.Addenda++
+		}
+	}
+	return e, nil
 }
 
 // Payload returns the event of a leaf, or a system leaf's body, and its detail, without what else is kept beside it.
@@ -189,26 +197,32 @@ func (t batchTree) path(k int) (nhi.Digest, []nhi.Digest, error) {
 func (s *Snapshot) Addenda(slot uint32, index uint64) ([]keyring.SealedAddendum, error) {
 	var out []keyring.SealedAddendum
 	for n := range nhi.MaxAddenda {
-		b, ok, err := s.rows.Row(store.OrdinalKey(nil, store.TableAddenda, slot, index, n))
+		sealed, err := readAddendum(s.rows.Row, slot, index, n)
 		if err != nil {
 			return nil, err
 		}
-		if !ok {
-			continue
+		if sealed != nil {
+			out = append(out, *sealed)
 		}
-		k, ok, err := s.rows.Row(store.OrdinalKey(nil, store.TableKeyring, slot, index, n))
-		if err != nil {
-			return nil, err
-		}
-		if !ok {
-			continue // a ledger that was restored without its keyring
-		}
-		if len(b) < 32 {
-			return nil, store.Corrupt("addendum %d of leaf %d of slot %d", n, index, slot)
-		}
-		out = append(out, keyring.SealedAddendum{Digest: nhi.Digest(b[:32]), Ciphertext: b[32:], WrappedKey: k})
 	}
 	return out, nil
+}
+
+// readAddendum returns nil if the addendum or its record key is missing, as all keys are after a
+// restore without the keyring.
+func readAddendum(row store.RowFunc, slot uint32, index uint64, ordinal int) (*keyring.SealedAddendum, error) {
+	b, ok, err := row(store.OrdinalKey(nil, store.TableAddenda, slot, index, ordinal))
+	if err != nil || !ok {
+		return nil, err
+	}
+	k, ok, err := row(store.OrdinalKey(nil, store.TableKeyring, slot, index, ordinal))
+	if err != nil || !ok {
+		return nil, err
+	}
+	if len(b) < 32 {
+		return nil, store.Corrupt("addendum %d of leaf %d of slot %d", ordinal, index, slot)
+	}
+	return &keyring.SealedAddendum{Digest: nhi.Digest(b[:32]), Ciphertext: b[32:], WrappedKey: k}, nil
 }
 
 // Erased says whether and where the addenda of a leaf were erased; nil = they were not.

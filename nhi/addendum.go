@@ -19,9 +19,19 @@ func AddendumDigest(a Addendum) Digest {
 	return d
 }
 
-// CheckAddenda holds addenda against the digests that an event commits to: as
+// MaxLargeAddendumBytes is the size limit of the one large addendum that some kinds of events can
+// have from feature level 4, in addition to MaxAddendumBytes.
+const MaxLargeAddendumBytes = 1 << 20
+
+// CheckAddenda checks addenda against the digests that an event commits to: as
 // many, in the same order, within MaxAddenda and MaxAddendumBytes.
 func CheckAddenda(e *Event, addenda []Addendum) error {
+	return CheckLargeAddenda(e, addenda, Digest{})
+}
+
+// CheckLargeAddenda is [CheckAddenda], except that the first addendum with the digest large has its
+// own limit, MaxLargeAddendumBytes. A zero digest means that there is none.
+func CheckLargeAddenda(e *Event, addenda []Addendum, large Digest) error {
 	bad := func(field string, err error) error {
 		return &InvalidError{Object: "addenda", Field: field, Err: err}
 	}
@@ -33,6 +43,10 @@ func CheckAddenda(e *Event, addenda []Addendum) error {
 	}
 	total := 0
 	for i := range addenda {
+		if large != (Digest{}) && e.Addenda[i] == large && len(addenda[i].Data) <= MaxLargeAddendumBytes {
+			large = Digest{}
+			continue
+		}
 		if total += len(addenda[i].Data); total > MaxAddendumBytes {
 			return bad("", ErrTooLarge)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -22,6 +23,7 @@ type item struct {
 	verdicts []ledger.Verdict // by event; nil when no kind wants one
 	sealed   [][]keyring.SealedAddendum
 	size     int
+	large    int // bytes of large addenda, which can exceed the limit of a command
 	refused  int // events that Apply will refuse, as things stand
 
 	queued time.Time
@@ -33,9 +35,28 @@ type answer struct {
 	err     error
 }
 
+// evaluate runs check on a worker. If policy needs sealed data, it opens that and runs check again.
+func (e *Edge) evaluate(ctx context.Context, tenant nhi.ID, sub *Submission, it *item, opened *opener) (*item, error) {
+	for range maxOpenRounds {
+		var err error
+		if derr := e.cfg.Workers.Do(ctx, 1, func(int) {
+			it, err = e.check(ctx, tenant, sub, it, opened)
+		}); derr != nil {
+			return nil, fmt.Errorf("submit: %w", derr)
+		}
+		if err != nil || !opened.pending() {
+			return it, err
+		}
+		if err := opened.open(ctx, it.events[0].LedgerID); err != nil {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("submit: sealed data kept changing during authorization: %w", ErrUnavailable)
+}
+
 // check verifies the envelope and asks policy. before is what an earlier check of the same envelope found: then only
 // policy is asked again.
-func (e *Edge) check(ctx context.Context, tenant nhi.ID, sub *Submission, before *item) (*item, error) {
+func (e *Edge) check(ctx context.Context, tenant nhi.ID, sub *Submission, before *item, opened *opener) (*item, error) {
 	v, release, err := e.cfg.State.View(tenant)
 	if err != nil {
 		return nil, err
@@ -52,7 +73,7 @@ func (e *Edge) check(ctx context.Context, tenant nhi.ID, sub *Submission, before
 		}
 		next = *it
 		next.answer = make(chan answer, 1)
-		next.verdicts, next.refused, err = e.decide(v, it)
+		next.verdicts, next.refused, err = e.decide(v, it, sub, opened)
 		return err
 	}); err != nil {
 		return nil, err
@@ -72,7 +93,7 @@ func (it *item) asks() nhi.KeyID {
 func (it *item) measure() error {
 	it.size = len(it.encoded) + 16
 	for _, verdict := range it.verdicts {
-		it.size += 64 + len(verdict.Quotes)
+		it.size += 64 + len(verdict.Quotes) + len(verdict.Findings)
 		for _, s := range verdict.Chains {
 			it.size += len(s) + 2
 		}
@@ -85,8 +106,8 @@ func (it *item) measure() error {
 			it.size += len(s[i].Ciphertext) + len(s[i].WrappedKey) + 48
 		}
 	}
-	if it.size > maxCommandBytes {
-		return &InvalidError{-1, fmt.Errorf("size with addenda is %d bytes; the limit is %d", it.size, maxCommandBytes)}
+	if limit := maxCommandBytes + min(it.large, nhi.MaxLargeAddendumBytes); it.size > limit {
+		return &InvalidError{-1, fmt.Errorf("size with addenda is %d bytes; the limit is %d", it.size, limit)}
 	}
 	return nil
 }
@@ -132,8 +153,12 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 		if len(sub.Addenda) > 0 {
 			addenda = sub.Addenda[i]
 		}
-		if err := nhi.CheckAddenda(ev, addenda); err != nil {
+		large := kind.LargeAddendumOf(v, ev)
+		if err := nhi.CheckLargeAddenda(ev, addenda, large); err != nil {
 			return nil, &InvalidError{i, err}
+		}
+		if n := slices.Index(ev.Addenda, large); n >= 0 {
+			it.large += len(addenda[n].Data)
 		}
 		if kind.CheckAddenda != nil {
 			if err := kind.CheckAddenda(ev, addenda); err != nil {
@@ -149,7 +174,7 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 
 // decide resolves who stands behind every event and asks policy about those whose kind wants a verdict. A batch mostly
 // repeats one question; the Authorizer may know that, the edge does not. refused counts the events that Apply will refuse.
-func (e *Edge) decide(v ledger.View, it *item) (verdicts []ledger.Verdict, refused int, err error) {
+func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) (verdicts []ledger.Verdict, refused int, err error) {
 	var quote func(*nhi.Event, *registry.Chain) (string, error)
 	if e.cfg.Pricer != nil {
 		quote = e.cfg.Pricer(v, e.cfg.Now())
@@ -185,8 +210,22 @@ func (e *Edge) decide(v ledger.View, it *item) (verdicts []ledger.Verdict, refus
 			}
 			continue
 		}
-		verdict, err := e.cfg.Authorizer.Authorize(v, ev, authority)
-		if err != nil {
+		var verdict ledger.Verdict
+		if a, ok := e.cfg.Authorizer.(PlaintextAuthorizer); ok {
+			p := &plaintext{opener: opened, view: v, event: ev}
+			if len(sub.Addenda) > 0 {
+				p.addenda = sub.Addenda[i]
+			}
+			verdict, err = a.AuthorizeWith(v, ev, authority, p)
+		} else {
+			verdict, err = e.cfg.Authorizer.Authorize(v, ev, authority)
+		}
+		switch {
+		case errors.Is(err, errSealed):
+			continue // evaluate opens what all the events need, and starts again
+		case errors.Is(err, ErrPushback):
+			return nil, 0, fmt.Errorf("submit: %w", ErrPushback)
+		case err != nil:
 			return nil, 0, &InvalidError{i, err}
 		}
 		if verdicts == nil {

@@ -65,6 +65,12 @@ type Authorizer interface {
 	Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error)
 }
 
+// PlaintextAuthorizer is an optional interface of an [Authorizer] whose policies read addenda. The
+// edge calls it instead of Authorize. It must wrap the errors of p that it does not handle.
+type PlaintextAuthorizer interface {
+	AuthorizeWith(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (ledger.Verdict, error)
+}
+
 // Pricer returns a function that computes ledger.Verdict.Quotes for the events of one envelope.
 // chain is the signer's, or nil. An error refuses the event.
 type Pricer func(v ledger.View, now int64) func(ev *nhi.Event, chain *registry.Chain) (quotes string, err error)
@@ -122,6 +128,7 @@ type Edge struct {
 	cfg      Config
 	refusals *refusals
 	pace     *pace
+	secrets  secrets
 	bytes    atomic.Int64  // waiting or under way
 	wake     chan struct{} // capacity 1: there may be a command to propose
 
@@ -282,14 +289,11 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 	if e.full(tenant, len(sub.Envelope.Payloads)) {
 		return nil, fmt.Errorf("submit: %w", ErrPushback)
 	}
+	opened := &opener{edge: e, tenant: tenant}
+	defer opened.close()
 	for range MaxDecisions {
 		var err error
-		if derr := e.cfg.Workers.Do(ctx, 1, func(int) {
-			checked, err = e.check(ctx, tenant, sub, checked)
-		}); derr != nil {
-			return e.ended(sub, results, fmt.Errorf("submit: %w", derr))
-		}
-		if err != nil {
+		if checked, err = e.evaluate(ctx, tenant, sub, checked, opened); err != nil {
 			return e.ended(sub, results, err)
 		}
 		if more := checked.refused - taken; more > 0 {

@@ -31,8 +31,8 @@ func AddendumContext(ledger nhi.Digest, tenant nhi.ID, digest nhi.Digest) []byte
 // SealAddendum encrypts one addendum under a record key of its own, which the KEK wraps. The edge calls it before an event
 // is proposed; from here on only ciphertext travels and is stored.
 func SealAddendum(kek KEK, random io.Reader, ledger nhi.Digest, tenant nhi.ID, a nhi.Addendum) (SealedAddendum, error) {
-	if len(a.Data) > nhi.MaxAddendumBytes {
-		return SealedAddendum{}, fmt.Errorf("seal addendum: %d bytes are more than %d", len(a.Data), nhi.MaxAddendumBytes)
+	if len(a.Data) > nhi.MaxLargeAddendumBytes {
+		return SealedAddendum{}, fmt.Errorf("seal addendum: %d bytes are more than %d", len(a.Data), nhi.MaxLargeAddendumBytes)
 	}
 	key := make([]byte, 32)
 	if _, err := io.ReadFull(random, key); err != nil {
