@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cluster"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/demo"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/hook"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/identity"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/inference"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/ledger"
@@ -51,7 +52,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 	add("Approvals and sandboxes",
 		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), approval.NewKillSwitchCmd(env),
 		approver.NewApproverCmd(env),
-		mcp.NewMCPCmd(env),
+		hook.NewHookCmd(env), mcp.NewMCPCmd(env),
 		channel.NewChannelCmd(env), sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/hook"
 )
 
 // Run executes the command line and returns the exit code.
@@ -43,6 +44,9 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	}
 	if cmdenv.Interrupted(ctx, err) {
 		f = &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("interrupted"), Hints: f.Hints, Silent: f.Silent}
+	}
+	if hook.Invoked(cmd, env.Args) {
+		f.Code = hook.ExitBlock
 	}
 	if f.Silent {
 		return f.Code

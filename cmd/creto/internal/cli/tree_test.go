@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/hook"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -74,8 +75,12 @@ func TestEveryCommand(t *testing.T) {
 		fails := func(what string, args ...string) {
 			t.Helper()
 			code, out, err := runApp(t, nil, args...)
-			if code != cmdenv.ExitLocal || out != "" || !strings.HasPrefix(err, "creto: ") || !strings.Contains(err, "\n  hint: ") {
-				t.Errorf("%s %s: got %d, stdout %q, stderr %q, want 1 and a hint", path, what, code, out, err)
+			want := cmdenv.ExitLocal
+			if path == "hook" {
+				want = hook.ExitBlock
+			}
+			if code != want || out != "" || !strings.HasPrefix(err, "creto: ") || !strings.Contains(err, "\n  hint: ") {
+				t.Errorf("%s %s: got %d, stdout %q, stderr %q, want %d and a hint", path, what, code, out, err, want)
 			}
 		}
 		fails("with a flag that is none", append(words, "--no-such-flag")...)
@@ -196,7 +201,7 @@ func TestStoppedCluster(t *testing.T) {
 		"cluster ca create", "cluster ca add", "cluster ca activate", "cluster ca retire",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",
 		"login", "logout", "auth status", "auth token",
-		"bootstrap", "inference serve", "mcp", "run", "monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
+		"bootstrap", "inference serve", "hook", "mcp", "run", "monitor", "enforce", "enforce status", "price check", "price import", "price simulate", "invoice rerate", "invoice show", "invoice verify",
 	}
 	all := leaves()
 	seen := make(map[string]bool)

@@ -1,0 +1,101 @@
+// Package hook implements "creto hook".
+package hook
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/oversight/hook"
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+)
+
+const name = "hook"
+
+// ExitBlock is the exit code of every failure. After any other code, a client runs the tool.
+const ExitBlock = 2
+
+// Invoked reports whether a command line that ended at cmd is a hook's. An unknown flag before the
+// command's name leaves cmd at the root.
+func Invoked(cmd *cobra.Command, args []string) bool {
+	if cmd == nil || !cmd.HasParent() {
+		return slices.Contains(args, name)
+	}
+	return cmd.Name() == name && !cmd.Parent().HasParent()
+}
+
+// NewHookCmd returns the hook command. The client is an argument and not a subcommand, because a
+// command group without one prints its help and succeeds.
+func NewHookCmd(env *cmdenv.Env) *cobra.Command {
+	var h hook.Hook
+	clients := []string{string(hook.Claude), string(hook.Codex)}
+	c := &cobra.Command{
+		Use: name + " CLIENT", Short: "Check a coding agent's tool call against policy",
+		Long: `Handle one hook event of Claude Code (claude) or Codex (codex), read from standard input.
+"creto run" installs this hook for a supervised agent.
+
+Before a tool call, the hook requests the action tool.NAME, such as tool.Bash, with the tool's input
+as the context. The call goes ahead if policy allows it or once people approve it, and the client's
+own permission settings still apply. After the call, the hook reports its outcome.
+
+The command acts with the token of --agent or CRETO_TOKEN, or with your login. To block a call it
+exits with code 2 and writes the reason for the model to standard error. Every failure of its own
+also exits with code 2. The client's timeout must be two minutes longer than --wait.`,
+		Example: `  creto hook claude
+  creto hook codex --agent bot --wait 5m`,
+		Args: cmdenv.ExactArgs("CLIENT"), ValidArgs: clients,
+		RunE: func(c *cobra.Command, args []string) error {
+			if !slices.Contains(clients, args[0]) {
+				return cmdenv.UsageError(fmt.Errorf("unknown client %q; use %s", args[0], strings.Join(clients, " or ")))
+			}
+			if h.Client = hook.Client(args[0]); !c.Flag("wait").Changed {
+				h.Wait = h.Client.DefaultWait()
+			}
+			return run(c.Context(), env, &h)
+		},
+	}
+	f := c.Flags()
+	f.DurationVar(&h.Wait, "wait", 0, "how long a call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
+	f.StringVar(&h.StateDir, "state-dir", "", "directory that tracks pending and running calls (default creto/hook in the user's cache directory)")
+	return c
+}
+
+func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
+	if h.Wait < 0 || h.Wait > hook.MaxWait {
+		return cmdenv.UsageError(errors.New("--wait must be between 0s and 24h"))
+	}
+	if h.StateDir == "" {
+		cache, err := os.UserCacheDir()
+		if err != nil {
+			return cmdenv.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
+		}
+		h.StateDir = filepath.Join(cache, "creto", "hook")
+	}
+	var connection io.Closer
+	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
+		cluster, tenant, err := env.DialAsAgent(ctx)
+		if err != nil {
+			f := cmdenv.Explain(err)
+			return nil, errors.New(strings.Join(append([]string{f.Text()}, f.Hints...), "; "))
+		}
+		connection = cluster
+		return &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: h.StateDir, Timeout: env.Settings.Timeout}, nil
+	}
+	err := h.Run(ctx, env.In, env.Out)
+	if connection != nil {
+		_ = connection.Close() // the decision stands
+	}
+	if err != nil {
+		fmt.Fprintln(env.Err, err)
+		return &cmdenv.Failure{Code: ExitBlock, Err: err, Silent: true}
+	}
+	return nil
+}

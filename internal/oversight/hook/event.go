@@ -1,0 +1,71 @@
+package hook
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// maxEvent is far above the limit on arguments, because an event can also contain a tool's result.
+const maxEvent = 128 << 20
+
+// Names of the events that the hook handles.
+const (
+	preToolUse         = "PreToolUse"
+	postToolUse        = "PostToolUse"
+	postToolUseFailure = "PostToolUseFailure"
+	permissionDenied   = "PermissionDenied"
+)
+
+// event is what a client writes to a hook's standard input.
+type event struct {
+	Name    string          `json:"hook_event_name"`
+	Session string          `json:"session_id"`
+	Agent   string          `json:"agent_id"` // of a sub-agent
+	CallID  string          `json:"tool_use_id"`
+	Tool    string          `json:"tool_name"`
+	Input   json.RawMessage `json:"tool_input"`
+}
+
+func readEvent(r io.Reader) (*event, error) {
+	data, err := io.ReadAll(io.LimitReader(r, maxEvent+1))
+	if err != nil {
+		return nil, fmt.Errorf("read the event: %w", err)
+	}
+	if len(data) > maxEvent {
+		return nil, fmt.Errorf("the event is larger than %d bytes", maxEvent)
+	}
+	e := new(event)
+	if json.Unmarshal(data, e) != nil {
+		return nil, errors.New("standard input is not a hook event in JSON")
+	}
+	switch {
+	case e.Name != preToolUse && e.Name != postToolUse && e.Name != postToolUseFailure && e.Name != permissionDenied:
+		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for PreToolUse, PostToolUse, PostToolUseFailure and PermissionDenied", e.Name)
+	case e.Session == "" || e.CallID == "" || e.Tool == "" || e.Input == nil:
+		return nil, errors.New("the event lacks session_id, tool_use_id, tool_name or tool_input; update the client")
+	}
+	return e, nil
+}
+
+// conversation returns the ID that the client also sends to the inference gateway. Codex gives each
+// sub-agent a thread, and Claude Code keeps sub-agents in their parent's session.
+func (e *event) conversation(client Client) string {
+	if client == Codex {
+		return cmp.Or(e.Agent, e.Session)
+	}
+	return e.Session
+}
+
+func (e *event) hasObjectInput() bool { return bytes.HasPrefix(e.Input, []byte("{")) }
+
+// arguments returns the tool's input as an object. Codex has tools that take plain text.
+func (e *event) arguments() json.RawMessage {
+	if e.hasObjectInput() {
+		return e.Input
+	}
+	return fmt.Appendf(nil, `{"input":%s}`, e.Input)
+}

@@ -1,0 +1,157 @@
+// Package hook implements the tool hooks of Claude Code and Codex. Before a tool call it obtains
+// Creto's permission, and after the call it reports the outcome.
+//
+// The hook only ever blocks a call or changes its arguments. The client's own permission rules and
+// prompts apply to every call that it lets through.
+package hook
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+)
+
+// Client is a coding agent that supports hooks.
+type Client string
+
+// The supported clients.
+const (
+	Claude Client = "claude"
+	Codex  Client = "codex"
+)
+
+// DefaultWait returns how long a call waits for approval before the model is told to repeat it.
+// Codex returns control to the model after 30 seconds, without the hook's message.
+func (c Client) DefaultWait() time.Duration {
+	if c == Codex {
+		return 25 * time.Second
+	}
+	return 2 * time.Minute
+}
+
+// Events returns the events for which the client must run the hook.
+func (c Client) Events() []string {
+	if c == Codex {
+		return []string{preToolUse, postToolUse}
+	}
+	return []string{preToolUse, postToolUse, postToolUseFailure, permissionDenied}
+}
+
+const (
+	// MaxWait is the longest wait for approval.
+	MaxWait = 24 * time.Hour
+	// requestTime is what the hook's RPCs may take in addition to the wait for approval.
+	requestTime = 45 * time.Second
+	// Overhead is how much longer than the wait the client's timeout must be. A claim that is in
+	// flight when requestTime ends can take another minute.
+	Overhead = 2 * time.Minute
+)
+
+// Hook handles one event.
+type Hook struct {
+	Client   Client
+	Wait     time.Duration // for approval
+	StateDir string
+	// Connect returns a checker that uses StateDir. It is called at most once.
+	Connect func(context.Context) (*toolcheck.Checker, error)
+}
+
+// Run reads an event from in, and writes to out only if the call's arguments must change. An error's
+// text is for the model. After any error, the process must exit with code 2, which blocks the call.
+func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = failure(fmt.Errorf("internal error: %v", p))
+		}
+	}()
+	e, err := readEvent(in)
+	if err != nil {
+		return failure(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.Wait+requestTime)
+	defer cancel()
+	calls := runningCalls{filepath.Join(h.StateDir, "running")}
+	if e.Name == preToolUse {
+		return h.authorize(ctx, calls, e, out)
+	}
+	if err := h.report(ctx, calls, e); err != nil {
+		return fmt.Errorf("Creto could not record the outcome of this call: %w. The call was allowed and may have run; check its effect before you repeat it", err)
+	}
+	return nil
+}
+
+func failure(err error) error {
+	return toolcheck.NotRun("its hook failed: %v. Tell the user.", err)
+}
+
+func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out io.Writer) error {
+	checker, err := h.Connect(ctx)
+	if err != nil {
+		return failure(err)
+	}
+	// Fail before an approval is used up.
+	if err := calls.prepare(); err != nil {
+		return failure(err)
+	}
+	execution, err := checker.Authorize(ctx, toolcheck.Call{
+		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
+		ID: e.CallID, Conversation: e.conversation(h.Client), Wait: h.Wait,
+	})
+	if err != nil {
+		return err
+	}
+	if err = calls.add(e, *execution); err == nil && execution.Edited != nil {
+		err = h.writeEdit(out, e, execution.Edited)
+	}
+	if err != nil {
+		calls.remove(e)
+		return failure(errors.Join(err, checker.Report(ctx, execution, false)))
+	}
+	return nil
+}
+
+// writeEdit tells the client to use an approver's arguments.
+func (h *Hook) writeEdit(out io.Writer, e *event, arguments json.RawMessage) error {
+	output := map[string]any{"hookEventName": preToolUse, "updatedInput": arguments, "additionalContext": toolcheck.EditNote(arguments)}
+	if h.Client == Codex {
+		// Codex accepts new arguments only with "allow", and still applies its rules and prompts to
+		// them. In Claude Code, "allow" would skip the user's prompt.
+		output["permissionDecision"] = "allow"
+	}
+	// A client may run the original call if it cannot use the new arguments.
+	if !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {
+		return fmt.Errorf("the tool cannot take an approver's new arguments, %s", arguments)
+	}
+	return json.NewEncoder(out).Encode(map[string]any{"hookSpecificOutput": output})
+}
+
+func hasCommand(arguments json.RawMessage) bool {
+	var members map[string]any
+	_ = json.Unmarshal(arguments, &members) // anything but an object has no command
+	_, ok := members["command"].(string)
+	return ok
+}
+
+// report records the outcome of a call that authorize let through. Codex's events have no exit code,
+// so every command that it ran counts as executed.
+func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
+	execution, err := calls.get(e)
+	if execution == nil {
+		return err
+	}
+	checker, err := h.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := checker.Report(ctx, execution, e.Name == postToolUse); err != nil {
+		return err
+	}
+	calls.remove(e)
+	return nil
+}
