@@ -60,6 +60,9 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (_ *Profile, err error)
 	if err != nil {
 		return nil, err
 	}
+	if err := issuer.checkSupervision(spec.Supervised); err != nil {
+		return nil, err
+	}
 	spec.Parent = issuer.profile.Name
 	parentAccount := cmp.Or(spec.ParentAccount, issuer.profile.Account, m.Tenant)
 	p, err := m.profile(ctx, spec, parentAccount)
@@ -79,7 +82,7 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (_ *Profile, err error)
 	if accountExists && account.Parent != parentAccount && (p.Link.IsZero() || !spec.ParentAccount.IsZero()) {
 		return nil, fmt.Errorf("agent %q already has the account %s; move that account to change its parent", p.Name, account.Path)
 	}
-	scopes := issuer.scopesFor(p.Account, spec.Scopes)
+	scopes := withSupervision(issuer.scopesFor(p.Account, spec.Scopes), nil, p.Account, spec.Supervised)
 	if p.Link.IsZero() {
 		if err = m.checkDeputyScopes(scopes); err == nil && accountExists {
 			err = m.checkRegistrarQuotas(ctx, p, spec.Quotas)
@@ -213,7 +216,9 @@ func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, iss
 		return &RenewError{p.Name, "its delegation is not valid (" + invalid + ")"}
 	case link.Issuer != issuer.ID:
 		return &RenewError{p.Name, "it already exists with a different owner"}
-	case len(spec.Scopes) > 0 && !sameScopes(link.Scopes, issuer.scopesFor(p.Account, spec.Scopes)):
+	case spec.Supervised != nil && *spec.Supervised != isSupervised(link.Scopes):
+		return &RenewError{p.Name, "it already exists with a different --supervised setting"}
+	case len(spec.Scopes) > 0 && !sameScopes(link.Scopes, withSupervision(issuer.scopesFor(p.Account, spec.Scopes), link.Scopes, p.Account, nil)):
 		return &RenewError{p.Name, "it already exists with a different scope"}
 	case spec.DataClass != "" && spec.DataClass != cmp.Or(p.DataClass, kind.DataRestricted.String()):
 		return &RenewError{p.Name, "it already exists with a different data class"}

@@ -122,6 +122,8 @@ type Delegation struct {
 	TTL    time.Duration
 	// DataClass names the class of the token. Empty keeps the current class, or means restricted.
 	DataClass string
+	// Supervised turns supervision of tool calls on or off. Nil keeps the current state.
+	Supervised *bool
 }
 
 func (d Delegation) check() error {

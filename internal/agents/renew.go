@@ -54,7 +54,7 @@ func (m *Manager) Renew(ctx context.Context, name string, r Renewal) (*Renewed, 
 // renewingIssuer returns who issues the delegation that follows old.
 func (m *Manager) renewingIssuer(ctx context.Context, p *Profile, old *registry.Link, r Renewal) (*issuer, error) {
 	if r.WithoutOwner && p.Parent == "" {
-		if len(r.Scopes) > 0 || r.ChangeOwner || p.Handover {
+		if len(r.Scopes) > 0 || r.Supervised != nil || r.ChangeOwner || p.Handover {
 			return nil, errors.New("a change of scope or owner needs the owner's signature")
 		}
 		return m.extension(ctx, p, old)
@@ -94,12 +94,16 @@ func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal) (*Renewed, e
 	if err != nil {
 		return nil, err
 	}
+	if err := issuer.checkSupervision(r.Supervised); err != nil {
+		return nil, err
+	}
 	scopes := old.Scopes
 	if len(r.Scopes) > 0 {
 		scopes = issuer.scopesFor(p.Account, r.Scopes)
 	} else if !p.remote && issuer.continues.IsZero() {
 		scopes = issuer.scopesFor(p.Account, scopes)
 	}
+	scopes = withSupervision(scopes, old.Scopes, p.Account, r.Supervised)
 	p.DataClass = cmp.Or(r.DataClass, p.DataClass)
 	authority, err := m.connect(ctx, m.Authority, nhi.LinkID{})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -36,6 +37,8 @@ type SignInRule struct {
 	Scope     []string  `json:"scope,omitempty"`   // default inference.*
 	Roles     *[]string `json:"roles,omitempty"`   // default member
 	DataClass string    `json:"data_class,omitempty"`
+	// Supervised adds the actions of a supervised coding agent to Scope.
+	Supervised bool `json:"supervised,omitempty"`
 }
 
 func (spec *Manifest) checkSignIn() error {
@@ -106,6 +109,9 @@ func (r *SignInRule) body(account nhi.ID) (access.Rule, error) {
 	rule := access.Rule{Group: r.Group, Account: account, DataClass: r.DataClass, Actions: []string{"inference.*"}, Roles: []roles.Role{roles.Member}}
 	if r.Scope != nil {
 		rule.Actions = slices.Compact(slices.Sorted(slices.Values(r.Scope)))
+	}
+	if r.Supervised {
+		rule.Actions = slices.Compact(slices.Sorted(slices.Values(append(rule.Actions, agents.SupervisedActions()...))))
 	}
 	if r.Roles != nil {
 		var set roles.Set

@@ -44,9 +44,14 @@ naming only message.ack makes an agent that can receive messages but not send th
 To request approval for an operation such as pay, the agent needs that operation in its scope.
 Naming one also allows the agent to request, claim, report, cancel and comment on approvals.
 
+--supervised adds tool.* to the scope, and marks the agent and its sub-agents as supervised.
+"creto run" then checks each tool call of Claude Code or Codex against policy, and the gateway
+refuses the result of a call that was not checked.
+
 The command is safe to repeat. It finishes an interrupted run, applies changed budgets and quotas,
 and returns the same token.`,
 		Example: `  creto agent create bot --budget 5USD/day --data-class internal
+  creto agent create coder --budget 5USD/day --supervised
   creto agent create reviewer --parent bot --quota tokens=200/day
   creto agent create payer --account finance --scope usage,pay --as owner.key`,
 		Args: cmdenv.ExactArgs("NAME"),

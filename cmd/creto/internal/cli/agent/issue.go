@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
@@ -23,10 +24,11 @@ import (
 
 // delegationOptions are the flags that create and renew share.
 type delegationOptions struct {
-	authority string
-	dataClass string
-	scopes    []string
-	ttl       time.Duration
+	authority  string
+	dataClass  string
+	scopes     []string
+	ttl        time.Duration
+	supervised *pflag.Flag
 
 	withoutOwner  bool   // read no owner's key
 	authorityHint string // what to do without the authority's key
@@ -37,6 +39,8 @@ func (o *delegationOptions) addFlags(c *cobra.Command) {
 	f.StringVar(&o.authority, "authority", "", "key file of the authority, a registrar or a tenant admin [CRETO_AUTHORITY]")
 	f.StringArrayVar(&o.scopes, "scope", nil, "allowed `ACTION[,ACTION…][:RESOURCE]`, by default on the agent's account; repeatable")
 	f.DurationVar(&o.ttl, "ttl", agents.DefaultTTL, "lifetime of a new delegation and token")
+	f.Bool("supervised", false, "require a policy decision for every tool call of a coding agent")
+	o.supervised = f.Lookup("supervised")
 	cmdenv.DataClassFlag(c, &o.dataClass)
 }
 
@@ -89,6 +93,9 @@ func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParen
 
 func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, hasParent bool) (d agents.Delegation, err error) {
 	d.TTL, d.DataClass = o.ttl, o.dataClass
+	if o.supervised.Changed {
+		d.Supervised = new(o.supervised.Value.String() == "true")
+	}
 	if _, err := kind.ParseDataClass(d.DataClass); err != nil && d.DataClass != "" {
 		return d, cmdenv.UsageError(err)
 	}

@@ -26,6 +26,7 @@ func newRenewCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "renew [NAME...]", Short: "Issue new delegations and tokens to agents",
 		Long: `Issue a new delegation and a new token. The agent keeps its identity, account, budgets and
 quotas, and by default its scope and data class. For one NAME, the output includes the new token.
+A supervised agent stays supervised, also with --scope, unless you pass --supervised=false.
 
 The old delegation and token work until they expire, so you can roll out the new token first.
 Use --revoke-old after a token has leaked, or when you narrow the scope.
@@ -63,6 +64,8 @@ revokes all its earlier delegations and tokens, and those of its sub-agents.`,
 				return cmdenv.UsageError(errors.New("missing NAME"), "name the agents, or pass --all, --expiring-within or --owner")
 			case o.withoutOwner && (c.Flag("as").Changed || len(o.scopes) > 0):
 				return cmdenv.UsageError(errors.New("--without-owner keeps the owner and scope, so it cannot be combined with --as or --scope"))
+			case o.supervised.Changed && (o.withoutOwner || len(args) != 1 || o.dryRun):
+				return cmdenv.UsageError(errors.New("--supervised changes the scope, so it needs one NAME and cannot be combined with --without-owner or --dry-run"))
 			case len(args) == 1 && !o.dryRun:
 				return o.renewOne(c.Context(), env, args[0], changeOwner)
 			case len(o.scopes) > 0 || o.dataClass != "":
