@@ -27,14 +27,19 @@ func configureCodex(c *Command, g Gateway) error {
 		"-c", fmt.Sprintf(`model_providers.creto-run={name="Creto",base_url=%q,env_key="OPENAI_API_KEY"}`, g.URL),
 		"-c", `web_search="disabled"`,
 	}
-	// The last override wins, but Codex takes none after its "--". An earlier "--" is a wrapper's.
-	start := max(0, slices.IndexFunc(c.Args, func(arg string) bool { return strings.HasPrefix(filepath.Base(arg), "codex") }))
-	end := len(c.Args)
-	if i := slices.Index(c.Args[start:], "--"); i >= 0 {
-		end = start + i
-	}
+	_, end := c.options("codex") // the last override wins
 	c.Args = slices.Insert(c.Args, end, overrides...)
 	return nil
+}
+
+// options returns the range of arguments that can be a client's options. They follow its name and
+// end at its "--". An earlier "--" is a wrapper's.
+func (c *Command) options(client string) (start, end int) {
+	start = 1 + max(0, slices.IndexFunc(c.Args, func(arg string) bool { return strings.HasPrefix(filepath.Base(arg), client) }))
+	if i := slices.Index(c.Args[start:], "--"); i >= 0 {
+		return start, start + i
+	}
+	return start, len(c.Args)
 }
 
 // configureOpencode adds to opencode's inline configuration, which overrides its files. It enables

@@ -10,17 +10,25 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/internal/oversight/hook"
 )
+
+type runOptions struct {
+	client, url string
+	wait        *time.Duration // nil without --approval-wait
+}
 
 // NewRunCmd returns the run command.
 func NewRunCmd(env *cmdenv.Env) *cobra.Command {
-	var client, url string
+	var o runOptions
+	var wait time.Duration
 	c := &cobra.Command{
 		Use: "run [flags] -- PROGRAM [ARG...]", Short: "Run a program with its model calls under an agent's budget",
 		Long: `Start a program with the settings that send its model calls through the inference gateway. No
@@ -35,6 +43,9 @@ personal agent of "creto login". Their tokens are short-lived, so this command t
 program's parent and refreshes them: model calls go through a proxy on loopback, and Creto's SDKs
 read CRETO_TOKEN_FILE.
 
+For a supervised agent, the command also installs "creto hook", which checks every tool call. It
+refuses to start any program but Claude Code and Codex, or a client that would skip the hook.
+
 The program does not inherit your other Creto settings or your keys for model providers. It can
 still read your files and use the network.`,
 		Example: `  creto run -- claude
@@ -44,20 +55,27 @@ still read your files and use the network.`,
   creto run --inference-url https://llm.example.com/v1 --token-file bot.token -- opencode`,
 		Args: cmdenv.MinOneArg("PROGRAM"),
 		RunE: func(c *cobra.Command, args []string) error {
+			if wait < 0 || wait > hook.MaxWait {
+				return cmdenv.UsageError(errors.New("--approval-wait must be between 0s and 24h"))
+			}
+			if c.Flag("approval-wait").Changed {
+				o.wait = &wait
+			}
 			source, grant, err := env.Session(c.Context())
 			if err != nil {
 				return err
 			}
 			if source != nil {
-				return runRefreshing(c.Context(), env, source, grant, client, url, args)
+				return o.runRefreshing(c.Context(), env, source, grant, args)
 			}
-			return run(env, client, cmp.Or(url, inferenceURL(env)), args)
+			return o.run(c.Context(), env, args)
 		},
 	}
 	f := c.Flags()
 	f.SetInterspersed(false)
-	f.StringVar(&client, "client", "", "configure the program as this client: "+strings.Join(launch.Clients(), ", ")+" (default: by its name)")
-	f.StringVar(&url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
+	f.StringVar(&o.client, "client", "", "configure the program as this client: "+strings.Join(launch.Clients(), ", ")+" (default: by its name)")
+	f.StringVar(&o.url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
+	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
 	cmdenv.OneOf(c, "client", launch.Clients()...)
 	return c
 }
@@ -84,7 +102,8 @@ func withoutUpstreamKeys(env *cmdenv.Env) []string {
 	})
 }
 
-func run(env *cmdenv.Env, client, url string, args []string) error {
+func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) error {
+	url := cmp.Or(o.url, inferenceURL(env))
 	token, _, err := env.AgentToken()
 	if err != nil {
 		return err
@@ -94,17 +113,21 @@ func run(env *cmdenv.Env, client, url string, args []string) error {
 			"pass --inference-url, set CRETO_INFERENCE_URL, or start one with `creto dev --upstream URL --prices FILE`")
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
-	command, err := launch.Prepare(gateway, client, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
+	command, err := launch.Prepare(gateway, o.client, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
 	maps.Copy(command.Env, apiVariables(env, token))
+	if err := o.supervise(ctx, env, command, gateway); err != nil {
+		return err
+	}
 	code, err := command.Run()
 	return programResult(args[0], code, err)
 }
 
-// runRefreshing runs a program with short-lived tokens. url is the value of --inference-url.
-func runRefreshing(ctx context.Context, env *cmdenv.Env, source *session.Source, grant *session.Grant, client, url string, args []string) error {
+// runRefreshing runs a program with short-lived tokens.
+func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source *session.Source, grant *session.Grant, args []string) error {
+	url := o.url
 	if url == "" {
 		url = inferenceURL(env)
 	} else if !env.MaySendSessionToken(url) {
@@ -119,7 +142,8 @@ func runRefreshing(ctx context.Context, env *cmdenv.Env, source *session.Source,
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
-	// An interrupt is for the program, which may go on.
+	// Once the program runs, an interrupt is for it, and it may go on.
+	starting := ctx
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	proxy, err := launch.StartProxy(ctx, launch.BaseURL(url), source, transport)
@@ -127,7 +151,7 @@ func runRefreshing(ctx context.Context, env *cmdenv.Env, source *session.Source,
 		return cmdenv.LocalError(err)
 	}
 	defer proxy.Close()
-	command, err := launch.Prepare(proxy.Gateway, client, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
+	command, err := launch.Prepare(proxy.Gateway, o.client, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
@@ -140,6 +164,11 @@ func runRefreshing(ctx context.Context, env *cmdenv.Env, source *session.Source,
 		if command.Env["CRETO_API_URL"], err = launch.RelayAPI(ctx, env.Settings.Values["api_url"], transport); err != nil {
 			return cmdenv.LocalError(err)
 		}
+	}
+	// The proxy replaces a token that has ended.
+	if err := o.supervise(starting, env, command, proxy.Gateway); err != nil {
+		source.Wait()
+		return err
 	}
 	dir, err := cmdenv.TempDir()
 	if err != nil {

@@ -1,0 +1,104 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/oversight/hook"
+)
+
+// Hook says how a client runs `creto hook`, which takes its other settings from the environment.
+type Hook struct {
+	Program string         // absolute path of creto, quoted for the shell
+	Wait    *time.Duration // nil means the client's default
+}
+
+// handler is a command hook in the format of both clients.
+type handler struct {
+	Type      string `json:"type"`
+	Command   string `json:"command"`
+	Timeout   int64  `json:"timeout"` // seconds
+	OnFailure string `json:"onFailure"`
+}
+
+func (h Hook) handler(client hook.Client) handler {
+	wait := client.DefaultWait()
+	if h.Wait != nil {
+		wait = *h.Wait
+	}
+	// "exit 2" blocks the call after a crash, also in a client that is too old for onFailure.
+	return handler{
+		Type: "command", Command: fmt.Sprintf("%s hook %s --wait %s || exit 2", h.Program, client, wait),
+		Timeout: int64((wait + hook.Overhead).Seconds()), OnFailure: "block",
+	}
+}
+
+// isCretoHook reports whether a shell command runs `creto hook`.
+var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex)\b`).MatchString
+
+// SupportsHook reports whether [Command.InstallHook] knows a program. client is as in [Prepare].
+func SupportsHook(client, program string) bool {
+	name := hook.Client(cmp.Or(client, detect(program)))
+	return name == hook.Claude || name == hook.Codex
+}
+
+// InstallHook makes the client check every tool call with the hook, unless its managed settings do
+// that already. It returns an error if the client would skip the hook. client is as in [Prepare].
+func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error {
+	switch {
+	case !SupportsHook(client, c.Args[0]):
+		return fmt.Errorf("only Claude Code and Codex can run Creto's hook; if %s starts one of them, pass --client claude or --client codex", c.Args[0])
+	case runtime.GOOS == "windows":
+		return errors.New("the hook cannot be installed on Windows; use WSL")
+	case hook.Client(cmp.Or(client, detect(c.Args[0]))) == hook.Codex:
+		return c.installCodexHook(ctx, h.handler(hook.Codex))
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	return c.installClaudeHook(h.handler(hook.Claude), claudeManagedDir(), dir)
+}
+
+// refuseFlags returns an error if the client's options have one of the flags, which map to the reason.
+func (c *Command) refuseFlags(client string, flags map[string]string) error {
+	start, end := c.options(client)
+	for _, arg := range c.Args[start:end] {
+		if name, _, _ := strings.Cut(arg, "="); flags[name] != "" {
+			return fmt.Errorf("%s %s", name, flags[name])
+		}
+	}
+	return nil
+}
+
+// flagValues returns the values of a flag with a long and an optional short name.
+func flagValues(args []string, long, short string) (values []string) {
+	for i, arg := range args {
+		switch {
+		case slices.Contains([]string{long, cmp.Or(short, long)}, arg):
+			if i+1 < len(args) {
+				values = append(values, args[i+1])
+			}
+		case strings.HasPrefix(arg, long+"="):
+			values = append(values, arg[len(long)+1:])
+		case short != "" && strings.HasPrefix(arg, short):
+			values = append(values, strings.TrimPrefix(arg[len(short):], "="))
+		}
+	}
+	return values
+}
+
+// Reasons for refusing a flag or a setting.
+const (
+	turnsHooksOff = "turns hooks off; remove it"
+	runsElsewhere = "runs the session in another process, which would not have the hook; remove it"
+	checksTwice   = "already runs `creto hook`, so each call would be checked twice; remove that hook"
+)

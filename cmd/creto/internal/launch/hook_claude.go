@@ -1,0 +1,170 @@
+package launch
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/hook"
+	"github.com/creto-systems/creto/internal/textfile"
+)
+
+// Claude Code uses only the last --settings, and ignores all of it if one value is invalid, so the
+// hook cannot safely be merged into the user's.
+var claudeRefusedFlags = map[string]string{
+	"--bare": turnsHooksOff, "--safe-mode": turnsHooksOff,
+	"--settings":         "would replace the settings that install the hook; move them to .claude/settings.local.json",
+	"--managed-settings": "can turn hooks off; remove it",
+	"--cloud":            runsElsewhere, "--remote": runsElsewhere, "--environment": runsElsewhere, "--desktop": runsElsewhere,
+	"--bg": runsElsewhere, "--background": runsElsewhere,
+}
+
+// claudeHooklessModes are the variables that make Claude Code skip hooks.
+var claudeHooklessModes = []string{"CLAUDE_CODE_SAFE_MODE", "CLAUDE_CODE_SIMPLE"}
+
+// claudeSettings is the part of a settings file that affects hooks.
+type claudeSettings struct {
+	DisableAllHooks       *bool                  `json:"disableAllHooks,omitempty"`
+	AllowManagedHooksOnly *bool                  `json:"allowManagedHooksOnly,omitempty"`
+	Env                   map[string]any         `json:"env,omitempty"`
+	Hooks                 map[string][]hookGroup `json:"hooks,omitempty"`
+
+	path string
+}
+
+type hookGroup struct {
+	Matcher string    `json:"matcher,omitempty"`
+	Hooks   []handler `json:"hooks"`
+}
+
+func claudeManagedDir() string {
+	if runtime.GOOS == "darwin" {
+		return "/Library/Application Support/ClaudeCode"
+	}
+	return "/etc/claude-code"
+}
+
+func (c *Command) installClaudeHook(h handler, managedDir, projectDir string) error {
+	if err := c.refuseFlags("claude", claudeRefusedFlags); err != nil {
+		return err
+	}
+	for _, name := range claudeHooklessModes {
+		if isOn(c.Env[name]) {
+			return fmt.Errorf("the variable %s %s", name, turnsHooksOff)
+		}
+	}
+	dropIns, _ := filepath.Glob(filepath.Join(managedDir, "managed-settings.d", "*.json")) // the pattern is valid
+	managed, err := readClaudeSettings(append([]string{filepath.Join(managedDir, "managed-settings.json")}, dropIns...)...)
+	if err != nil {
+		return err
+	}
+	own, err := readClaudeSettings(
+		filepath.Join(cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude")), "settings.json"),
+		filepath.Join(projectDir, ".claude", "settings.json"), filepath.Join(projectDir, ".claude", "settings.local.json"))
+	if err != nil {
+		return err
+	}
+	if needed, err := needsClaudeHook(managed, own); !needed {
+		return err
+	}
+
+	// These outrank the user's and the project's files, so an edit during the session has no effect.
+	settings := claudeSettings{DisableAllHooks: new(bool), Env: map[string]any{}, Hooks: map[string][]hookGroup{}}
+	for _, name := range claudeHooklessModes {
+		settings.Env[name] = "0"
+	}
+	for _, event := range hook.Claude.Events() {
+		settings.Hooks[event] = []hookGroup{{Hooks: []handler{h}}}
+	}
+	text, err := json.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	at := 1 // before a subcommand
+	if detect(c.Args[0]) != "claude" {
+		_, at = c.options("claude")
+	}
+	c.Args = slices.Insert(c.Args, at, "--settings", string(text))
+	return nil
+}
+
+// needsClaudeHook returns false if managed settings install the hook, and an error if settings keep
+// it from running. Each list is in ascending order of precedence.
+func needsClaudeHook(managed, own []claudeSettings) (bool, error) {
+	disablesHooks := func(s claudeSettings) *bool { return s.DisableAllHooks }
+	if path := setBy(managed, disablesHooks); path != "" {
+		return false, fmt.Errorf("disableAllHooks in %s turns hooks off; ask your administrator", path)
+	}
+	if slices.ContainsFunc(managed, claudeSettings.runsHook) {
+		return false, nil
+	}
+	if path := setBy(managed, func(s claudeSettings) *bool { return s.AllowManagedHooksOnly }); path != "" {
+		return false, fmt.Errorf("%s allows only managed hooks; ask your administrator to add `creto hook claude` there for all tools", path)
+	}
+	// Overriding these would also turn on hooks that the user does not want.
+	if path := setBy(own, disablesHooks); path != "" {
+		return false, fmt.Errorf("disableAllHooks in %s %s", path, turnsHooksOff)
+	}
+	for _, s := range slices.Concat(managed, own) {
+		for _, name := range claudeHooklessModes {
+			if value, ok := s.Env[name]; ok && isOn(fmt.Sprint(value)) {
+				return false, fmt.Errorf("%s in %s %s", name, s.path, turnsHooksOff)
+			}
+		}
+		if s.runsHook() {
+			return false, fmt.Errorf("%s %s", s.path, checksTwice)
+		}
+	}
+	return true, nil
+}
+
+// setBy returns the file that makes a setting true, or "" if the setting is not true.
+func setBy(files []claudeSettings, setting func(claudeSettings) *bool) string {
+	for _, s := range slices.Backward(files) {
+		if value := setting(s); value != nil && *value {
+			return s.path
+		} else if value != nil {
+			break
+		}
+	}
+	return ""
+}
+
+// runsHook reports whether the settings run `creto hook` before every tool.
+func (s claudeSettings) runsHook() bool {
+	return slices.ContainsFunc(s.Hooks["PreToolUse"], func(g hookGroup) bool {
+		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return isCretoHook(h.Command) })
+	})
+}
+
+func matchesAllTools(matcher string) bool { return matcher == "" || matcher == "*" || matcher == ".*" }
+
+func isOn(value string) bool {
+	return !slices.Contains([]string{"", "0", "false", "no", "off"}, strings.ToLower(strings.TrimSpace(value)))
+}
+
+// readClaudeSettings reads those of the files that exist.
+func readClaudeSettings(paths ...string) (files []claudeSettings, _ error) {
+	for _, path := range paths {
+		data, err := textfile.Read(path, 16<<20)
+		if errors.Is(err, fs.ErrNotExist) || err == nil && strings.TrimSpace(string(data)) == "" {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read Claude Code's settings: %w", err)
+		}
+		s := claudeSettings{path: path}
+		// A value of another type is left out. Claude Code accepts more than this struct does.
+		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &s)); ok {
+			return nil, fmt.Errorf("%s is not valid JSON (%w), so its effect on hooks is unknown; fix it", path, syntax)
+		}
+		files = append(files, s)
+	}
+	return files, nil
+}
