@@ -82,7 +82,7 @@ type proposer struct{ node *consensus.Node }
 func (p proposer) Leading() bool { return p.node.Leading() }
 
 func (p proposer) Propose(data []byte) func(context.Context) (any, error) {
-	return awaitProposal(p.node.ProposeAsync(data))
+	return awaitProposal(p.node.ProposeLarge(data)) // the edge makes large commands only from level.ToolControl
 }
 
 // awaitProposal returns a function that waits for f and translates its error for the edge.

@@ -22,7 +22,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Bounds of messages, in bytes. Only submissions are large, and price books.
+// Bounds of messages, in bytes. Only submissions, actions and price books are large.
 const (
 	maxMessage      = datadir.LargestRequest // that is read: what is beyond is refused by the transport
 	maxLargeMessage = 4 << 20
@@ -37,6 +37,10 @@ var largeMethods = map[string]bool{
 	cretov1.EventService_Submit_FullMethodName:   true,
 	cretov1.NodeService_Forward_FullMethodName:   true,
 	cretov1.GatewayService_Record_FullMethodName: true,
+	// An action's arguments come with them.
+	cretov1.ApprovalService_RequestApproval_FullMethodName: true,
+	cretov1.ApprovalService_ClaimApproval_FullMethodName:   true,
+	cretov1.ToolService_PrepareApproval_FullMethodName:     true,
 	// A price book comes with them.
 	cretov1.InvoiceService_PreviewInvoice_FullMethodName: true,
 	cretov1.InvoiceService_IssueInvoice_FullMethodName:   true,
@@ -64,6 +68,8 @@ type wrapper struct {
 	reserve func(ctx context.Context, tenant nhi.ID) (_ context.Context, end func(), err error)
 	// authorizeOwner checks and narrows a request that only the agent or member role permits.
 	authorizeOwner func(ctx context.Context, c *call, tenant nhi.ID, method string, req any) (owndata.Viewer, error)
+	// largeAddendum returns the digest of the addendum that may be large, or zero.
+	largeAddendum func(ev *nhi.Event) nhi.Digest
 	// record commits the leaf of an administrative act, before its handler is called.
 	record   func(ctx context.Context, c caller, method string, req any) error
 	stopping <-chan struct{} // closed when the server begins to end: streams end with it
@@ -338,5 +344,5 @@ func (w *wrapper) check(method string, req any) error {
 	if err := w.validate.Validate(m); err != nil {
 		return &Error{Kind: KindInvalid, Message: err.Error(), Cause: err}
 	}
-	return nil
+	return checkAddendumSizes(m, w.largeAddendum)
 }

@@ -21,6 +21,8 @@ const (
 	saidTenants = 16          // that the node's log names at once
 )
 
+var surveyedClasses = append(ledger.RetentionClasses(), ledger.RetainArguments)
+
 // retained says what retention and erasure have done and have still to do, over all tenants, and which of them have no key for Stripe here. The
 // metrics are numbers, none of which names a tenant.
 type retained struct {
@@ -75,7 +77,7 @@ func (s *Server) watchRetention(ctx context.Context) error {
 // surveyRetention counts once. Each page of tenants is read in a snapshot of its own, so that none is held for long.
 func (s *Server) surveyRetention(ctx context.Context) error {
 	r := retained{class: make(map[ledger.RetentionClass]*retainedClass), surveyed: time.Now()}
-	for _, c := range ledger.RetentionClasses() {
+	for _, c := range surveyedClasses {
 		r.class[c] = new(retainedClass)
 	}
 	first, err := s.raft.Retained()
@@ -178,7 +180,7 @@ func (s *Server) surveyTenant(r *retained, snap *ledger.Snapshot, t ledger.Tenan
 	for _, c := range classes {
 		k := r.class[c.Class]
 		k.pruned += c.Pruned
-		if c.Pruned > 0 {
+		if c.Leaf > 0 {
 			act, err := snap.Event(t.Slot, c.Leaf)
 			if err != nil {
 				return err
@@ -288,7 +290,7 @@ func (m *retentionMetrics) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	for _, c := range ledger.RetentionClasses() {
+	for _, c := range surveyedClasses {
 		k := r.class[c]
 		if k == nil {
 			k = new(retainedClass)

@@ -157,7 +157,7 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 	}
 	switch {
 	case len(e.Leaf.Addenda) == 0:
-	case s.discardsAddenda(e.Leaf):
+	case s.discardsAddenda(snap, t, e):
 		v.AddendaState = "discarded"
 	case e.Erased != nil:
 		v.AddendaState = fmt.Sprintf("erased at index %d", e.Erased.Index)
@@ -183,9 +183,14 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 }
 
 // discardsAddenda reports whether the ledger did not store the addenda of a refused event.
-func (s *Server) discardsAddenda(leaf *verify.Leaf) bool {
-	k, _ := s.ledger.Kind(leaf.Kind)
-	return k.DiscardRefused && !leaf.Outcome.Code.Accepted()
+func (s *Server) discardsAddenda(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.StoredEvent) bool {
+	if e.Addenda > 0 || e.Leaf.Outcome.Code.Accepted() {
+		return false
+	}
+	k, _ := s.ledger.Kind(e.Leaf.Kind)
+	v, viewErr := snap.View(t)
+	ev, err := nhi.DecodeEvent(e.Payload)
+	return viewErr == nil && err == nil && k.DiscardsAddenda(v, ev, e.Leaf.Outcome.Code)
 }
 
 // query reads a filter.

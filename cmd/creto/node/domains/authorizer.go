@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging"
@@ -30,15 +31,15 @@ const (
 	maxMemo    = 16384 // decisions
 )
 
-// question is what an event asks of the tenant's policy. Kinds about actions of their own (approvals) bring theirs.
-type question func(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error)
+// actionEvaluator evaluates the events that are about an action of their own: approval requests and claims.
+type actionEvaluator func(v ledger.View, ev *nhi.Event, chain *registry.Chain, e oversight.Evaluator) (d authz.Decision, findings string, err error)
 
-// authorizer asks the tenant's policy about events: it implements edge.Authorizer. Everything it caches is found by what
+// authorizer asks the tenant's policy about events: it implements edge.PlaintextAuthorizer. Everything it caches is found by what
 // it was made from, so nothing in it can be out of date.
 type authorizer struct {
 	// bundle returns the tenant's published policy; false = none, and the built-in one counts.
-	bundle    func(v ledger.View) (authz.Bundle, bool)
-	questions map[string]question // by kind; absent: ask about the event itself
+	bundle         func(v ledger.View) (authz.Bundle, bool)
+	evaluateAction actionEvaluator
 
 	mu      sync.Mutex
 	engines map[engineKey]*authz.Engine // guarded by mu
@@ -64,27 +65,34 @@ type engineKey struct {
 	epoch uint64
 }
 
-func newAuthorizer(bundle func(v ledger.View) (authz.Bundle, bool), questions map[string]question) *authorizer {
+func newAuthorizer(bundle func(v ledger.View) (authz.Bundle, bool), evaluateAction actionEvaluator) *authorizer {
 	return &authorizer{
-		bundle: bundle, questions: questions, engines: make(map[engineKey]*authz.Engine), guards: make(map[nhi.Digest]*authz.Guard),
+		bundle: bundle, evaluateAction: evaluateAction, engines: make(map[engineKey]*authz.Engine), guards: make(map[nhi.Digest]*authz.Guard),
 		memo: make(map[memoKey]ledger.Verdict),
 	}
 }
 
-// Authorize decides about one event. An error refuses the event before it is proposed.
-func (a *authorizer) Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (verdict ledger.Verdict, err error) {
+var _ edge.PlaintextAuthorizer = (*authorizer)(nil)
+
+// Authorize is AuthorizeWith for events whose policies read no addenda.
+func (a *authorizer) Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error) {
+	return a.AuthorizeWith(v, ev, by, nil)
+}
+
+// AuthorizeWith decides about one event. An error refuses the event before it is proposed.
+func (a *authorizer) AuthorizeWith(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (verdict ledger.Verdict, err error) {
 	err = ledger.Guard(func() error {
-		verdict, err = a.remember(v, ev, by)
+		verdict, err = a.remember(v, ev, by, p)
 		return err
 	})
 	return verdict, err
 }
 
 // remember answers from memory where the event is judged by what it says itself: a batch mostly repeats one question.
-func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error) {
+func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (ledger.Verdict, error) {
 	// These rarely repeat.
-	if _, ok := a.questions[ev.Kind]; ok || ev.Kind == meterkind.CallReserve || ev.Kind == messagekind.Send || ev.Kind == approval.Publish {
-		return a.authorize(v, ev, by)
+	if oversight.Judges(ev.Kind) || ev.Kind == meterkind.CallReserve || ev.Kind == messagekind.Send || ev.Kind == approval.Publish {
+		return a.authorize(v, ev, by, p)
 	}
 	key := memoKey{v.Tenant().Slot, v.Epochs(), by.Signer.Identity.ID, ev.Link, ev.Account, ev.Kind, sha256.Sum256(ev.Body)}
 	a.mu.Lock()
@@ -93,7 +101,7 @@ func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority)
 	if ok {
 		return verdict, nil
 	}
-	verdict, err := a.authorize(v, ev, by)
+	verdict, err := a.authorize(v, ev, by, p)
 	if err != nil {
 		return verdict, err
 	}
@@ -106,19 +114,12 @@ func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority)
 	return verdict, nil
 }
 
-func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority) (ledger.Verdict, error) {
+func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (ledger.Verdict, error) {
 	if stopped(v, ev, by) {
 		return ledger.Verdict{Outcome: ledger.VerdictDeny, Policies: []string{approval.KillSwitchPolicy}, Epochs: v.Epochs()}, nil
 	}
 	engine, err := a.engine(v)
 	if err != nil {
-		return ledger.Verdict{}, err
-	}
-	req, satisfied, err := a.ask(v, ev, by)
-	if err != nil {
-		return ledger.Verdict{}, err
-	}
-	if err := req.Validate(); err != nil {
 		return ledger.Verdict{}, err
 	}
 	var guards []*authz.Guard
@@ -127,9 +128,17 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 			return ledger.Verdict{}, err
 		}
 	}
-	e := v.Epochs()
-	d := engine.Decide(&req, satisfied, guards, authz.Epochs{Policy: e.Policy, Entities: e.Entities, Revocation: e.Revocation})
-	verdict := ledger.Verdict{Digest: d.Digest, Chains: d.Chains, Policies: d.Policies, Epochs: e}
+	var d authz.Decision
+	var findings string
+	if oversight.Judges(ev.Kind) {
+		d, findings, err = a.evaluateAction(v, ev, by.Chain, oversight.Evaluator{Engine: engine, Guards: guards, Plaintext: p})
+	} else {
+		d, err = evaluateEvent(v, ev, by, engine, guards)
+	}
+	if err != nil {
+		return ledger.Verdict{}, err
+	}
+	verdict := ledger.Verdict{Digest: d.Digest, Chains: d.Chains, Policies: d.Policies, Epochs: v.Epochs(), Findings: findings}
 	switch d.Outcome {
 	case authz.Allow:
 		verdict.Outcome = ledger.VerdictAllow
@@ -138,12 +147,8 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 	default:
 		verdict.Outcome = ledger.VerdictDeny
 	}
-	// The signer chooses the event's account, so a permit on a part of the tenant must not count.
-	if seesRoles(v, ev) && req.Resource == v.Tenant().ID.String() && engine.NamesAction(&d, ev.Kind) {
-		verdict.Policies = []string{ledger.NamedPermit}
-	}
 	// An approval satisfies the policies that its request's verdict names: one that left some out could never be claimed.
-	if _, own := a.questions[ev.Kind]; own && verdict.Outcome == ledger.VerdictNeedsOversight {
+	if oversight.Judges(ev.Kind) && verdict.Outcome == ledger.VerdictNeedsOversight {
 		if n := max(len(verdict.Policies), len(verdict.Chains)); n > ledger.MaxVerdictNames {
 			return ledger.Verdict{}, &tooManyPoliciesError{n}
 		}
@@ -188,12 +193,22 @@ func clipNames(names *[]string) {
 	}
 }
 
-func (a *authorizer) ask(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Request, []string, error) {
-	if q, ok := a.questions[ev.Kind]; ok {
-		return q(v, ev, by.Chain)
-	}
+// evaluateEvent asks policy about the event itself.
+func evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard) (authz.Decision, error) {
 	req, err := eventRequest(v, ev, by)
-	return req, nil, err
+	if err == nil {
+		err = req.Validate()
+	}
+	if err != nil {
+		return authz.Decision{}, err
+	}
+	e := v.Epochs()
+	d := engine.Decide(&req, nil, guards, authz.Epochs{Policy: e.Policy, Entities: e.Entities, Revocation: e.Revocation})
+	// The signer chooses the event's account, so a permit on a part of the tenant must not count.
+	if seesRoles(v, ev) && req.Resource == v.Tenant().ID.String() && engine.NamesAction(&d, ev.Kind) {
+		d.Policies = []string{ledger.NamedPermit}
+	}
+	return d, nil
 }
 
 // eventRequest asks whether the event itself may be: its kind on its account, with the quantities of usage in the context.

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -35,12 +36,12 @@ func TestAuthorizerRefusesMorePoliciesThanAVerdictNames(t *testing.T) {
 		bundle := func(ledger.View) (authz.Bundle, bool) {
 			return authz.Bundle{Hard: []byte(authz.DefaultHard), Soft: []byte(soft.String())}, true
 		}
-		ask := func(ledger.View, *nhi.Event, *registry.Chain) (authz.Request, []string, error) {
-			return authz.Request{
+		evaluate := func(_ ledger.View, _ *nhi.Event, _ *registry.Chain, e oversight.Evaluator) (authz.Decision, string, error) {
+			return e.Engine.Decide(&authz.Request{
 				PrincipalType: authz.TypeAgent, Principal: "a", Action: "pay", ResourceType: authz.TypeResource, Resource: "r",
-			}, nil, nil
+			}, nil, nil, authz.Epochs{}), "", nil
 		}
-		a := newAuthorizer(bundle, map[string]question{oversightkind.Request: ask})
+		a := newAuthorizer(bundle, evaluate)
 		v, err := a.Authorize(policyView{}, &nhi.Event{Kind: oversightkind.Request}, ledger.Authority{})
 		_, tooMany := errors.AsType[*tooManyPoliciesError](err)
 		if v.Outcome != want || tooMany != (want == ledger.VerdictNone) || want != ledger.VerdictNone && len(v.Policies) != n {

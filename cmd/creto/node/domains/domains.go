@@ -25,7 +25,6 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
-	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox"
 )
 
@@ -81,7 +80,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 }
 
 // Authorizer returns what asks a tenant's published policy about an event.
-func (d *Domains) Authorizer() edge.Authorizer { return newAuthorizer(bundle, d.questions()) }
+func (d *Domains) Authorizer() edge.Authorizer { return newAuthorizer(bundle, d.Oversight.Evaluate) }
 
 // Tree gives the identity registry a tenant's accounts.
 func Tree(v ledger.View) registry.Tree { return meter.Tree{View: v} }
@@ -107,11 +106,6 @@ func Policy(v ledger.View) authz.Bundle {
 func bundle(v ledger.View) (authz.Bundle, bool) {
 	p := oversight.CurrentPolicy(v)
 	return p.Bundle, p.Epoch != 0
-}
-
-// questions are asked of policy about kinds that bring an action of their own.
-func (d *Domains) questions() map[string]question {
-	return map[string]question{oversightkind.Request: d.Oversight.AuthzRequest, oversightkind.Claim: d.Oversight.AuthzRequest}
 }
 
 // reserver lets claims of approvals reserve quota.

@@ -1,6 +1,7 @@
 package domains
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/creto-systems/creto/internal/billing/chaincost"
@@ -67,6 +68,7 @@ var spendReaders = map[string]spendReader{
 	meterkind.Usage:         readUsage,
 	meterkind.ExternalUsage: readExternalUsage,
 	meterkind.Reserve:       readReserve,
+	oversightkind.Request:   readApprovalRequest,
 	oversightkind.Claim:     readApprovalClaim,
 	sandboxkind.Claim:       readSandboxClaim,
 	sandboxkind.Usage:       readSandboxUsage,
@@ -136,6 +138,19 @@ func readReserve(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {
 		return false
 	}
 	s.Leases = []string{b.Meter}
+	return true
+}
+
+// readApprovalRequest prices what a request reserves if it is allowed, and so claims itself.
+func readApprovalRequest(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {
+	b, err := oversightkind.DecodeRequestBody(ev.Body)
+	if err != nil || b.Execution == (nhi.Digest{}) || len(b.Reserve) == 0 {
+		return false
+	}
+	s.Kind, s.Accounts = oversightkind.Claim, nil
+	for _, r := range b.Reserve {
+		s.Accounts, s.Leases = append(s.Accounts, cmp.Or(r.Account, ev.Account)), append(s.Leases, r.Meter)
+	}
 	return true
 }
 
