@@ -24,17 +24,25 @@ func Judges(kindName string) bool { return kindName == kind.Request || kindName 
 // but whether it may do the action. For a claim that is the stored action, and satisfied names the soft policies that its
 // request would satisfy if it is approved, which Apply checks. chain is nil for a signer who acts for itself. Guards of the
 // chain are the caller's to add.
+//
+// It returns an error for an erasable action; see ArgumentsAuthz.
 func (o *Oversight) AuthzRequest(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error) {
+	return o.ArgumentsAuthz(v, ev, chain, nil)
+}
+
+// ArgumentsAuthz is AuthzRequest for any action. arguments are those of an erasable action, and the
+// caller has checked their form and digest. They are nil for a plain action.
+func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain, arguments []byte) (req authz.Request, satisfied []string, err error) {
 	switch ev.Kind {
 	case kind.Request:
 		b, err := kind.DecodeRequestBody(ev.Body)
 		if err != nil {
 			return authz.Request{}, nil, err
 		}
-		req, err = o.authzRequest(v, ev.Agent, &b.Action, chain)
+		req, err = o.authzRequest(v, ev.Agent, &b.Action, arguments, chain)
 		return req, nil, err
 	case kind.Claim:
-		return o.ClaimAuthz(v, ev, chain)
+		return o.claimAuthz(v, ev, chain, arguments)
 	}
 	return authz.Request{}, nil, fmt.Errorf("kind %q is not judged as an action", ev.Kind)
 }
@@ -43,6 +51,10 @@ func (o *Oversight) AuthzRequest(v ledger.View, ev *nhi.Event, chain *registry.C
 // same about them as when it was asked for: the soft text and the chains must be equal, and what is hard is judged afresh.
 // After any other change the soft policies match again, and the claim is refused as one that needs approval.
 func (o *Oversight) ClaimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error) {
+	return o.claimAuthz(v, ev, chain, nil)
+}
+
+func (o *Oversight) claimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain, arguments []byte) (req authz.Request, satisfied []string, err error) {
 	b, err := kind.DecodeClaimBody(ev.Body)
 	if err != nil {
 		return authz.Request{}, nil, err
@@ -51,7 +63,7 @@ func (o *Oversight) ClaimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Cha
 	if !ok {
 		return authz.Request{}, nil, fmt.Errorf("claim %d: %w", b.Request, ErrNoRequest)
 	}
-	if req, err = o.authzRequest(v, ev.Agent, &r.Action, chain); err != nil {
+	if req, err = o.authzRequest(v, ev.Agent, &r.Action, arguments, chain); err != nil {
 		return authz.Request{}, nil, err
 	}
 	if r.stillSatisfies(v) {
@@ -72,26 +84,42 @@ func (r *request) stillSatisfies(v ledger.View) bool {
 	return chainsDigest(chainsNamed(policy.chains(index), names)) == r.Defined
 }
 
-func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, chain *registry.Chain) (authz.Request, error) {
+func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, arguments []byte, chain *registry.Chain) (authz.Request, error) {
 	who, err := registry.ResolveIdentity(ledger.RegistryView(v), agent, v.NextIndex())
 	if err != nil {
 		return authz.Request{}, fmt.Errorf("judge action of %s: %w", agent, err)
 	}
-	return ActionRequest(agent, who.Type, a, chain, func(account nhi.ID) []nhi.ID {
+	ancestors := func(account nhi.ID) []nhi.ID {
 		if o.cfg.Ancestors == nil {
 			return nil
 		}
 		return o.cfg.Ancestors(v, account)
-	})
+	}
+	if !a.Erasable() {
+		return ActionRequest(agent, who.Type, a, chain, ancestors)
+	}
+	req, err := ArgumentsRequest(agent, who.Type, a, arguments, chain, ancestors)
+	AddParsed(&req, o.cfg.ParseTool)
+	return req, err
 }
 
 // ActionRequest returns the policy request for an identity's action. It needs no ledger state, so
-// that policy tools evaluate exactly what the server does.
+// that policy tools evaluate exactly what the server does. An erasable action needs ArgumentsRequest.
 func ActionRequest(agent nhi.ID, typ registry.Type, a *kind.Action, chain *registry.Chain, ancestors func(account nhi.ID) []nhi.ID) (authz.Request, error) {
 	params, err := a.Check()
 	if err != nil {
 		return authz.Request{}, err
 	}
+	if a.Erasable() {
+		return authz.Request{}, errNoArguments
+	}
+	if imitatesParser(a.Operation, params) {
+		return authz.Request{}, &kind.InvalidError{Field: "parameters", Reason: "have a member parsed.understood, which only the server sets"}
+	}
+	return policyRequest(agent, typ, a, params, chain, ancestors)
+}
+
+func policyRequest(agent nhi.ID, typ registry.Type, a *kind.Action, params map[string]any, chain *registry.Chain, ancestors func(account nhi.ID) []nhi.ID) (authz.Request, error) {
 	req := authz.Request{Principal: agent.String(), Action: a.Operation, Context: make(map[string]authz.Value, len(params))}
 	switch typ {
 	case registry.Agent:

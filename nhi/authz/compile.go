@@ -24,6 +24,7 @@ permit (principal, action, resource);
 type Bundle struct {
 	Hard, Soft []byte
 	Chains     []byte // definitions of the oversight chains; hashed, not read here
+	Totals     []byte // declarations of running totals; hashed if present, not read here
 }
 
 // DefaultBundle returns the bundle of a tenant that has published nothing.
@@ -33,6 +34,9 @@ func DefaultBundle() Bundle { return Bundle{Hard: []byte(DefaultHard)} }
 // text that keeps ids. SHA-256("creto/policy/v1\0" ‖ each part with its
 // length as 8 bytes big-endian before it).
 func (b Bundle) Digest() [32]byte {
+	if len(b.Totals) > 0 {
+		return digestParts("creto/policy/v1\x00", b.Hard, b.Soft, b.Chains, b.Totals)
+	}
 	return digestParts("creto/policy/v1\x00", b.Hard, b.Soft, b.Chains)
 }
 

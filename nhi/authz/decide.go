@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -170,7 +171,7 @@ func (e *Engine) digestDecision(req *Request, guards []*Guard, d *Decision) [32]
 // Digest identifies the request by its content; the order of groups, accounts
 // and set elements does not matter. The encoding is that of the decision
 // digest under the label "creto/request/v1\0"; a value is one byte of kind
-// and its content, records and sets are sorted.
+// and its content, records and sets are sorted. [Arguments.Digest] replaces the context.
 func (r *Request) Digest() [32]byte {
 	b := newEncoder("creto/request/v1\x00")
 	b.string(r.PrincipalType)
@@ -180,7 +181,12 @@ func (r *Request) Digest() [32]byte {
 	b.string(r.ResourceType)
 	b.string(r.Resource)
 	b.set(r.Accounts)
-	b.fields(r.Context)
+	if r.Arguments == nil {
+		b.fields(r.Context)
+	} else {
+		b.uint(math.MaxUint64) // no context has this many keys
+		*b = append(*b, r.Arguments.Digest[:]...)
+	}
 	b.uint(uint64(r.Chain.Depth))
 	b.string(r.Chain.RootHuman)
 	b.string(r.Chain.Purpose)

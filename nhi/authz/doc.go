@@ -25,7 +25,8 @@
 //
 // Decide finds policies through an index of their scopes, and evaluates common
 // conditions directly on the request. cedar-go evaluates all other conditions,
-// and every one that fails.
+// and every one that fails. For a request with [Arguments], an interpreter converts
+// only the values that a condition reads, within a fixed amount of work.
 //
 // The package keeps no cache, knows no clock and does no I/O. It runs at the
 // edge, before a command is proposed; the ledger's Apply compares the epochs

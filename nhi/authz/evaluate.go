@@ -1,6 +1,8 @@
 package authz
 
 import (
+	"errors"
+
 	"github.com/cedar-policy/cedar-go"
 	"github.com/cedar-policy/cedar-go/types"
 )
@@ -18,14 +20,29 @@ type cedarInput struct {
 	req      *Request
 	entities *entities
 	request  cedar.Request
+	lazy     *evaluation
 }
 
-func (in *cedarInput) match(p *policy) (matched, failed bool) {
+// needsInterpreter reports whether a policy reads something other than the request's plain context.
+func (in *cedarInput) needsInterpreter(p *policy) bool {
+	return in.req.Arguments != nil || len(p.decimals) > 0
+}
+
+func (in *cedarInput) match(p *policy) (matched bool, err error) {
+	if in.needsInterpreter(p) {
+		if in.lazy == nil {
+			in.lazy = newEvaluation(in.req)
+		}
+		return in.lazy.match(p)
+	}
 	if in.entities == nil {
 		in.entities, in.request, _ = in.req.build()
 	}
 	_, diag := cedar.Authorize(p, in.entities, in.request)
-	return len(diag.Reasons) > 0, len(diag.Errors) > 0
+	if len(diag.Errors) > 0 {
+		return false, errors.New(diag.Errors[0].Message)
+	}
+	return len(diag.Reasons) > 0, nil
 }
 
 // evaluate gives the same verdict as cedar.Authorize over the whole set.
@@ -41,16 +58,19 @@ func (s *policySet) evaluate(sc scope, in *cedarInput) verdict {
 	for n := range at.all {
 		p := &s.policies[n]
 		// The index has almost settled the scope, so the conditions are the better first filter.
-		matched, ok := p.conditions(in.req)
+		matched, ok := false, false
+		if !in.needsInterpreter(p) {
+			matched, ok = p.conditions(in.req)
+		}
 		if ok && !matched || !p.principal.covers(sc.principals) || !p.action.covers(sc.actions) || !p.resource.covers(sc.resources) {
 			continue
 		}
-		failed := false
+		var err error
 		if !ok {
-			matched, failed = in.match(p)
+			matched, err = in.match(p)
 		}
 		switch {
-		case failed:
+		case err != nil:
 			errs = append(errs, string(p.id))
 		case matched && isForbid(p):
 			forbids = append(forbids, string(p.id))

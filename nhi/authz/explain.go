@@ -1,7 +1,5 @@
 package authz
 
-import "github.com/cedar-policy/cedar-go"
-
 // Rule is the result of one policy whose scope covers a request.
 type Rule struct {
 	ID      string
@@ -21,14 +19,15 @@ func (e *Engine) Explain(req *Request, guards []*Guard) []Rule {
 	if req.ofSandbox() {
 		return e.sandboxRules(req, guards)
 	}
-	ents, creq, sc := req.build()
+	sc, in := newScope(req, nil), &cedarInput{req: req}
 	var rules []Rule
 	explain := func(name string, set *policySet) {
-		for id, p := range set.candidates(sc).All() {
-			_, diag := cedar.Authorize(cedar.PolicyMap{id: p}, ents, creq)
-			r := Rule{ID: string(id), Set: name, Forbid: p.Effect() == cedar.Forbid, Chain: e.chains[string(id)], Matched: len(diag.Reasons) > 0}
-			if len(diag.Errors) > 0 {
-				r.Error = diag.Errors[0].Message
+		for _, n := range set.candidates(sc).at {
+			p := &set.policies[n]
+			matched, err := in.match(p)
+			r := Rule{ID: string(p.id), Set: name, Forbid: p.forbid, Chain: e.chains[string(p.id)], Matched: matched && err == nil}
+			if err != nil {
+				r.Error = err.Error()
 			}
 			rules = append(rules, r)
 		}

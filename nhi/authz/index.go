@@ -24,6 +24,7 @@ type policy struct {
 	forbid                      bool
 	principal, action, resource target
 	conditions                  matcher
+	decimals                    []string // context paths that it reads as decimals
 }
 
 // All makes a single policy a cedar.PolicyIterator.
@@ -37,7 +38,7 @@ func newPolicySet(list []*cedar.Policy, id func(*cedar.Policy) string) *policySe
 		tree, p := astOf(compiled), &s.policies[n]
 		*p = policy{
 			id: cedar.PolicyID(id(compiled)), compiled: compiled, forbid: compiled.Effect() == cedar.Forbid, conditions: matchConditions(tree.Conditions),
-			principal: newTarget(tree.Principal), action: newTarget(tree.Action), resource: newTarget(tree.Resource),
+			principal: newTarget(tree.Principal), action: newTarget(tree.Action), resource: newTarget(tree.Resource), decimals: decimalsOf(compiled),
 		}
 		s.principals.add(n, &p.principal)
 		s.actions.add(n, &p.action)

@@ -9,7 +9,8 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// Random policies and requests, with missing and wrongly typed attributes, get Cedar's verdict.
+// Random policies and requests, with missing and wrongly typed attributes, get Cedar's verdict
+// from the matchers and from the interpreter.
 func TestMatchersEqualCedar(t *testing.T) {
 	lane.Volume(t)
 	rng := rand.New(rand.NewPCG(19, 1))
@@ -33,7 +34,11 @@ func TestMatchersEqualCedar(t *testing.T) {
 		case n == 5:
 			return "[" + pick("", operand(), operand()+","+operand()) + "].contains(" + attribute + ")"
 		case n == 6:
-			return pick(attribute, attribute+".a", "true", "false")
+			other := operand()
+			return pick(attribute, attribute+".a", "true", "false", attribute+pick("+", "- ", "*")+other+"<-"+attribute,
+				attribute+pick(".contains(", ".containsAll(", ".containsAny(")+other+")", attribute+".isEmpty()",
+				"(if "+attribute+" then context else {a:"+other+"})"+pick(".a", " has b"),
+				pick("principal", attribute)+pick(" is Human", " is Human in "+other, " in "+other), "decimal("+attribute+").lessThan(decimal(\"1.0\"))")
 		case n%3 == 0:
 			return "!(" + expression(depth-1) + ")"
 		}
@@ -77,6 +82,11 @@ func TestMatchersEqualCedar(t *testing.T) {
 			if !sameVerdict(got, want) {
 				t.Fatalf("request %+v:\ngot  %+v\nwant %+v\n%s", req, got, want, text.String())
 			}
+			interpreted := *req
+			interpreted.Context, interpreted.Arguments = nil, &Arguments{JSON: []byte(jsonOf(Record(req.Context)))}
+			if got := set.evaluate(sc, &cedarInput{req: &interpreted}); !sameVerdict(got, want) {
+				t.Fatalf("arguments %s:\ngot  %+v\nwant %+v\n%s", interpreted.Arguments.JSON, got, want, text.String())
+			}
 			failed += len(got.errors)
 			for i := range set.policies {
 				p := &set.policies[i]
@@ -89,4 +99,21 @@ func TestMatchersEqualCedar(t *testing.T) {
 	if direct == 0 || failed == 0 {
 		t.Errorf("got %d direct evaluations and %d errors, want both", direct, failed)
 	}
+}
+
+func jsonOf(v Value) string {
+	var parts []string
+	switch v.kind {
+	case kindSet:
+		for _, e := range v.elems {
+			parts = append(parts, jsonOf(e))
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	case kindRecord:
+		for name, f := range v.fields {
+			parts = append(parts, fmt.Sprintf("%q:%s", name, jsonOf(f)))
+		}
+		return "{" + strings.Join(parts, ",") + "}"
+	}
+	return string(v.cedar().MarshalCedar())
 }

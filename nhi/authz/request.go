@@ -83,6 +83,9 @@ type Request struct {
 	Accounts      []string // every account above the resource, in any order
 	Context       map[string]Value
 	Chain         Chain
+	// Arguments, if not nil, add the caller's arguments to the context. Context then holds only what
+	// the server computed: its keys are reserved, and its size is not limited.
+	Arguments *Arguments
 }
 
 // Value is a value of the context: an integer, string, boolean, set or
@@ -174,13 +177,19 @@ func (r *Request) validate() error {
 	if err := checkText(r.Chain.Purpose); err != nil {
 		return fmt.Errorf("purpose: %w", err)
 	}
-	if validContext(r.Context) {
+	if r.Arguments == nil && validContext(r.Context) {
 		return nil
 	}
 	for _, key := range reservedKeys {
 		if _, ok := r.Context[key]; ok {
 			return fmt.Errorf("context key %q is reserved", key)
 		}
+	}
+	if a := r.Arguments; a != nil {
+		if len(a.JSON) == 0 || a.JSON[0] != '{' {
+			return errors.New("arguments are not a JSON object")
+		}
+		return nil
 	}
 	budget := maxContextValues
 	return checkFields(r.Context, maxContextDepth, &budget)
@@ -236,7 +245,7 @@ func checkFields(fields map[string]Value, depth int, budget *int) error {
 }
 
 // sortedKeys stores the keys of fields in buf, which is empty, in ascending order.
-func sortedKeys(buf []string, fields map[string]Value) []string {
+func sortedKeys[V any](buf []string, fields map[string]V) []string {
 	for k := range fields {
 		buf = append(buf, k)
 	}
@@ -311,14 +320,9 @@ func (r *Request) build() (*entities, cedar.Request, scope) {
 	sc := newScope(r, nil)
 	principal, groups, actions, resources := sc.principals[0], sc.principals[1:], sc.actions, sc.resources
 
-	context := make(types.RecordMap, len(r.Context)+3)
+	context := r.chainContext()
 	for k, v := range r.Context {
 		context[types.String(k)] = v.cedar()
-	}
-	context[KeyChainDepth] = types.Long(r.Chain.Depth)
-	context[KeyPurpose] = types.String(r.Chain.Purpose)
-	if r.Chain.RootHuman != "" {
-		context[KeyRootHuman] = types.NewEntityUID(TypeHuman, types.String(r.Chain.RootHuman))
 	}
 
 	ents := &entities{
@@ -329,6 +333,17 @@ func (r *Request) build() (*entities, cedar.Request, scope) {
 	return ents,
 		cedar.Request{Principal: principal, Action: actions[0], Resource: resources[0], Context: types.NewRecord(context)},
 		sc
+}
+
+// chainContext returns the context keys that come from the chain, with room for the others.
+func (r *Request) chainContext() types.RecordMap {
+	context := make(types.RecordMap, len(r.Context)+3)
+	context[KeyChainDepth] = types.Long(r.Chain.Depth)
+	context[KeyPurpose] = types.String(r.Chain.Purpose)
+	if r.Chain.RootHuman != "" {
+		context[KeyRootHuman] = types.NewEntityUID(TypeHuman, types.String(r.Chain.RootHuman))
+	}
+	return context
 }
 
 // appendActionFamily appends the action and the families it belongs to: "a.b.c",
