@@ -46,7 +46,7 @@ func (one *voteRow) edited(a kind.Action) kind.Action {
 
 // erased reports whether the request has lost its arguments.
 func (r *request) erased(v ledger.View) bool {
-	return r.Action.Erasable() && false
+	return r.Action.Erasable() && ledger.AddendaErased(v, r.id)
 }
 
 func (r *request) refuseErased() ledger.Decision {

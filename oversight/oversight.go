@@ -109,11 +109,11 @@ func (o *Oversight) Kinds() []ledger.Kind {
 	decide.Hold = holdAll(checkLevel, checkEditForm)
 	publish := ledger.AdminRight()
 	publish.Permit = true
-	return append([]ledger.Kind{
+	return withArguments(append([]ledger.Kind{
 		{Name: kind.Publish, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: checkLevel},
 		forTokens(ledger.Kind{
 			Name: kind.Request, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open,
-			Check: checkRequest, Hold: checkLevel,
+			Check: checkRequest, Hold: checkLevel, Pruned: forgetAllowed,
 		}),
 		{Name: kind.Vote, Class: ledger.Ask, Handler: o, InApply: true, Object: registry.ClassApproval, Open: open, Check: checkBody(kind.DecodeVoteBody)},
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: checkBody(kind.DecodeRefBody)},
@@ -121,7 +121,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: checkBody(kind.DecodeReportBody)}),
 		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: checkBody(kind.DecodeRefBody)}),
 		forTokens(act(kind.Comment)), decide, act(kind.Review), act(kind.Standing), act(kind.RevokeStanding), act(kind.Stop),
-	}, approver.Kinds()...)
+	}, approver.Kinds()...))
 }
 
 // open says whether a leaf belongs to a request that can still change: all that was asked, voted and claimed stays until then.

@@ -193,7 +193,7 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		req.timers = append(req.timers, stepTimer(id, i, s.Steps[i].Deadline))
 	}
 	if v.Active() >= level.Oversight {
-		if req.applyStandingGrants(v, matchedGrants(ev), at.Time); req.status.State == kind.StatePending {
+		if req.applyStandingGrants(v, findingsOf(ev).Grants, at.Time); req.status.State == kind.StatePending {
 			req.askAll(at.Time)
 		}
 	}

@@ -131,8 +131,6 @@ func matchingGrants(v ledger.View, a *kind.Action, arguments []byte) (ids []uint
 	return ids
 }
 
-func matchedGrants(*ledger.Event) []uint64 { return nil }
-
 // applyStandingGrants casts the votes of matching grants on a new request, oldest grant first,
 // until the request is approved. matched is the edge's result of matchingGrants.
 func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64) {

@@ -67,3 +67,27 @@ func FuzzDecodeBody(f *testing.F) {
 		}
 	})
 }
+
+func TestStandingMatchesArguments(t *testing.T) {
+	grant := &StandingBody{
+		Agent: nhi.ID{1}, Operation: "pay", Resource: "*", Equal: []byte(`{"purpose_":"rent","rate":"0.5"}`), AtMost: []byte(`{"amount":500}`),
+	}
+	action := &Action{Agent: nhi.ID{1}, Operation: "pay", Resource: "invoice:7", Parameters: []byte("{}"), Arguments: nhi.Digest{1}}
+	for arguments, want := range map[string]bool{
+		`{"amount":500,"purpose":"rent","rate":0.50}`:                                                      true,
+		`{"a b":[null],"amount":0,"note":"` + strings.Repeat("x", 5000) + `","purpose":"rent","rate":0.5}`: true,
+		`{"amount":501,"purpose":"rent","rate":0.5}`:                                                       false,
+		`{"amount":499.5,"purpose":"rent","rate":0.5}`:                                                     false,
+		`{"amount":-1,"purpose":"rent","rate":0.5}`:                                                        false,
+		`{"amount":null,"purpose":"rent","rate":0.5}`:                                                      false,
+		`{"amount":1,"purpose_":"rent","rate":0.5}`:                                                        false,
+		`{}`: false,
+	} {
+		if got := grant.MatchesArguments(action, []byte(arguments)); got != want {
+			t.Errorf("%.80s: got %t, want %t", arguments, got, want)
+		}
+	}
+	if grant.Matches(action) {
+		t.Error("a grant with conditions matches an erasable action without its arguments")
+	}
+}

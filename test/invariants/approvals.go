@@ -28,6 +28,15 @@ type standingGrant struct {
 	terms *kind.StandingBody
 }
 
+// covers ignores the grant's conditions for an erasable action, whose arguments are encrypted.
+func (g standingGrant) covers(a *kind.Action) bool {
+	terms := *g.terms
+	if a.Erasable() {
+		terms.Equal, terms.AtMost = nil, nil
+	}
+	return terms.Matches(a)
+}
+
 type approval struct {
 	agent   nhi.ID
 	key     nhi.KeyID
@@ -93,6 +102,13 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 			}
 			r.members[link.Issuer], r.members[link.Subject] = true, true
 			id = link.Parent
+		}
+		opened, err := kind.DecodeOpened(e.Detail)
+		if err != nil {
+			return err
+		}
+		if r.claimed = opened.Claimed != nil; r.claimed && b.Execution == (nhi.Digest{}) {
+			return errors.New("an allowed action was recorded without an execution ID")
 		}
 		a.requests[l.Index] = r
 	case kind.Vote:
@@ -228,7 +244,7 @@ func (a *approvals) grant(l *verify.Leaf, body []byte) error {
 	}
 	for _, v := range g.Votes {
 		standing, ok := a.standing[v]
-		if !r.votes[v] && (!ok || r.members[standing.human] || !standing.terms.Matches(&r.asked)) {
+		if !r.votes[v] && (!ok || r.members[standing.human] || !standing.covers(&r.asked)) {
 			return fmt.Errorf("leaf %d is no approving vote", v)
 		}
 	}

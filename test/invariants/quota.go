@@ -246,6 +246,9 @@ func (q *quotas) leaf(e *ledger.StoredEvent) error {
 			return err
 		}
 		q.requests[l.Index], q.accounts[l.Index] = b, l.Account
+		if opened, err := okind.DecodeOpened(detail); err == nil && opened.Claimed != nil {
+			return q.claimed(l.Index, opened.Claimed, l)
+		}
 	case okind.Claim:
 		return q.claim(body, detail, l)
 	case kind.Settle:
@@ -595,9 +598,14 @@ func (q *quotas) claim(body, detail []byte, l *verify.Leaf) error {
 	if err != nil {
 		return err
 	}
-	req := q.requests[b.Request]
+	return q.claimed(b.Request, d, l)
+}
+
+// claimed takes the leases of a claim or of an allowed action.
+func (q *quotas) claimed(request uint64, d *okind.Claimed, l *verify.Leaf) error {
+	req := q.requests[request]
 	if req == nil {
-		return fmt.Errorf("request %d is not there", b.Request)
+		return fmt.Errorf("request %d is not there", request)
 	}
 	if len(d.Leases) != len(req.Reserve) {
 		return fmt.Errorf("%d leases for %d reservations", len(d.Leases), len(req.Reserve))
@@ -605,7 +613,7 @@ func (q *quotas) claim(body, detail []byte, l *verify.Leaf) error {
 	for i, w := range req.Reserve {
 		account := w.Account
 		if account.IsZero() {
-			account = q.accounts[b.Request]
+			account = q.accounts[request]
 		}
 		if err := q.grant(d.Leases[i], account, w.Meter, w.Amount, l); err != nil {
 			return err

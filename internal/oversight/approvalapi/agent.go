@@ -69,7 +69,7 @@ func (a *agent) readAs(ctx context.Context, c cretov1.Consistency, fn func(*Stat
 				"approvals with a token require feature level %d; upgrade all nodes, then run creto cluster finalize", level.Oversight)
 		}
 		if !a.token.Covers(kind.Request) {
-			return &Refusal{verify.OutcomeUnauthorized, kind.Refusal{
+			return &Refusal{Outcome: verify.OutcomeUnauthorized, Refusal: kind.Refusal{
 				Reason: kind.ReasonScope, Hint: "the token does not allow approvals; create one with creto token create --kind 'approval.*'",
 			}}
 		}

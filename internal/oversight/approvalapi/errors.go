@@ -3,12 +3,14 @@ package approvalapi
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -22,6 +24,8 @@ func invalid(err error) error { return status.Errorf(codes.InvalidArgument, "%v"
 type Refusal struct {
 	Outcome verify.OutcomeCode
 	kind.Refusal
+
+	policies []string // that denied the event
 }
 
 func (r *Refusal) Error() string { return r.Hint }
@@ -53,6 +57,15 @@ func refusalOf(name string, outcome verify.OutcomeCode, detail []byte, explanati
 	if why.Oversight != nil {
 		r.Refusal = *why.Oversight
 	}
+	if why.Policy != nil {
+		r.policies = why.Policy.Policies
+		if hint := kind.ErasedArgumentsHint(r.policies); hint != "" {
+			return errErased(hint)
+		}
+		if hint := kind.TotalHint(r.policies); hint != "" {
+			explanation = hint
+		}
+	}
 	r.Hint = cmp.Or(explanation, refusalText(why))
 	return r
 }
@@ -76,7 +89,7 @@ func resultError(name string, r *cretov1.Result) error {
 	case cretov1.Result_STATE_SEQUENCED, cretov1.Result_STATE_DUPLICATE:
 		return refusalOf(name, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail(), r.GetReason())
 	case cretov1.Result_STATE_CONFLICT:
-		return &Refusal{verify.OutcomeConflict, kind.Refusal{Reason: "conflict", Hint: "the key or execution ID was used for something else"}}
+		return &Refusal{Outcome: verify.OutcomeConflict, Refusal: kind.Refusal{Reason: "conflict", Hint: "the key or execution ID was used for something else"}}
 	case cretov1.Result_STATE_INVALID:
 		return status.Error(codes.InvalidArgument, r.GetReason())
 	}
@@ -85,5 +98,11 @@ func resultError(name string, r *cretov1.Result) error {
 
 // explain adds the rules' own reasons to the denial of an erasable action.
 func (a *agent) explain(ctx context.Context, p *proposal, err error) error {
+	if r, ok := errors.AsType[*Refusal](err); ok && p.erasable() && r.Outcome == verify.OutcomeDenied && len(r.policies) > 0 {
+		_ = a.readLocal(ctx, func(s *State) error { // without it, the refusal still names the rules
+			r.Hint = oversight.DenialReason(s.View, r.policies)
+			return nil
+		})
+	}
 	return err
 }

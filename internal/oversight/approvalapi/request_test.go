@@ -1,0 +1,330 @@
+package approvalapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// world is the service on a ledger in which the operation pay needs one approval.
+type world struct {
+	*ledgertest.Fixture
+	*Service
+	t             *testing.T
+	kek           keyring.KEK
+	bot, approver *ledgertest.Identity
+	link          *ledgertest.Link
+
+	mu           sync.Mutex
+	behind       *ledger.Snapshot // if set, it answers stale reads
+	currentReads int
+	logged       [][]byte // the bodies of all events
+}
+
+func newWorld(t *testing.T, active uint32) *world {
+	w := &world{t: t, Fixture: ledgertest.NewWith(t, ledgertest.Options{Level: active, Kinds: oversight.New(oversight.Config{}).Kinds()})}
+	w.kek = must(keyring.NewFileKEK(make([]byte, 32), rand.Reader))
+	w.bot, w.approver = w.Register("bot", registry.Agent), w.Register("approver", registry.Human)
+	w.link = w.Delegate(nil, w.Register("owner", registry.Human), w.bot, nil)
+	chain := kind.Chain{Name: "finance", Steps: []kind.Step{{Eligible: []nhi.ID{w.approver.ID}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}}}
+	w.Accepted(w.submit(w.Authority, kind.Publish, &kind.PublishBody{Chains: must(kind.EncodeChains([]kind.Chain{chain}))}))
+	w.Service = New(Config{
+		Reads: w,
+		OpenAddendum: func(id nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
+			return keyring.OpenAddendum(w.kek, id, tenant, sealed)
+		},
+		Token: func(context.Context, nhi.ID) (*registry.Token, error) {
+			return &registry.Token{Agent: w.bot.ID, Actions: []string{"approval.*"}}, nil
+		},
+		SubmitForToken: func(_ context.Context, _ nhi.ID, _ *registry.Token, e Event) (*cretov1.Result, error) {
+			r := w.submit(w.bot, e.Kind, e.Body, e.Addenda...)
+			return &cretov1.Result{State: cretov1.Result_STATE_SEQUENCED, Index: r.Index, OutcomeCode: uint32(r.Outcome), Detail: r.Detail}, r.Err
+		},
+		Caller:     func(context.Context, nhi.ID) nhi.ID { return w.bot.ID },
+		RequestURL: func(nhi.ID, uint64) string { return "" },
+	})
+	return w
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func (w *world) Changed(context.Context, nhi.ID) <-chan struct{} { return nil }
+
+func (w *world) Snapshot(_ context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(*ledger.Snapshot, ledger.Tenant, *cretov1.ReadInfo) error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	snap := w.behind
+	if c == cretov1.Consistency_CONSISTENCY_LINEARIZABLE {
+		snap = nil
+		w.currentReads++
+	}
+	if snap == nil {
+		snap = w.Fixture.Read()
+		defer snap.Close()
+	}
+	return fn(snap, must(snap.Tenant(tenant)), new(cretov1.ReadInfo))
+}
+
+func (w *world) submit(by *ledgertest.Identity, name string, body any, addenda ...nhi.Addendum) ledger.EventResult {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.Event(by, name, body)
+	if by == w.bot {
+		s.Event.Link = w.link.ID
+	}
+	w.logged = append(w.logged, s.Event.Body)
+	w.Verdict = ledger.Verdict{Outcome: ledger.VerdictAllow}
+	if b, err := kind.DecodeRequestBody(s.Event.Body); name == kind.Request && err == nil && b.Action.Operation == "pay" {
+		w.Verdict = ledger.Verdict{Outcome: ledger.VerdictNeedsOversight, Chains: []string{"finance"}, Policies: []string{"pay"}}
+	}
+	var sealed []keyring.SealedAddendum
+	for _, a := range addenda {
+		sealed = append(sealed, must(keyring.SealAddendum(w.kek, rand.Reader, w.LedgerID, w.Tenant, a)))
+		s.Event.Addenda = append(s.Event.Addenda, nhi.AddendumDigest(a))
+	}
+	c := &ledger.Command{Tenant: w.Tenant, Verdicts: w.Verdicts(w.Tenant, 1), Envelopes: [][]byte{w.Sign(s)}}
+	if len(sealed) > 0 {
+		c.Addenda = []ledger.SealedAddenda{{Sealed: sealed}}
+	}
+	return w.SubmitCommand(c)[0]
+}
+
+func erasable(operation, arguments string) *cretov1.ApprovalAction {
+	return &cretov1.ApprovalAction{Operation: operation, Resource: "r", Parameters: arguments, Erasable: true}
+}
+
+func plain(operation, parameters string) *cretov1.ApprovalAction {
+	return &cretov1.ApprovalAction{Operation: operation, Resource: "r", Parameters: parameters}
+}
+
+// request uses the same idempotency key every time.
+func (w *world) request(action *cretov1.ApprovalAction, execution string, supersedes uint64) (*cretov1.RequestApprovalResponse, error) {
+	return w.RequestApproval(w.t.Context(), &cretov1.RequestApprovalRequest{
+		Tenant: w.Tenant[:], Action: action, IdempotencyKey: "k", ExecutionId: "execution number " + execution, Supersedes: supersedes,
+		CallId: "call " + execution, Conversation: "chat",
+	})
+}
+
+func (w *world) open(action *cretov1.ApprovalAction) uint64 {
+	return must(w.request(action, "0", 0)).GetDetail().GetApproval().GetRequestId()
+}
+
+func (w *world) claim(id uint64, action *cretov1.ApprovalAction) (*cretov1.ClaimApprovalResponse, error) {
+	return w.ClaimApproval(w.t.Context(), &cretov1.ClaimApprovalRequest{Tenant: w.Tenant[:], RequestId: id, Action: action, ExecutionId: rand.Text(), CallId: "call"})
+}
+
+func (w *world) describe(id uint64) *cretov1.ApprovalDetail {
+	return must(w.DescribeApproval(w.t.Context(), &cretov1.DescribeApprovalRequest{Tenant: w.Tenant[:], RequestId: id})).GetDetail()
+}
+
+func (w *world) decide(id uint64, b *kind.DecideBody, addenda ...nhi.Addendum) {
+	w.t.Helper()
+	w.WithView(w.Tenant, func(v ledger.View) {
+		a, _ := oversight.GetApproval(v, id)
+		b.Ballots = []kind.Ballot{a.Ballot()}
+	})
+	w.Accepted(w.submit(w.approver, kind.Decide, b, addenda...))
+}
+
+func (w *world) wantNotLogged(marker string) {
+	w.t.Helper()
+	if bytes.Contains(bytes.Join(w.logged, nil), []byte(marker)) {
+		w.t.Errorf("the log contains %s", marker)
+	}
+}
+
+func reason[T any](_ T, err error) kind.Reason {
+	if r, ok := errors.AsType[*Refusal](err); ok {
+		return r.Reason
+	}
+	return kind.Reason(fmt.Sprint(err))
+}
+
+func TestAllowedCallNeedsOneCommit(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	action, events := erasable("read", `{"path": "marker", "n": 1.50}`), len(w.logged)
+	first := must(w.request(action, "1", 0))
+	id := first.GetDetail().GetApproval().GetRequestId()
+	report := &cretov1.ReportApprovalRequest{Tenant: w.Tenant[:], RequestId: id, FencingToken: first.GetClaim().GetFencingToken(), Result: "executed"}
+	if got := must(w.ReportApproval(t.Context(), report)).GetState(); !first.GetAllowed() || got != "executed" {
+		t.Fatalf("got %v and then the state %s, want an allowed action that ran", first, got)
+	}
+	if w.currentReads != 0 || len(w.logged) != events+2 {
+		t.Errorf("got %d linearizable reads and %d events, want 0 and 2", w.currentReads, len(w.logged)-events)
+	}
+
+	if retry := must(w.request(action, "1", 0)); !retry.GetAllowed() || retry.GetClaim().GetFencingToken() != report.GetFencingToken() {
+		t.Errorf("the same execution got %v, want the same claim", retry)
+	}
+	for _, repeat := range []*cretov1.ApprovalAction{erasable("read", `{"n":1.50,"path":"marker"}`), plain("read", `{"n":"1.5","path":"marker"}`)} {
+		if r := must(w.request(repeat, "2", 0)); r.GetAllowed() || r.GetClaim() != nil || r.GetDetail().GetOutcome() != "executed" {
+			t.Errorf("another execution got %v, want the outcome and no claim", r)
+		}
+	}
+	must(w.ReportApproval(t.Context(), report))
+	d := w.describe(id)
+	salted := nhi.AddendumDigest(nhi.Addendum{Salt: [16]byte(d.GetArgumentsSalt()), Data: []byte(d.GetAction().GetParameters())})
+	if !bytes.Equal(salted[:], d.GetApproval().GetArgumentsDigest()) || len(d.GetApproval().GetParameters()) != 0 || len(w.logged) != events+2 {
+		t.Errorf("got %v after %d events, want arguments that match their digest, and 2 events", d, len(w.logged)-events)
+	}
+	w.wantNotLogged("marker")
+}
+
+func TestManyCallsShareOneKey(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	const calls = 40
+	events := len(w.logged)
+	var tokens sync.Map
+	var wg sync.WaitGroup
+	for i := range 2 * calls {
+		wg.Go(func() {
+			if r := must(w.request(erasable("read", fmt.Sprintf(`{"n":%d}`, i/2)), fmt.Sprint(i), 0)); r.GetAllowed() {
+				if _, used := tokens.LoadOrStore(r.GetClaim().GetFencingToken(), i); used {
+					t.Errorf("call %d got another call's fencing token", i/2)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if got := len(w.logged) - events; got != calls {
+		t.Errorf("got %d events, want %d", got, calls)
+	}
+}
+
+func TestNodeThatIsBehindRunsNothingTwice(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	w.behind = w.Fixture.Read()
+	defer w.behind.Close()
+	released := w.open(plain("pay", `{"n":1}`))
+	if got := w.open(erasable("pay", `{"n":1}`)); got != released {
+		t.Errorf("got request %d, want %d", got, released)
+	}
+	for i, c := range []struct {
+		arguments string
+		allowed   bool
+	}{{`{"n":1}`, true}, {`{"n":1}`, false}, {`{"n":2}`, true}, {`{"n":2}`, false}} {
+		if r := must(w.request(erasable("read", c.arguments), fmt.Sprint(i), 0)); r.GetAllowed() != c.allowed {
+			t.Errorf("call %d: got %v, want allowed %t", i, r, c.allowed)
+		}
+	}
+}
+
+func TestClaimComparesArguments(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	for i, form := range []func(operation, arguments string) *cretov1.ApprovalAction{erasable, plain} {
+		arguments := fmt.Sprintf(`{"n":%d,"to":"marker"}`, i)
+		id := w.open(erasable("pay", arguments))
+		w.decide(id, &kind.DecideBody{Choice: kind.Approve})
+		for _, other := range []*cretov1.ApprovalAction{form("pay", `{"n":9,"to":"marker"}`), form("refund", arguments)} {
+			if got := reason(w.claim(id, other)); got != kind.ReasonDigest {
+				t.Errorf("claim of %v: got %s, want %s", other, got, kind.ReasonDigest)
+			}
+		}
+		must(w.claim(id, form("pay", arguments)))
+	}
+	w.wantNotLogged("marker")
+}
+
+func TestSupersedeReusesSuggestion(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	id := w.open(erasable("pay", `{"to":"marker"}`))
+	suggestion, digest := NewAddendum([]byte(`{"n":0.50,"to":"marker"}`))
+	w.decide(id, &kind.DecideBody{Choice: kind.Edit, Arguments: digest}, suggestion)
+	if got := reason(w.request(erasable("pay", `{"n":2,"to":"marker"}`), "1", id)); got != kind.ReasonDigest {
+		t.Errorf("got %s for other arguments, want %s", got, kind.ReasonDigest)
+	}
+	edited := erasable("pay", w.describe(id).GetSuggestedParameters())
+	prepare := &cretov1.PrepareApprovalRequest{Tenant: w.Tenant[:], Agent: w.bot.ID[:], Action: edited, IdempotencyKey: "k", Supersedes: id}
+	if p := must(w.PrepareApproval(t.Context(), prepare)); p.GetPlain() || !bytes.Equal(p.GetSalt(), suggestion.Salt[:]) || p.GetKey()[31] != 1 {
+		t.Errorf("got %v, want the suggestion's salt and slot 1", p)
+	}
+	next := must(w.request(edited, "1", id)).GetDetail()
+	if next.GetSupersedes() != id || !bytes.Equal(next.GetApproval().GetArgumentsDigest(), digest[:]) {
+		t.Errorf("got %v, want the suggested arguments", next)
+	}
+	if got := must(w.PrepareApproval(t.Context(), prepare)).GetRequestId(); got != next.GetApproval().GetRequestId() {
+		t.Errorf("the repeat found request %d, want %d", got, next.GetApproval().GetRequestId())
+	}
+	w.wantNotLogged("marker")
+}
+
+func TestErasureRefusesRepeats(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	action := erasable("pay", `{"to":"marker"}`)
+	id := w.open(action)
+	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
+	w.Accepted(w.submit(w.Authority, registry.KindErase, &registry.EraseBody{Index: id}))
+	if d := w.describe(id); !d.GetArgumentsErased() || d.GetAction().GetParameters() != "" || d.GetArgumentsSalt() != nil {
+		t.Errorf("got %v, want no arguments", d)
+	}
+	// A right and a wrong guess get the same answer.
+	for _, guess := range []*cretov1.ApprovalAction{action, erasable("pay", `{}`), plain("pay", `{"to":"marker"}`)} {
+		prepare := &cretov1.PrepareApprovalRequest{Tenant: w.Tenant[:], Agent: w.bot.ID[:], Action: guess, IdempotencyKey: "k"}
+		for _, got := range []kind.Reason{reason(w.request(guess, "1", 0)), reason(w.claim(id, guess)), reason(w.PrepareApproval(t.Context(), prepare))} {
+			if got != kind.ReasonErased {
+				t.Errorf("%v: got %s, want %s", guess, got, kind.ReasonErased)
+			}
+		}
+	}
+}
+
+func TestErasableActionAcrossFinalize(t *testing.T) {
+	w := newWorld(t, level.V3)
+	if r := must(w.request(erasable("read", `{}`), "1", 0)); !r.GetAllowed() || r.GetClaim() != nil {
+		t.Errorf("got %v, want an allowed action without a claim", r)
+	}
+	large := erasable("pay", `{"text":"`+strings.Repeat("x", 5000)+`"}`)
+	if _, err := w.request(large, "1", 0); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "feature level 4") {
+		t.Errorf("got %v, want the required level", err)
+	}
+	action, early := erasable("pay", `{"n":1.50,"note":null,"purpose":"rent"}`), erasable("pay", `{"n":3}`)
+	id, edited, claimed := w.open(action), w.open(erasable("pay", `{"n":2}`)), w.open(early)
+	if got := w.describe(id).GetAction(); got.GetErasable() || got.GetParameters() != `{"n":"1.5","purpose_":"rent"}` {
+		t.Errorf("got %v, want plain parameters", got)
+	}
+	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
+	w.decide(claimed, &kind.DecideBody{Choice: kind.Approve})
+	w.decide(edited, &kind.DecideBody{Choice: kind.Edit, Parameters: []byte(`{"n":1}`)})
+	must(w.claim(claimed, early))
+
+	w.finalize()
+	if got := w.open(action); got != id {
+		t.Errorf("got request %d after the upgrade, want %d", got, id)
+	}
+	must(w.claim(id, action))
+	if got := must(w.request(erasable("pay", `{"n":1}`), "1", edited)).GetDetail().GetSupersedes(); got != edited {
+		t.Errorf("the new request supersedes %d, want %d", got, edited)
+	}
+	if !w.describe(w.open(large)).GetAction().GetErasable() {
+		t.Error("a new request is not erasable")
+	}
+}
+
+func (w *world) finalize() {
+	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.ToolControl}))
+	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.ToolControl, Order: order})
+}
