@@ -164,6 +164,9 @@ var methods = map[string]rule{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:    of(roles.UsageRecord),
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName: of(roles.UsageRecord),
 
+	cretov1.ToolService_FilterOperations_FullMethodName: of(roles.UsageRecord),
+	cretov1.ToolService_PrepareApproval_FullMethodName:  of(roles.ApprovalRead),
+
 	cretov1.ChannelService_ListChannels_FullMethodName: of(roles.PolicyRead),
 	cretov1.ExpiryService_ListExpiring_FullMethodName:  of(roles.IdentityRead),
 

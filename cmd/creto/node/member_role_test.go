@@ -138,6 +138,7 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r["GetMeter"] = &cretov1.GetMeterRequest{Tenant: tenant, Name: map[*person]string{s.ada: "cost_usd", s.bob: "images"}[p]}
 		r["ListCredentials"] = &cretov1.ListCredentialsRequest{Tenant: tenant, Holder: p.agent.id[:]}
 		r["ListApprovals"] = &cretov1.ListApprovalsRequest{Tenant: tenant, Involving: p.id[:]}
+		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
 		return r
 	}
 	own, foreign := requests(s.ada), requests(s.bob)

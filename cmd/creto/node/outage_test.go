@@ -292,6 +292,8 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "ApprovalService.ReportApproval", as: holder, req: &cretov1.ReportApprovalRequest{Tenant: tenant, FencingToken: strings.Repeat("0", 32), Result: "failed"}},
 		{row: "ApprovalService.CancelApproval", as: holder, req: &cretov1.CancelApprovalRequest{Tenant: tenant}},
 		{row: "ApprovalService.CommentOnApproval", as: holder, req: &cretov1.CommentOnApprovalRequest{Tenant: tenant, Text: "text"}},
+		{row: "ToolService.FilterOperations", as: holder, req: &cretov1.FilterOperationsRequest{Tenant: tenant}},
+		{row: "ToolService.PrepareApproval", as: token, req: &cretov1.PrepareApprovalRequest{Tenant: tenant, Agent: tenant, Action: pay}},
 
 		{row: "MessageService.GetMailboxKeys", as: token, req: &cretov1.GetMailboxKeysRequest{Tenant: tenant, Agent: tenant}},
 		{row: "MessageService.FetchMessages", as: token, req: &cretov1.FetchMessagesRequest{Tenant: tenant, Agent: tenant}},

@@ -176,6 +176,7 @@ func (s *strictTenant) requestsFor(a *strictAgent) map[protoreflect.Name]proto.M
 		"AwaitApproval":    &cretov1.AwaitApprovalRequest{Tenant: tenant, RequestId: a.approval, WhileState: "pending", TimeoutMs: 1},
 		"ListApprovals":    &cretov1.ListApprovalsRequest{Tenant: tenant, Agent: a.id[:]},
 		"DescribeApproval": &cretov1.DescribeApprovalRequest{Tenant: tenant, RequestId: a.approval},
+		"PrepareApproval":  prepareRequest(s.Tenant, a.id),
 		"GetSandbox":       run,
 		"AwaitSandbox":     run,
 		"ListSandboxes":    &cretov1.ListSandboxesRequest{Tenant: tenant, Agent: a.id[:]},
@@ -223,7 +224,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	s.messageRequests(t, own, foreign)
 	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
 	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
-	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true}
+	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true, "FilterOperations": true}
 	// These validate the empty request before they find that the token lacks their actions.
 	for _, name := range []protoreflect.Name{"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile"} {
 		forTokens[name] = true

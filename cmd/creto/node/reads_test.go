@@ -53,6 +53,7 @@ var notReads = map[string]bool{
 	cretov1.ApprovalService_ReportApproval_FullMethodName:    true,
 	cretov1.ApprovalService_CancelApproval_FullMethodName:    true,
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName: true,
+	cretov1.ToolService_PrepareApproval_FullMethodName:       true, // the first step of a write
 	cretov1.WatchService_Watch_FullMethodName:                true, // tells what happens, each message with its index and time
 
 	cretov1.CertificateService_GetCAStatus_FullMethodName:   true,
@@ -97,6 +98,7 @@ var needsMore = map[string]string{
 	cretov1.OversightService_GetApproval_FullMethodName:      "TestApproval",
 	cretov1.OversightService_AwaitApproval_FullMethodName:    "TestApproval",
 	cretov1.ApprovalService_DescribeApproval_FullMethodName:  "TestApprovalsWithToken",
+	cretov1.ToolService_FilterOperations_FullMethodName:      "TestFilterOperations",
 	cretov1.RetentionService_GetErasure_FullMethodName:       "TestErasureAndRotationOfACluster",
 	cretov1.SandboxService_GetSandbox_FullMethodName:         "sandbox: TestGetListAwait",
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:       "sandbox: TestGetListAwait",

@@ -70,6 +70,7 @@ var memberRules = map[string]rule[*Member]{
 	cretov1.ApprovalService_DescribeApproval_FullMethodName: typed((*Member).getApproval),
 	cretov1.OversightService_ListApprovals_FullMethodName:   typed((*Member).listApprovals),
 	cretov1.ApprovalService_GetControls_FullMethodName:      filtered[*Member], // by the handler
+	cretov1.ToolService_PrepareApproval_FullMethodName:      typed((*Member).prepareApproval),
 }
 
 // Authorize implements [Viewer].
@@ -115,6 +116,10 @@ func (m *Member) getEvent(s State, req any) (bool, error) {
 		return false, err
 	}
 	return m.ReadsEvent(s, e)
+}
+
+func (m *Member) prepareApproval(_ State, r *cretov1.PrepareApprovalRequest) bool {
+	return idOf(r.GetAgent()) == m.ID
 }
 
 func (m *Member) listEvents(s State, r *cretov1.ListEventsRequest) bool {

@@ -54,6 +54,7 @@ var rules = map[string]rule[Owner]{
 	cretov1.OversightService_AwaitApproval_FullMethodName:   typed(Owner.getApproval),
 	cretov1.OversightService_ListApprovals_FullMethodName:   typed(Owner.listApprovals),
 	cretov1.ApprovalService_DescribeApproval_FullMethodName: typed(Owner.getApproval),
+	cretov1.ToolService_PrepareApproval_FullMethodName:      typed(Owner.prepareApproval),
 
 	cretov1.MessageService_GetMailboxKeys_FullMethodName:  nil, // public keys
 	cretov1.MessageService_FetchMessages_FullMethodName:   typed(Owner.fetchMessages),
@@ -210,6 +211,10 @@ func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
 
 func (o Owner) listApprovals(_ State, r *cretov1.ListApprovalsRequest) bool {
 	return narrow(&r.Agent, o.ID)
+}
+
+func (o Owner) prepareApproval(_ State, r *cretov1.PrepareApprovalRequest) bool {
+	return o.is(r.GetAgent())
 }
 
 func (o Owner) fetchMessages(_ State, r *cretov1.FetchMessagesRequest) bool {

@@ -1,0 +1,62 @@
+package toolapi
+
+import (
+	"cmp"
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// FilterOperations implements cretov1.ToolServiceServer. It ignores kill switches, because clients
+// keep their list of tools for longer than a kill switch may last.
+func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOperationsRequest) (*cretov1.FilterOperationsResponse, error) {
+	tenant := nhi.ID(req.GetTenant())
+	token, err := s.cfg.Token(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	resp := &cretov1.FilterOperationsResponse{Resource: cmp.Or(req.GetResource(), "account:"+cmp.Or(token.Account, tenant).String())}
+	action := kind.Action{Operation: "any", Resource: resp.GetResource(), Parameters: []byte("{}"), Agent: token.Agent}
+	if _, err := action.Check(); err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	err = s.cfg.Approvals.Current(ctx, tenant, func(state *approvalapi.State) (err error) {
+		v := state.View
+		resp.Read = state.Info
+		var chain *registry.Chain
+		if !token.Link.IsZero() {
+			if chain, err = registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex()); err != nil {
+				return status.Errorf(codes.PermissionDenied, "the token's delegation is not valid: %v", err)
+			}
+		}
+		if resp.Supervised, err = authn.Supervised(ledger.RegistryView(v), token, v.NextIndex()); err != nil {
+			return err
+		}
+		engine, guards, err := s.cfg.Policies(v, chain)
+		if err != nil {
+			return err
+		}
+		for _, action.Operation = range req.GetOperations() {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if s.cfg.Oversight.AlwaysRefuses(v, &action, chain, token.Account, engine, guards, state.Info.GetTimeNs()) {
+				resp.Forbidden = append(resp.Forbidden, action.Operation)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}

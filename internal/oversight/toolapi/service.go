@@ -1,0 +1,38 @@
+// Package toolapi implements ToolService.
+package toolapi
+
+import (
+	"context"
+
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Config names the service's dependencies. The caller of an RPC is authorized before it runs.
+type Config struct {
+	Approvals *approvalapi.Service
+	Oversight *oversight.Oversight
+	// Token returns the caller's agent or service token.
+	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
+	// Policies returns the tenant's compiled policy and the guards of a chain, which can be nil.
+	Policies func(v ledger.View, chain *registry.Chain) (*authz.Engine, []*authz.Guard, error)
+}
+
+// Service implements cretov1.ToolServiceServer.
+type Service struct {
+	cretov1.UnsafeToolServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// PrepareApproval implements cretov1.ToolServiceServer.
+func (s *Service) PrepareApproval(ctx context.Context, req *cretov1.PrepareApprovalRequest) (*cretov1.PrepareApprovalResponse, error) {
+	return s.cfg.Approvals.PrepareApproval(ctx, req)
+}
