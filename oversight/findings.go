@@ -82,7 +82,7 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 		return authz.Decision{}, "", err
 	}
 	var satisfied []string
-	if q.Request, satisfied, err = o.AuthzRequest(v, ev, chain); err != nil {
+	if q.Request, satisfied, err = o.ArgumentsAuthz(v, ev, chain, erasable); err != nil {
 		return authz.Decision{}, "", err
 	}
 	if err := q.Request.Validate(); err != nil {
@@ -97,6 +97,7 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	}
 	var f findings
 	d := q.Decide(&q.Request)
+	d.Policies = DecidingRules(q.Action, &d)
 	if erasable != nil && ev.Kind == kind.Request && d.Outcome == authz.NeedsOversight {
 		f.Grants = matchingGrants(v, q.Action, erasable)
 	}

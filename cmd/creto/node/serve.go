@@ -147,6 +147,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterInferenceServiceServer(g, &inferenceService{reads: s, meter: s.domains.Meter, now: s.now})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())
+	cretov1.RegisterToolServiceServer(g, newToolService(s))
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)
 	cretov1.RegisterWorkloadServiceServer(g, s.workloads)
