@@ -27,6 +27,8 @@ func commands() []*ledger.Command {
 			{Statement: []byte{1}, Signature: []byte{2}, Sent: 3, Received: 4}, {Statement: []byte{5}, Signature: []byte{6}, Sent: -7, Received: 8},
 		}},
 		{Type: ledger.CommandPrune, Time: 4, Tenant: nhi.ID{1}, Class: ledger.RetainActivity},
+		{Type: ledger.CommandPrune, Tenant: nhi.ID{1}, Class: ledger.RetainArguments},
+		{Type: ledger.CommandSecret, Tenant: nhi.ID{1}, Secret: keyring.SealedAddendum{Digest: nhi.Digest{1}, WrappedKey: []byte{2}, Ciphertext: []byte{3}}},
 		{Type: ledger.CommandErase, Tenant: nhi.ID{1}, Job: 1 << 40},
 		{Type: ledger.CommandRewrap, Time: 5, Job: 7, Next: []byte{}, Done: true},
 		{Type: ledger.CommandRewrap, Job: 7, Next: []byte{1, 2}, Failed: 2, Rewraps: []ledger.Rewrap{
@@ -39,6 +41,7 @@ func commands() []*ledger.Command {
 				{}, {Outcome: ledger.VerdictAllow, Epochs: verify.Epochs{Policy: 1, Entities: 2, Revocation: 1 << 40}, Digest: nhi.Digest{3}},
 				{Outcome: ledger.VerdictNeedsOversight, Chains: []string{"a", "b"}, Policies: []string{"p"}},
 				{Outcome: ledger.VerdictDeny, Policies: []string{"p", "q"}},
+				{Outcome: ledger.VerdictAllow, Findings: "f"}, {Outcome: ledger.VerdictAllow, Quotes: "q", Findings: "f"},
 			},
 			Addenda: []ledger.SealedAddenda{
 				{Event: 0, Sealed: []keyring.SealedAddendum{{Digest: nhi.Digest{1}, WrappedKey: []byte{2}, Ciphertext: []byte{3}}}},
@@ -92,6 +95,16 @@ func TestCommandThatCannotBeReadIsNotProposed(t *testing.T) {
 		"addenda order": events(func(c *ledger.Command) {
 			one := []keyring.SealedAddendum{{}}
 			c.Addenda = []ledger.SealedAddenda{{Event: 1, Sealed: one}, {Event: 1, Sealed: one}}
+		}),
+		"large envelope with an addendum": events(func(c *ledger.Command) {
+			c.Envelopes = [][]byte{make([]byte, ledger.MaxCommandSize)}
+			c.Addenda = []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{{Ciphertext: make([]byte, 1<<10)}}}}
+		}),
+		"large addendum": events(func(c *ledger.Command) {
+			c.Addenda = []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{{Ciphertext: make([]byte, ledger.MaxLargeCommandSize)}}}}
+		}),
+		"large findings": events(func(c *ledger.Command) {
+			c.Verdicts = []ledger.Verdict{{Outcome: 1, Findings: string(make([]byte, ledger.MaxFindingsSize+1))}}
 		}),
 		"addenda of nothing": events(func(c *ledger.Command) { c.Addenda = []ledger.SealedAddenda{{Event: 1}} }),
 		"invalid text":       events(func(c *ledger.Command) { c.Verdicts = []ledger.Verdict{{Outcome: 1, Chains: []string{"\xff"}}} }),

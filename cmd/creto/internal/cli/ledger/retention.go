@@ -33,6 +33,9 @@ func (r retentionClassView) String() string {
 	if r.Days > 0 {
 		kept = fmt.Sprintf("kept %s days", r.Days)
 	}
+	if r.Class == ledger.RetainArguments.String() {
+		return fmt.Sprintf("%s: %s, erased from %s allowed calls", r.Class, kept, r.Pruned)
+	}
 	s := fmt.Sprintf("%s: %s (at least %s), %s leaves pruned", r.Class, kept, r.Floor, r.Pruned)
 	if r.Open > 0 {
 		s += fmt.Sprintf(", %d kept for open leases, requests or claims", r.Open)
@@ -76,7 +79,10 @@ identities, delegations, policies, limits and administrative events.
 
 Expired leaves are pruned automatically, and the log records the pruning. Their hashes remain, so
 other proofs still verify. Leaves under a legal hold, or of an open lease, request or claim, are
-not pruned.`,
+not pruned.
+
+The class arguments erases only the arguments of tool calls that needed no approval. Their leaves
+stay until approvals expires.`,
 		newRetentionShowCmd(env), newRetentionSetCmd(env), newRetentionTermsCmd(env), newRetentionHoldCmd(env), newRetentionReleaseCmd(env))
 }
 
@@ -121,7 +127,7 @@ func parseClasses(args []string) ([]ledger.ClassDays, error) {
 		class, known := ledger.ParseRetentionClass(name)
 		n, err := strconv.ParseUint(days, 10, 32)
 		if !ok || !known || err != nil || n == 0 || n > ledger.MaxRetentionDays {
-			return nil, cmdenv.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals and activity")
+			return nil, cmdenv.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals, activity and arguments")
 		}
 		if slices.ContainsFunc(out, func(c ledger.ClassDays) bool { return c.Class == class }) {
 			return nil, cmdenv.UsageError(fmt.Errorf("class %s is listed twice", class))
@@ -138,7 +144,7 @@ func newRetentionSetCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "set CLASS=DAYS...", Short: "Set the tenant's retention periods",
 		Long: `Replace the retention periods of all classes. Omitted classes are kept forever; --forever keeps
 everything. Requires the tenant's authority key (--as).`,
-		Example: "  creto retention set usage=400 approvals=3650 --as acme/authority.key\n  creto retention set --forever",
+		Example: "  creto retention set usage=400 approvals=3650 arguments=30 --as acme/authority.key\n  creto retention set --forever",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if forever != (len(args) == 0) {
@@ -175,6 +181,9 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 			floors, err := parseClasses(args)
 			if err != nil {
 				return err
+			}
+			if slices.ContainsFunc(floors, func(c ledger.ClassDays) bool { return c.Class == ledger.RetainArguments }) {
+				return cmdenv.UsageError(fmt.Errorf("class %s has no minimum", ledger.RetainArguments), "a tenant can erase arguments at any time; only a legal hold prevents that")
 			}
 			return env.DoBody(c.Context(), cmdenv.ByAdmin, ledger.KindRetentionTerms, func(*cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
 				return &ledger.TermsBody{Floors: floors, LogDays: log, BackupDays: backup}, nil
@@ -316,7 +325,7 @@ digests. Erasure deletes the data and its keys from every node; leaves and proof
 
 Each erasure reports when the data will also be gone from Raft logs and backups (see creto
 retention terms). A legal hold blocks erasure.`,
-		newEraseLeafCmd(env), newEraseSubjectCmd(env), newEraseTenantCmd(env), newEraseStatusCmd(env))
+		newEraseLeafCmd(env), newEraseRequestCmd(env), newEraseSubjectCmd(env), newEraseTenantCmd(env), newEraseStatusCmd(env))
 }
 
 // newEraseLeafCmd is creto identity erase.
@@ -330,28 +339,33 @@ func newEraseLeafCmd(env *cmdenv.Env) *cobra.Command {
 // erase submits an erasure and shows by when it is complete.
 func erase(ctx context.Context, env *cmdenv.Env, kind string, body interface{ Encode() ([]byte, error) }) error {
 	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-		raw, err := body.Encode()
-		if err != nil {
-			return cmdenv.UsageError(err)
-		}
-		r, err := w.Do(ctx, kind, raw)
-		if err != nil {
-			return err
-		}
-		var d ledger.ErasureDetail
-		if err := canon.Unmarshal(r.Detail, &d); err != nil {
-			return fmt.Errorf("invalid response: %w", err)
-		}
-		return env.PrintObject(erasingView{cmdenv.Count(r.Index), cmdenv.InstantNs(d.CompleteBy)})
+		return submitErasure(ctx, env, w, kind, body)
 	})
+}
+
+func submitErasure(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body interface{ Encode() ([]byte, error) }) error {
+	raw, err := body.Encode()
+	if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	r, err := w.Do(ctx, kind, raw)
+	if err != nil {
+		return err
+	}
+	var d ledger.ErasureDetail
+	if err := canon.Unmarshal(r.Detail, &d); err != nil {
+		return fmt.Errorf("invalid response: %w", err)
+	}
+	return env.PrintObject(erasingView{cmdenv.Count(r.Index), cmdenv.InstantNs(d.CompleteBy)})
 }
 
 func newEraseSubjectCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "subject SUBJECT", Short: "Erase the personal data of a human, agent, account or customer",
 		Long: `Erase the addenda of all existing events that the subject signed, that were signed under a
-delegation chain starting at it, that were charged to it, or that registered it. Mentions in other
-events are not found; erase those leaves individually.
+delegation chain starting at it, that were charged to it, or that registered it. This includes
+the arguments of tool calls, and approvers' suggestions for them. Mentions in other events are not
+found; erase those leaves individually.
 
 The subject is a name or an ID. If a name is ambiguous, write identity:NAME, account:NAME or
 customer:NAME.
