@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/oversight"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -17,7 +18,7 @@ func TestUngrantedKinds(t *testing.T) {
 		if k.Since > level.V2 { // listing a newer kind would make valid policies unpublishable
 			continue
 		}
-		if _, own := d.questions()[k.Name]; k.Cedar && !own && !(performer{}).Performs(k.Name) {
+		if k.Cedar && !oversight.Judges(k.Name) && !(performer{}).Performs(k.Name) {
 			want = append(want, k.Name)
 		}
 	}
