@@ -19,6 +19,12 @@ func TestModelWithDecisions(t *testing.T) {
 	checkModel(t, level.Oversight)
 }
 
+// TestModelWithAllowedActions also records actions that need no approval.
+func TestModelWithAllowedActions(t *testing.T) {
+	lane.Volume(t)
+	checkModel(t, level.ToolControl)
+}
+
 func modelDecideStep(rt *rapid.T, w *world, first, second *model) {
 	who := rapid.SampledFrom(modelHumans).Draw(rt, "who")
 	how := max(modelAssurances.Draw(rt, "assurance"), modelAssurances.Draw(rt, "or"))

@@ -31,6 +31,7 @@ type model struct {
 	token    kind.FencingToken
 	reported bool
 	revised  bool // the agent has commented
+	allowed  bool // it needed no approval
 }
 
 type modelChain struct {
@@ -464,6 +465,15 @@ func runModel(w *world, rt *rapid.T, featureLevel uint32) {
 		steps["decide"] = steps["another vote"]
 		steps["comment"] = func(rt *rapid.T) { modelCommentStep(rt, w, pick(rt)) }
 	}
+	if featureLevel >= level.ToolControl {
+		steps["allowed action"] = func(*rapid.T) {
+			r := w.ok(w.askFor(5, asCall(fmt.Sprint(w.f.Now, len(requests)))))
+			requests = append(requests, &model{
+				id: r.Index, allowed: true, state: kind.StateClaimed, reportBy: r.Time + int64(StartWindow+ReportWindow),
+				token: detail(w.t, kind.DecodeOpened, r).Claimed.Token,
+			})
+		}
+	}
 	rt.Repeat(steps)
 	// At the end of time everything is final, and no timer is left.
 	w.f.Now += int64(3 * time.Hour)
@@ -478,7 +488,7 @@ func runModel(w *world, rt *rapid.T, featureLevel uint32) {
 	if n := w.f.Tick(); n != 0 {
 		rt.Fatalf("%d timers are left", n)
 	}
-	checkIndexes(rt, w, requests)
+	checkIndexes(rt, w, slices.DeleteFunc(requests, func(m *model) bool { return m.allowed }))
 }
 
 func modelVoteStep(rt *rapid.T, w *world, m *model, counts func(string, ledger.EventResult, *model, bool, bool)) {

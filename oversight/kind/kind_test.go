@@ -309,6 +309,11 @@ func FuzzBodies(f *testing.F) {
 	for _, b := range []interface{ Encode() ([]byte, error) }{
 		&PublishBody{Hard: "permit (principal, action, resource);"}, &RequestBody{Action: action, Rendered: action.Digest()},
 		&VoteBody{Request: 1, Choice: Approve}, &ClaimBody{Request: 1}, &ReportBody{Request: 1, Result: ResultExecuted}, &RefBody{Request: 1},
+		&RequestBody{
+			Action:   Action{Operation: "pay", Resource: "r", Parameters: []byte(`{}`), Agent: h1, Arguments: nhi.Digest{1}},
+			Rendered: nhi.Digest{2}, Execution: nhi.Digest{3}, Call: nhi.Digest{4}, Conversation: nhi.Digest{5},
+		},
+		&ClaimBody{Request: 1, Call: nhi.Digest{4}, Conversation: nhi.Digest{5}},
 	} {
 		raw, err := b.Encode()
 		if err != nil {
