@@ -22,8 +22,16 @@ type Decision struct {
 // Decide signs one decision on requests that CheckApproval verified, and returns a result for each,
 // in the same order. If no vote is accepted, the error is the first refusal.
 //
+// It refuses to approve a request whose arguments were erased, with [ErrArgumentsErased]. Parameters
+// that are suggested for an erasable action can be erased too.
+//
 // A plain vote on requests from before feature level 3 is sent as one approval.vote per request.
 func (a *Agent) Decide(ctx context.Context, d Decision, questions ...*Question) ([]kind.BallotResult, error) {
+	for _, q := range questions {
+		if err := q.CheckDecision(d); err != nil {
+			return nil, fmt.Errorf("decide: %w", err)
+		}
+	}
 	level3 := func(q *Question) bool { return q.Detail.GetPolicyIndex() != 0 || q.Revision != nhi.Digest{} }
 	if len(questions) > 0 && d.Choice <= kind.Abstain && d.Parameters == nil && !d.Atomic && !slices.ContainsFunc(questions, level3) {
 		return a.voteEach(ctx, d, questions)
@@ -36,13 +44,19 @@ func (a *Agent) Decide(ctx context.Context, d Decision, questions ...*Question) 
 	}
 	requested := slices.Clone(body.Ballots)
 	slices.SortFunc(body.Ballots, func(a, b kind.Ballot) int { return cmp.Compare(a.Request, b.Request) })
-	if d.Parameters != nil {
-		var err error
-		if body.Parameters, err = kind.Parameters(d.Parameters); err != nil {
+	var opts []EventOption
+	if d.Parameters != nil && len(questions) > 0 {
+		suggestion, err := questions[0].suggestion(d.Parameters)
+		if err != nil {
 			return nil, fmt.Errorf("decide: %w", err)
 		}
+		if questions[0].erasable() {
+			opts = append(opts, withReasoning(string(suggestion), &body.Arguments))
+		} else {
+			body.Parameters = suggestion
+		}
 	}
-	r, err := a.doWithText(ctx, body, d.Reason, &body.Reason)
+	r, err := a.doWithText(ctx, body, d.Reason, &body.Reason, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +114,7 @@ func (a *Agent) SetKillSwitch(ctx context.Context, agent nhi.ID, set bool, reaso
 }
 
 // doWithText submits a body with an optional text. digest is the body's field that refers to the text.
-func (a *Agent) doWithText(ctx context.Context, body kind.Body, text string, digest *nhi.Digest) (*Result, error) {
-	var opts []EventOption
+func (a *Agent) doWithText(ctx context.Context, body kind.Body, text string, digest *nhi.Digest, opts ...EventOption) (*Result, error) {
 	if text != "" {
 		opts = append(opts, withReasoning(text, digest))
 	}

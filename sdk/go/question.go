@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,6 +31,10 @@ type Question struct {
 	Statement     kind.RequestStatement
 	ActionDigest  nhi.Digest
 	RequestDigest nhi.Digest // of Statement: nothing but exactly this can be approved by a vote that names it
+
+	// Arguments is the JSON object that the action runs with: its parameters, or its erasable
+	// arguments after a check against the signed digest. It is nil if they were erased.
+	Arguments json.RawMessage
 
 	// Node is the node that signed the event for the agent's token. It is zero if the agent signed
 	// with its own key. Only that node vouches that the request came from the agent.
@@ -114,6 +119,9 @@ func CheckApproval(ctx context.Context, conn grpc.ClientConnInterface, ledger nh
 	}
 	q.Detail = described.GetDetail()
 	if err := q.hold(q.Detail.GetApproval(), leaf); err != nil {
+		return nil, err
+	}
+	if q.Arguments, err = ApprovalArguments(q.Detail); err != nil {
 		return nil, err
 	}
 	if err := c.checkDeadlines(ctx, q); err != nil {
@@ -234,7 +242,7 @@ func (q *Question) hold(p *cretov1.Approval, leaf *verify.Leaf) error {
 		field = "operation"
 	case p.GetResource() != act.Resource:
 		field = "resource"
-	case !bytes.Equal(p.GetParameters(), act.Parameters):
+	case !equalOrAbsent(p.GetParameters(), act.Parameters, act.Erasable()), !equalOrAbsent(p.GetArgumentsDigest(), act.Arguments[:], !act.Erasable()):
 		field = "parameters"
 	case !bytes.Equal(p.GetActionDigest(), q.ActionDigest[:]):
 		field = "action digest"
@@ -296,8 +304,8 @@ func sameReserve(got []*cretov1.Reservation, want []kind.Reservation, account nh
 
 // frozenChains reads the chains of a request, which steps that ask nobody may stand in.
 func frozenChains(p *cretov1.Approval) ([]kind.Chain, error) {
-	if len(p.GetChainStatus()) == 0 {
-		return nil, errors.New("there is none")
+	if p.GetAllowed() != (len(p.GetChainStatus()) == 0) { // only an allowed action asks nobody
+		return nil, fmt.Errorf("there are %d", len(p.GetChainStatus()))
 	}
 	chains := make([]kind.Chain, len(p.GetChainStatus()))
 	for i, status := range p.GetChainStatus() {

@@ -26,6 +26,7 @@ import (
 // liar is a node that shows one approval request, as a test says.
 type liar struct {
 	cretov1.UnimplementedOversightServiceServer
+	cretov1.UnimplementedApprovalServiceServer
 	cretov1.UnimplementedEventServiceServer
 	cretov1.UnimplementedIdentityServiceServer
 	answer    *answer
@@ -43,6 +44,16 @@ type answer struct {
 	approval *cretov1.Approval
 	event    *cretov1.EventView
 	key      *cretov1.GetKeyResponse
+	detail   *cretov1.ApprovalDetail // without the approval; nil for a node that lacks DescribeApproval
+}
+
+func (l *liar) DescribeApproval(context.Context, *cretov1.DescribeApprovalRequest) (*cretov1.DescribeApprovalResponse, error) {
+	if l.answer.detail == nil {
+		return nil, status.Error(codes.Unimplemented, "too old")
+	}
+	detail := proto.CloneOf(l.answer.detail)
+	detail.Approval = l.answer.approval
+	return &cretov1.DescribeApprovalResponse{Detail: detail}, nil
 }
 
 func (l *liar) GetApproval(context.Context, *cretov1.GetApprovalRequest) (*cretov1.GetApprovalResponse, error) {
@@ -59,7 +70,7 @@ func (l *liar) GetKey(context.Context, *cretov1.GetKeyRequest) (*cretov1.GetKeyR
 
 func (a *answer) clone() *answer {
 	return &answer{
-		approval: proto.CloneOf(a.approval), event: proto.CloneOf(a.event), key: proto.CloneOf(a.key),
+		approval: proto.CloneOf(a.approval), event: proto.CloneOf(a.event), key: proto.CloneOf(a.key), detail: proto.CloneOf(a.detail),
 	}
 }
 
@@ -187,6 +198,7 @@ func (a *asked) voter(t testing.TB) (*Agent, *liar) {
 	l := &liar{submitted: make(chan *cretov1.SubmitRequest, 1)}
 	addr := startNode(t, ca, spiffe.RoleNode, func(s *grpc.Server) {
 		cretov1.RegisterOversightServiceServer(s, l)
+		cretov1.RegisterApprovalServiceServer(s, l)
 		cretov1.RegisterEventServiceServer(s, l)
 		cretov1.RegisterIdentityServiceServer(s, l)
 	})
