@@ -50,6 +50,21 @@ func (p *approvalPage) AgentName() string { return p.Name(p.Agent.String()) }
 // Pending reports whether the request is waiting for votes.
 func (p *approvalPage) Pending() bool { return p.State == kind.StatePending }
 
+// Erased reports whether the action's arguments were erased.
+func (p *approvalPage) Erased() bool { return p.Detail.GetArgumentsErased() }
+
+// setParameters renders the parameters. The keyring has checked erasable ones against their digest.
+func (p *approvalPage) setParameters() {
+	if parameters := []byte(p.Detail.GetAction().GetParameters()); !p.Erased() {
+		if p.Parameters = display.Parameters(parameters); p.Options.Vote {
+			p.Editable = editableJSON(parameters)
+		}
+	}
+	if suggested := p.Detail.GetSuggestedParameters(); suggested != "" {
+		p.Suggestion = display.Parameters([]byte(suggested))
+	}
+}
+
 func (c *Console) showApproval(r *request) error {
 	id, err := r.pathID()
 	if err != nil {
@@ -72,9 +87,8 @@ func (c *Console) showApproval(r *request) error {
 		return err
 	}
 	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
-	p.Parameters, p.Editable = display.Parameters(p.Action.Parameters), editableJSON(p.Action.Parameters)
-	if len(p.Suggested) > 0 {
-		p.Suggestion = display.Parameters(p.Suggested)
+	if !r.scripted() { // a live update keeps the parameters, which can be large
+		p.setParameters()
 	}
 	for i := range p.Chains {
 		p.Progress = append(p.Progress, p.progressOf(&p.Chains[i]))
@@ -91,7 +105,7 @@ func (c *Console) showApproval(r *request) error {
 // setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:
 // a new revision shows a notice, so that nobody signs it unread, and other forms need a reload.
 func (p *approvalPage) setPollURL(r *request) (reload bool) {
-	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy))
+	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy, p.Erased()))
 	shown := url.Values{"ballot": {p.Ballot}, "forms": {fmt.Sprintf("%.8x", forms)}}
 	if r.scripted() && r.Form.Has("forms") {
 		p.Revised = p.Pending() && r.Form.Get("ballot") != p.Ballot

@@ -25,7 +25,7 @@ type passkeyState struct {
 	Previous uint64 `json:"previous,string"`
 	NotAfter int64  `json:"not_after,string"`
 	Nonce    []byte `json:"nonce"`
-	Salt     []byte `json:"salt"`
+	Salt     []byte `json:"salt"` // of each addendum in turn
 }
 
 type passkeyPrompt struct {
@@ -52,8 +52,8 @@ func (r *request) passkeyAnswer() (*passkeyAnswer, error) {
 	return answer, nil
 }
 
-// addendum returns the act's one addendum and its digest, or neither if text is empty. Both posts of
-// a signed form get the same salt.
+// addendum returns the act's next addendum and its digest, or neither if text is empty. Each addendum
+// has its own salt, which is the same in both posts of a signed form.
 func (r *request) addendum(text string) ([]nhi.Addendum, nhi.Digest) {
 	if text == "" {
 		return nil, nhi.Digest{}
@@ -61,9 +61,10 @@ func (r *request) addendum(text string) ([]nhi.Addendum, nhi.Digest) {
 	a := nhi.Addendum{Data: []byte(text)}
 	rand.Read(a.Salt[:])                               // never fails
 	if answer, _ := r.passkeyAnswer(); answer != nil { // commit reports a malformed answer
-		copy(a.Salt[:], answer.State.Salt)
+		salts := answer.State.Salt
+		copy(a.Salt[:], salts[min(len(r.salt), len(salts)):])
 	}
-	r.salt = a.Salt[:]
+	r.salt = append(r.salt, a.Salt[:]...)
 	return []nhi.Addendum{a}, nhi.AddendumDigest(a)
 }
 

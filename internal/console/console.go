@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"google.golang.org/grpc"
 
@@ -28,8 +29,11 @@ import (
 // Prefix is the path under which the console is served.
 const Prefix = "/console/"
 
-// maxBody is the largest request body in bytes. It fits URL-encoded suggested parameters.
-const maxBody = 512 << 10
+// The largest request bodies in bytes. A decision fits URL-encoded suggested arguments.
+const (
+	maxBody     = 512 << 10
+	maxDecision = 8 << 20
+)
 
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
 	"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
@@ -117,7 +121,11 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		c.fail(&request{Request: req, w: w}, failure(http.StatusForbidden, "This form was sent from another site, so nothing was changed."))
 		return
 	}
-	req.Body = http.MaxBytesReader(w, req.Body, maxBody)
+	limit := int64(maxBody)
+	if _, pattern := c.mux.Handler(req); strings.HasSuffix(pattern, "/approvals/{id}/decide") {
+		limit = maxDecision // read only after authentication
+	}
+	req.Body = http.MaxBytesReader(w, req.Body, limit)
 	c.mux.ServeHTTP(w, req)
 }
 

@@ -37,7 +37,7 @@ func parseBallot(text string) (b kind.Ballot, err error) {
 	return b, nil
 }
 
-// textAddendum returns the form field "text" as the act's addendum.
+// textAddendum returns the form field "text" as an addendum of the act.
 func (r *request) textAddendum() ([]nhi.Addendum, nhi.Digest, error) {
 	text := strings.TrimSpace(r.PostForm.Get("text"))
 	if len(text) > maxText {
@@ -55,7 +55,7 @@ func (r *request) pathID() (uint64, error) {
 	return id, nil
 }
 
-// decisionFromForm reads the fields ballot, choice, parameters and atomic.
+// decisionFromForm reads the fields ballot, choice and atomic.
 func decisionFromForm(r *request) (*kind.DecideBody, error) {
 	choice, ok := kind.ParseChoice(r.PostForm.Get("choice"))
 	if !ok {
@@ -73,12 +73,6 @@ func decisionFromForm(r *request) (*kind.DecideBody, error) {
 		return nil, failure(http.StatusBadRequest, "Select 1 to %d requests.", kind.MaxBallots)
 	}
 	slices.SortFunc(body.Ballots, func(a, b kind.Ballot) int { return cmp.Compare(a.Request, b.Request) })
-	if choice == kind.Edit {
-		var err error
-		if body.Parameters, err = kind.CanonicalParameters([]byte(r.PostForm.Get("parameters"))); err != nil {
-			return nil, failure(http.StatusBadRequest, "%s", sentence(err.Error()))
-		}
-	}
 	return body, nil
 }
 
@@ -88,7 +82,13 @@ func (c *Console) decide(r *request, body *kind.DecideBody) ([]kind.BallotResult
 	if err != nil {
 		return nil, err
 	}
-	body.Reason = reason
+	if body.Reason = reason; body.Choice == kind.Edit {
+		suggestion, err := c.suggest(r, body)
+		if err != nil {
+			return nil, err
+		}
+		addenda = append(addenda, suggestion...)
+	}
 	result, err := c.commit(r, body, addenda...)
 	if err != nil {
 		return nil, err
@@ -157,6 +157,7 @@ var ballotRefusals = map[kind.Reason]string{
 	kind.ReasonNotEligible:  "It does not ask you.",
 	kind.ReasonSelfApproval: "The agent acts on your behalf.",
 	kind.ReasonAssurance:    "It requires stronger authentication.",
+	kind.ReasonErased:       "Its arguments were erased, so it cannot be approved.",
 	kind.ReasonNoRequest:    "It does not exist.",
 }
 

@@ -1,15 +1,68 @@
 package console
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"unicode/utf16"
 
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
 )
+
+// setParameters summarizes the row's parameters. Large ones are left to the request's page, because
+// the queue has many rows and reloads often.
+func (row *queueRow) setParameters(state *approvalapi.State) error {
+	object, erased, err := state.Arguments(row.ID)
+	switch {
+	case erased:
+		row.Omitted = "The arguments were erased."
+	case len(object) > kind.MaxParameters:
+		row.Omitted = fmt.Sprintf("The arguments have %d bytes. Open the request to read them.", len(object))
+	default:
+		row.Summary = summarize(object)
+	}
+	return err
+}
+
+// suggest puts the form's parameters into an edit, in the form that the request's action has. It
+// returns the addendum of erasable ones.
+func (c *Console) suggest(r *request, body *kind.DecideBody) (addenda []nhi.Addendum, err error) {
+	var erasable bool
+	var original []byte
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
+		if original, _, err = state.Arguments(body.Ballots[0].Request); err == nil {
+			a, _ := oversight.GetApproval(state.View, body.Ballots[0].Request)
+			erasable = a.Action.Erasable()
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	text := []byte(r.PostForm.Get("parameters"))
+	if !erasable {
+		body.Parameters, err = kind.CanonicalParameters(text)
+	} else if len(text) == 0 {
+		err = errors.New("enter the parameters as a JSON object")
+	} else if text, err = kind.CanonicalArguments(text); err == nil && bytes.Equal(text, original) {
+		err = errors.New("the suggested parameters equal the request's; change them, or approve the request")
+	} else {
+		addenda, body.Arguments = r.addendum(string(text))
+	}
+	if err != nil {
+		return nil, failure(http.StatusBadRequest, "%s", sentence(err.Error()))
+	}
+	return addenda, nil
+}
 
 // summarize returns all members of a JSON object on one line. Strings keep their quotes, so a value
 // cannot pose as another member.
@@ -20,7 +73,7 @@ func summarize(object []byte) string {
 	}
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		parts = append(parts, name+": "+string(members[name]))
+		parts = append(parts, display.Name(name)+": "+string(members[name]))
 	}
 	return strings.Join(parts, ", ")
 }

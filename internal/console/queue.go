@@ -108,6 +108,7 @@ type queuePage struct {
 type queueRow struct {
 	*oversight.Approval
 	AgentName, Summary, Ballot string
+	Omitted                    string // why there is no summary; the row then cannot be selected
 	Status                     statusBadge
 	Approvals, Required        uint32
 }
@@ -167,7 +168,10 @@ func (c *Console) loadQueue(r *request, filter queueFilter, p *queuePage) error 
 			if agents[a.Agent] == "" {
 				agents[a.Agent] = identityName(state, a.Agent)
 			}
-			row := queueRow{Approval: a, AgentName: agents[a.Agent], Summary: summarize(a.Action.Parameters), Status: badgeOf(a)}
+			row := queueRow{Approval: a, AgentName: agents[a.Agent], Status: badgeOf(a)}
+			if err := row.setParameters(state); err != nil {
+				return err
+			}
 			for _, chain := range a.Chains {
 				required := chain.Steps[chain.Step].Approve
 				row.Approvals, row.Required = row.Approvals+min(chain.Approvals, required), row.Required+required
@@ -175,7 +179,7 @@ func (c *Console) loadQueue(r *request, filter queueFilter, p *queuePage) error 
 			if kind.HasID(a.Eligible, r.Human) {
 				least := requiredAssurance(a, r.Human)
 				p.NeedsPasskey = p.NeedsPasskey || least == kind.AssurancePasskey && !r.HasPasskey()
-				if least <= r.assurance() && !isQuestion(a) {
+				if least <= r.assurance() && !isQuestion(a) && row.Omitted == "" {
 					row.Ballot = formatBallot(a.Ballot())
 				}
 			}

@@ -55,8 +55,8 @@ func (c *Console) private(pattern string, h handler) {
 
 func (r *request) parseForm() error {
 	err := r.ParseForm()
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return failure(http.StatusRequestEntityTooLarge, "The form is larger than %d KiB.", maxBody>>10)
+	if e, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return failure(http.StatusRequestEntityTooLarge, "The form is larger than %d KiB.", e.Limit>>10)
 	}
 	if err != nil {
 		return failure(http.StatusBadRequest, "The form or the query string is malformed.")

@@ -42,6 +42,9 @@ var (
 // timelineOf returns a request's history, oldest first.
 func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 	entries := []timelineEntry{{Time: p.Created, Who: p.AgentName(), What: "requested approval"}}
+	if p.Allowed {
+		entries[0].What = "was allowed to run the action"
+	}
 	addEvent := func(index uint64, who, what string) {
 		if index == 0 {
 			return
@@ -73,7 +76,9 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 	for _, r := range p.Restores {
 		entries = append(entries, timelineEntry{Time: r.Resumed, What: "The cluster was restored, which voided earlier approvals", Class: "danger"})
 	}
-	addEvent(p.Claim, p.AgentName(), "claimed the approval")
+	if !p.Allowed {
+		addEvent(p.Claim, p.AgentName(), "claimed the approval")
+	}
 	if what, ok := stateEvents[p.State]; ok {
 		entries = append(entries, timelineEntry{Time: p.Since, What: what, Class: badgeOf(p.Approval).Class})
 	}

@@ -22,3 +22,8 @@ func TestOversight34ConsoleShowsAgentTextInert(t *testing.T) {
 	lane.System(t)
 	runScript(t, "inert.mjs")
 }
+
+func TestErasableArgumentsInConsole(t *testing.T) {
+	lane.System(t)
+	runScript(t, "arguments.mjs")
+}

@@ -86,7 +86,7 @@ func TestBadFormsDecideNothing(t *testing.T) {
 		want             int
 	}{
 		{"another site", deny, "cross-site", http.StatusForbidden},
-		{"large body", deny + "&text=" + strings.Repeat("x", 512<<10), "", http.StatusRequestEntityTooLarge},
+		{"large body", deny + "&text=" + strings.Repeat("x", 8<<20), "", http.StatusRequestEntityTooLarge},
 		{"long reason", deny + "&text=" + strings.Repeat("x", 17<<10), "", http.StatusBadRequest},
 		{"no choice", "ballot=" + ballot, "", http.StatusBadRequest},
 		{"short ballot", deny[:len(deny)-2], "", http.StatusBadRequest},

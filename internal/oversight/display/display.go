@@ -2,13 +2,9 @@
 package display
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"html/template"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 )
@@ -17,8 +13,8 @@ import (
 // text are shown as code points.
 func Text(s string) template.HTML { return template.HTML("<bdi>" + escape(s) + "</bdi>") }
 
-// stringOrLongNumber matches a JSON string, or five or more digits outside a string.
-var stringOrLongNumber = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b\d{5,}\b`)
+// stringOrLongNumber matches a JSON string, a number's fraction or exponent, or five or more other digits.
+var stringOrLongNumber = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\.\d+|[eE][+-]?\d+|\b\d{5,}\b`)
 
 // JSON is Text for JSON. It groups the digits of large integers with markup alone, so a copied
 // number is exact.
@@ -30,7 +26,7 @@ func groupIntegers(s string) string {
 	var b strings.Builder
 	start := 0
 	for _, match := range stringOrLongNumber.FindAllStringIndex(s, -1) {
-		if s[match[0]] == '"' {
+		if first := s[match[0]]; first < '0' || first > '9' {
 			continue
 		}
 		group := match[0] + (match[1]-match[0]-1)%3 + 1
@@ -62,37 +58,4 @@ func Invisible(r rune) bool {
 		return false
 	}
 	return !unicode.IsPrint(r) || r == blankBraille || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
-}
-
-// Parameter is one top-level parameter of an action.
-type Parameter struct {
-	Name   string
-	Value  template.HTML // a string's content, or JSON for any other type
-	String bool
-}
-
-// Parameters lists the members of a canonical JSON object by name.
-func Parameters(object []byte) (list []Parameter) {
-	var members map[string]json.RawMessage
-	if json.Unmarshal(object, &members) != nil {
-		return []Parameter{{Name: "(unreadable)", Value: Text(string(object))}}
-	}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		var text string
-		if json.Unmarshal(members[name], &text) == nil {
-			list = append(list, Parameter{Name: name, Value: Text(text), String: true})
-		} else {
-			list = append(list, Parameter{Name: name, Value: JSON(Indent(members[name]))})
-		}
-	}
-	return list
-}
-
-// Indent returns indented JSON, or the input if it is not JSON.
-func Indent(value []byte) string {
-	var b bytes.Buffer
-	if json.Indent(&b, value, "", "  ") != nil {
-		return string(value)
-	}
-	return b.String()
 }

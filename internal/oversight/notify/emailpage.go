@@ -48,6 +48,7 @@ type emailPage struct {
 	Code, Revision    string
 	Reason            string // the approver's, kept if the decision is refused
 	Parameters        []display.Parameter
+	Erased            bool // the parameters
 	Facts, AgentTexts []fact
 }
 
@@ -132,7 +133,10 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 }
 
 func (p *emailPage) show(r *request, code string) {
-	p.Code, p.Revision, p.Parameters, p.Facts = code, revisionText(r), display.Parameters(r.Action.Parameters), r.facts()
+	p.Code, p.Revision, p.Facts = code, revisionText(r), r.facts()
+	if p.Erased = r.erased(); !p.Erased {
+		p.Parameters = display.Parameters(r.parameters())
+	}
 	for _, f := range []fact{{"Agent's reasoning", r.detail.GetReason()}, {"Agent's comment", r.agentComment()}} {
 		if f.Value != "" {
 			p.AgentTexts = append(p.AgentTexts, f)

@@ -130,6 +130,12 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 
 func (r *request) pending() bool { return r.State == kind.StatePending }
 
+// parameters returns the action's JSON object, which the keyring has checked against its digest. It
+// is empty if the arguments were erased.
+func (r *request) parameters() []byte { return []byte(r.detail.GetAction().GetParameters()) }
+
+func (r *request) erased() bool { return r.detail.GetArgumentsErased() }
+
 func (r *request) title() string { return fmt.Sprintf("Approval request %d (%s)", r.ID, r.ShortCode) }
 
 func (r *request) name(id string) string { return cmp.Or(r.detail.GetNames()[id], id) }
@@ -190,6 +196,11 @@ func (r *request) facts() []fact {
 	facts := []fact{
 		{"Agent", r.name(r.Agent.String())}, {"Operation", r.Action.Operation}, {"Resource", r.Action.Resource},
 		{"Delegation", strings.Join(delegation, " > ")}, {"Rule", strings.Join(r.Policies, ", ")}, {"Reserves", strings.Join(reserved, ", ")},
+	}
+	if r.erased() && r.pending() {
+		facts = append(facts, fact{"Parameters", "erased, so the request cannot be approved"})
+	} else if r.erased() {
+		facts = append(facts, fact{"Parameters", "erased"})
 	}
 	if r.pending() {
 		facts = append(facts, fact{"Decide by", time.Unix(0, r.Deadline).UTC().Format("2006-01-02 15:04 MST")})

@@ -15,6 +15,7 @@ import (
 	"github.com/slack-go/slack/slackutilsx"
 
 	"github.com/creto-systems/creto/internal/oversight/channel"
+	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -132,6 +133,21 @@ var expanded = slack.SectionBlockOptionExpand(true)
 
 func section(text string) slack.Block { return slack.NewSectionBlock(plain(text), nil, nil, expanded) }
 
+// slackParameters returns an action's parameters for a card. If they do not fit, it abbreviates each
+// one, so that a long value does not hide those after it.
+func slackParameters(object []byte) (text string, whole bool) {
+	if len(object) <= utf8.UTFMax*maxSlackText {
+		if text = "Parameters: " + oneLine(string(object)); !isCut(text) {
+			return text, true
+		}
+	}
+	text = fmt.Sprintf("Parameters (truncated; %d bytes in all):", len(object))
+	for _, line := range display.Abbreviate(object) {
+		text += "\n" + oneLine(line)
+	}
+	return text, false
+}
+
 // card shows a request. call is trusted markup; everything else is plain text.
 func card(r *request, call string) slack.MsgOption {
 	blocks := []slack.Block{slack.NewHeaderBlock(plain(r.title()))}
@@ -145,8 +161,11 @@ func card(r *request, call string) slack.MsgOption {
 	for _, f := range r.facts() {
 		fields = append(fields, plain(f.Label+": "+f.Value))
 	}
-	parameters := "Parameters: " + oneLine(string(r.Action.Parameters))
-	blocks = append(blocks, slack.NewSectionBlock(nil, fields, nil, expanded), section(parameters))
+	blocks = append(blocks, slack.NewSectionBlock(nil, fields, nil, expanded))
+	parameters, whole := slackParameters(r.parameters())
+	if !r.erased() {
+		blocks = append(blocks, section(parameters))
+	}
 	for _, f := range []fact{{"Reason", r.detail.GetReason()}, {"Agent's comment", r.agentComment()}} {
 		if f.Value != "" {
 			blocks = append(blocks, section(f.Label+" (unverified): "+oneLine(f.Value)))
@@ -155,12 +174,13 @@ func card(r *request, call string) slack.MsgOption {
 	var buttons []slack.BlockElement
 	accepted := slices.ContainsFunc(r.Chains, func(c oversight.ChainStatus) bool { return c.Minimum() <= kind.AssuranceSlack })
 	// Nobody should approve an action that they cannot see whole.
-	cut := slices.ContainsFunc([]string{parameters, "Operation: " + oneLine(r.Action.Operation), "Resource: " + oneLine(r.Action.Resource)}, isCut)
+	cut := !whole || slices.ContainsFunc([]string{"Operation: " + oneLine(r.Action.Operation), "Resource: " + oneLine(r.Action.Resource)}, isCut)
 	if r.pending() && accepted && !cut {
 		value := fmt.Sprintf("%d:%x:%s", r.ID, r.RequestDigest[:], revisionText(r))
-		buttons = append(buttons,
-			slack.NewButtonBlockElement("approve", value, plain("Approve")).WithStyle(slack.StylePrimary),
-			slack.NewButtonBlockElement("deny", value, plain("Deny")).WithStyle(slack.StyleDanger))
+		if !r.erased() {
+			buttons = append(buttons, slack.NewButtonBlockElement("approve", value, plain("Approve")).WithStyle(slack.StylePrimary))
+		}
+		buttons = append(buttons, slack.NewButtonBlockElement("deny", value, plain("Deny")).WithStyle(slack.StyleDanger))
 	}
 	if link := r.detail.GetConsoleUrl(); link != "" {
 		buttons = append(buttons, slack.NewButtonBlockElement("open", "", plain("Open in Creto")).WithURL(link))

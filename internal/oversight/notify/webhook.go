@@ -49,6 +49,9 @@ func webhookBody(n *notice) ([]byte, error) {
 		if r.pending() {
 			data["deadline"] = timestamp(r.Deadline)
 		}
+		if r.erased() {
+			data["arguments_erased"] = true
+		}
 		if cutoff := r.RestoredTo(); cutoff != 0 {
 			data["restored_to"] = timestamp(cutoff)
 		}
