@@ -38,19 +38,19 @@ REQUEST is a request's number (120) or short code (k7f2-4xqp).`,
 func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	var state, eligible string
 	var limit uint32
-	var reviewDue bool
+	var reviewDue, allowed bool
 	var states []string
 	for s := kind.StatePending; s <= kind.StateLapsed; s++ {
 		states = append(states, s.String())
 	}
 	c := &cobra.Command{
 		Use: "list", Short: "List approval requests, newest first", Args: cmdenv.NoArgs,
-		Example: "  creto approval list --state pending\n  creto approval list --eligible ada -q",
+		Example: "  creto approval list --state pending\n  creto approval list --eligible ada -q\n  creto approval list --allowed",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if _, ok := kind.ParseState(state); !ok && state != "" {
 				return cmdenv.UsageError(fmt.Errorf("--state %q is not one of %s", state, strings.Join(states, ", ")))
 			}
-			req := &cretov1.ListApprovalsRequest{State: state}
+			req := &cretov1.ListApprovalsRequest{State: state, IncludeAllowed: allowed}
 			if eligible != "" {
 				id, err := env.ResolveIdentity(c.Context(), eligible)
 				if err != nil {
@@ -67,17 +67,28 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 				var reopened []approvalView
 				defer func() { warnReopened(env, reopened) }()
 				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]approvalView, string, error) {
-					req.PageSize, req.Cursor = size, cursor
+					if req.PageSize, req.Cursor = size, cursor; printsParameters(env) {
+						req.PageSize = min(size, argumentsPageSize)
+					}
 					r, err := rpc.ListApprovals(ctx, req)
 					if err != nil {
 						return nil, "", err
 					}
+					var rows []approvalView
 					for _, p := range r.GetApprovals() {
+						if allowed && !p.GetAllowed() {
+							continue
+						}
+						row, err := listRow(ctx, env, cl, nhi.ID(tenant), p)
+						if err != nil {
+							return nil, "", err
+						}
+						rows = append(rows, row)
 						if p.GetRestoredToNs() != 0 && p.GetState() == kind.StatePending.String() {
 							reopened = append(reopened, approvalOf(p))
 						}
 					}
-					return cmdenv.Map(r.GetApprovals(), approvalOf), r.GetNextCursor(), nil
+					return rows, r.GetNextCursor(), nil
 				})
 			})
 		},
@@ -87,7 +98,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	c.Flags().StringVar(&eligible, "eligible", "", "only requests that this human can vote on")
 	c.Flags().BoolVar(&reviewDue, "review-due", false, "only break-glass approvals and unknown outcomes that await a review, oldest first")
 	c.MarkFlagsMutuallyExclusive("review-due", "state")
-	c.MarkFlagsMutuallyExclusive("review-due", "eligible")
+	c.Flags().BoolVar(&allowed, "allowed", false, "list the recorded actions that policy allowed without approval")
+	c.MarkFlagsMutuallyExclusive("review-due", "eligible", "allowed")
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
 }

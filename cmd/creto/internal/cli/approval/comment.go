@@ -87,7 +87,11 @@ func listReviewsDue(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tena
 		if err != nil {
 			return err
 		}
-		if rows = append(rows, approvalOf(r.GetApproval())); len(rows) == int(limit) {
+		row, err := listRow(ctx, env, cl, nhi.ID(tenant), r.GetApproval())
+		if err != nil {
+			return err
+		}
+		if rows = append(rows, row); len(rows) == int(limit) {
 			break
 		}
 	}

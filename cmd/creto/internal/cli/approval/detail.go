@@ -54,6 +54,9 @@ func commentOf(c *cretov1.ApprovalComment) commentView {
 // describe returns the full view of a request. signed is as in agentsReasons.
 func describe(ctx context.Context, cl *creto.Client, tenant nhi.ID, d *cretov1.ApprovalDetail, signed *nhi.Digest) (approvalView, error) {
 	v := approvalOf(d.GetApproval())
+	if err := v.setArguments(d); err != nil {
+		return v, err
+	}
 	v.detailView = detailView{
 		Outcome: d.GetOutcome(), Response: d.GetResponse(), Run: d.GetAction().GetRun(), Memory: d.GetMemory(), Delegation: d.GetDelegation(),
 		Names: d.GetNames(), Comments: cmdenv.Map(d.GetComments(), commentOf), Supersedes: cmdenv.Count(d.GetSupersedes()),
@@ -72,7 +75,7 @@ func describe(ctx context.Context, cl *creto.Client, tenant nhi.ID, d *cretov1.A
 			v.Votes[i].Assurance, v.Votes[i].Reason, v.Votes[i].Standing = w.GetAssurance(), w.GetReason(), w.GetStanding()
 		}
 	}
-	why, err := agentsReasons(ctx, cl, tenant, uint64(v.Request), signed)
+	why, err := agentsReasons(ctx, cl, tenant, d.GetApproval(), signed)
 	switch {
 	case status.Code(err) != codes.PermissionDenied:
 		v.Reasons, v.ReasonsState = why.text, why.state

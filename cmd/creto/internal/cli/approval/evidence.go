@@ -24,13 +24,16 @@ func newApprovalEvidenceCmd(env *cmdenv.Env) *cobra.Command {
 	var o evidence.FetchOptions
 	var out string
 	c := &cobra.Command{
-		Use: "evidence REQUEST", Short: "Download the evidence of an approval",
+		Use: "evidence REQUEST", Short: "Download the evidence of an approved or allowed action",
 		Long: `Write one file that proves who decided a request, what they saw, why they were eligible and whether
 the action ran. creto verify checks it offline. The file shows the request as it is now, so download
-it again after the request has ended.
+it again after the request has ended. For an action that needed no approval, it proves which
+policies allowed it. If the inference gateway recorded the model call that proposed the action, the
+file includes that call.
 
-The file contains names, reasons, comments and the whole policy, but not the agent's checkpoint or
-contact details. It requires the role auditor, reader, developer or tenant-admin.`,
+The file contains the action's arguments, names, reasons, comments and the whole policy, but not the
+agent's checkpoint or contact details. After an erasure, a new file proves the erasure instead of the
+erased data. It requires the role auditor, reader, developer or tenant-admin.`,
 		Example: "  creto approval evidence 120\n  creto verify approval-120.creto-approval --trust trust.txt",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {

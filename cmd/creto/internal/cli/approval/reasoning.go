@@ -25,8 +25,9 @@ type reasons struct {
 }
 
 // agentsReasons fetches the reasons of a request and holds them against the digest that the agent signed: the one given, or the one
-// in the event that the server shows.
-func agentsReasons(ctx context.Context, cl *creto.Client, tenant nhi.ID, request uint64, signed *nhi.Digest) (reasons, error) {
+// in the event that the server shows. That event must also name the same erasable arguments as p.
+func agentsReasons(ctx context.Context, cl *creto.Client, tenant nhi.ID, p *cretov1.Approval, signed *nhi.Digest) (reasons, error) {
+	request := p.GetRequestId()
 	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: request, WithAddenda: true})
 	if err != nil {
 		return reasons{}, fmt.Errorf("fetch the agent's reason: %w", err)
@@ -39,6 +40,10 @@ func agentsReasons(ctx context.Context, cl *creto.Client, tenant nhi.ID, request
 		b, err := kind.DecodeRequestBody(ev.Body)
 		if err != nil {
 			return reasons{}, fmt.Errorf("read request %d: %w", request, err)
+		}
+		var shown nhi.Digest
+		if copy(shown[:], p.GetArgumentsDigest()); shown != b.Action.Arguments {
+			return reasons{}, mismatchFailure(&creto.MismatchError{Request: request, Field: "parameters"})
 		}
 		signed = &b.Reasoning
 	}
@@ -56,8 +61,7 @@ func matchReasons(ev *cretov1.EventView, request uint64, signed nhi.Digest) (rea
 		}
 	}
 	if len(ev.GetAddenda()) > 0 {
-		err := &creto.MismatchError{Request: request, Field: "reasons"}
-		return reasons{}, &cmdenv.Failure{Code: cmdenv.ExitSignature, Err: err, Hints: []string{err.Hint()}}
+		return reasons{}, mismatchFailure(&creto.MismatchError{Request: request, Field: "reasons"})
 	}
 	state := ev.GetAddendaState()
 	if !strings.HasPrefix(state, "erased") {

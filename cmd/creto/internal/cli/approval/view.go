@@ -55,6 +55,11 @@ type approvalView struct {
 	RestoredTo    cmdenv.Instant          `json:"restored_to,omitzero" table:"-"`
 	Read          *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 
+	// Parameters has the erasable arguments of a request with ArgumentsDigest, or null if they were erased.
+	ArgumentsDigest string `json:"arguments_digest,omitempty" table:"-"`
+	ArgumentsErased bool   `json:"arguments_erased,omitempty" table:"-"`
+	Allowed         bool   `json:"allowed,omitempty" table:"-"` // by policy, without approval
+
 	detailView
 
 	SignedBy string   `json:"-" table:"-"` // set once the signature is verified
@@ -72,8 +77,12 @@ func approvalOf(p *cretov1.Approval) approvalView {
 		Deadline: cmdenv.InstantNs(p.GetDeadlineNs()), NotAfter: cmdenv.InstantNs(p.GetNotAfterNs()), StartBy: cmdenv.InstantNs(p.GetStartByNs()),
 		FencingToken: cmdenv.HashOf(p.GetFencingToken()), ActionDigest: cmdenv.HexOf(p.GetActionDigest()), RequestDigest: cmdenv.HexOf(p.GetRequestDigest()),
 		Votes: []voteView{}, RestoredTo: cmdenv.InstantNs(p.GetRestoredToNs()),
+		ArgumentsDigest: cmdenv.HexOf(p.GetArgumentsDigest()), Allowed: p.GetAllowed(),
 	}
-	if json.Valid(p.GetParameters()) {
+	if v.Allowed && v.Chains == nil {
+		v.Chains = []string{}
+	}
+	if v.ArgumentsDigest == "" && json.Valid(p.GetParameters()) {
 		v.Parameters = p.GetParameters()
 	} else {
 		v.Parameters = json.RawMessage("null")
@@ -144,11 +153,23 @@ func approvalText(v approvalView, label labeler) string {
 			}
 		}
 	}
+	var above string
+	parameters := func(name string, object json.RawMessage) {
+		lines, whole := v.parameterLines(name, object)
+		line(name, "%s", lines[0])
+		for _, s := range lines[1:] {
+			line("", "| %s", s)
+		}
+		above += whole
+	}
 	person := func(id string) string { return label.withName(names.Identity, id) }
 	line("request", "%d  %s", v.Request, v.ShortCode)
 	line("state", "%s", v.State)
 	if v.Outcome != v.State {
 		line("outcome", "%s", v.Outcome)
+	}
+	if v.Allowed {
+		line("approval", "not required; policy allowed the action")
 	}
 	line("restored", "%s", v.restoreNotice())
 	if v.Stopped {
@@ -160,8 +181,12 @@ func approvalText(v approvalView, label labeler) string {
 	} else {
 		line("resource", "%s", v.Resource)
 	}
-	line("parameters", "%s", v.Parameters)
-	line("suggested", "%s", v.Suggested)
+	if v.ArgumentsErased {
+		line("parameters", "(erased)")
+	} else {
+		parameters("parameters", v.Parameters)
+	}
+	parameters("suggested", v.Suggested)
 	if v.Supersedes != 0 {
 		line("supersedes", "request %d", v.Supersedes)
 	}
@@ -226,11 +251,13 @@ func approvalText(v approvalView, label labeler) string {
 		at, result := v.nextDeadline()
 		line("deadline", "%s  (%s if undecided)", at, result)
 	}
-	line("claim before", "%s", v.NotAfter)
+	if !v.Allowed {
+		line("claim before", "%s", v.NotAfter)
+	}
 	line("start by", "%s", v.StartBy)
 	line("console", "%s", v.ConsoleURL)
 	line("action digest", "%s", v.ActionDigest)
-	return b.String()
+	return above + b.String()
 }
 
 // restoreNotice explains a restore that reopened the request, or returns "".

@@ -41,7 +41,7 @@ The command shows the request, asks for confirmation, and signs with your own ke
 verifies the request's signature, checks the displayed action and the agent's comments against
 what was signed, and computes the digest for the vote locally. It fails on any mismatch. If the
 agent used a token, the signature is a node's. The agent's reason and the names shown after IDs
-are not verified.
+are not verified. A request whose arguments were erased cannot be approved.
 
 --yes skips the confirmation. --action-digest also skips it, and votes only if the request is
 for exactly that action.`
@@ -90,7 +90,7 @@ denial. The agent can then request the suggested action, and policy runs again.`
 			if params == "" {
 				return cmdenv.UsageError(errors.New("--params is required"))
 			}
-			if o.Parameters, err = jsonParams(env, params); err != nil {
+			if o.Parameters, err = readSuggestion(env, params); err != nil {
 				return err
 			}
 			return o.run(c.Context(), env, args)
@@ -202,6 +202,9 @@ func (o *voteOptions) present(ctx context.Context, env *cmdenv.Env, w *cmdenv.Ac
 	if o.digest != "" && o.digest != cmdenv.HexHash(q.ActionDigest) {
 		return nil, errActionDigest
 	}
+	if err := checkDecision(o.Decision, q); err != nil {
+		return nil, err
+	}
 	v, err := describe(ctx, w.Client, w.Tenant(), q.Detail, &q.Body.Reasoning)
 	if err != nil {
 		return nil, err
@@ -255,10 +258,7 @@ func (o *voteOptions) print(env *cmdenv.Env, ids []uint64, questions []*creto.Qu
 // question returns what a request asks, after holding what the server shows against what the agent signed.
 func question(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64) (*creto.Question, error) {
 	q, err := w.CheckApproval(ctx, id)
-	if e, ok := errors.AsType[*creto.MismatchError](err); ok {
-		return nil, &cmdenv.Failure{Code: cmdenv.ExitSignature, Err: err, Hints: []string{e.Hint()}}
-	}
-	return q, err
+	return q, mismatchFailure(err)
 }
 
 // confirm asks before a vote on n requests, unless a flag skips that.

@@ -1,0 +1,106 @@
+package approval
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	// maxInlineArguments is the most bytes of erasable arguments on one line of a request.
+	maxInlineArguments = 4096
+	// argumentsPageSize bounds the memory of a list that includes arguments.
+	argumentsPageSize = 50
+)
+
+// setArguments checks erasable arguments against their digest and makes them the view's parameters.
+func (v *approvalView) setArguments(d *cretov1.ApprovalDetail) error {
+	if v.ArgumentsDigest == "" {
+		return nil
+	}
+	arguments, err := creto.ApprovalArguments(d)
+	if err != nil {
+		return mismatchFailure(err)
+	}
+	if v.ArgumentsErased = arguments == nil; !v.ArgumentsErased {
+		v.Parameters = arguments
+	}
+	return nil
+}
+
+// mismatchFailure gives a *creto.MismatchError its exit code and hint, and returns other errors as they are.
+func mismatchFailure(err error) error {
+	if e, ok := errors.AsType[*creto.MismatchError](err); ok {
+		return &cmdenv.Failure{Code: cmdenv.ExitSignature, Err: err, Hints: []string{e.Hint()}}
+	}
+	return err
+}
+
+// printsParameters reports whether the output format of a list includes parameters.
+func printsParameters(env *cmdenv.Env) bool {
+	return !env.Settings.Quiet && env.Settings.Output != "table"
+}
+
+// listRow returns a listed request. Lists lack erasable arguments, so it fetches those if the output needs them.
+func listRow(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, p *cretov1.Approval) (approvalView, error) {
+	v := approvalOf(p)
+	if v.ArgumentsDigest == "" || !printsParameters(env) {
+		return v, nil
+	}
+	r, err := creto.DescribeApproval(ctx, cl, tenant, p.GetRequestId())
+	if err != nil {
+		return v, err
+	}
+	r.GetDetail().Approval = p // so that the arguments are checked against the digests that are printed
+	err = v.setArguments(r.GetDetail())
+	return v, err
+}
+
+// parameterLines returns the lines that show a request's parameters or a suggestion. Long arguments
+// are abbreviated there, and whole has them for printing above the request, where they do not push
+// its other lines off the screen.
+func (v approvalView) parameterLines(name string, object json.RawMessage) (lines []string, whole string) {
+	if v.ArgumentsDigest == "" || len(object) <= maxInlineArguments {
+		return []string{string(object)}, ""
+	}
+	lines = append([]string{fmt.Sprintf("%d bytes, abbreviated here and printed in full above", len(object))}, display.Abbreviate(object)...)
+	return lines, fmt.Sprintf("%s of request %d:\n%s\n\n", name, v.Request, display.Indent(object))
+}
+
+// readSuggestion reads a JSON object, or @FILE, with its numbers as they are written.
+func readSuggestion(env *cmdenv.Env, text string) (json.RawMessage, error) {
+	raw := []byte(text)
+	if name, ok := strings.CutPrefix(text, "@"); ok {
+		var err error
+		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
+			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
+		}
+	}
+	if !json.Valid(raw) || !strings.HasPrefix(strings.TrimSpace(string(raw)), "{") {
+		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object"))
+	}
+	arguments, err := kind.CanonicalArguments(raw)
+	if err != nil {
+		return nil, cmdenv.UsageError(err)
+	}
+	return arguments, nil
+}
+
+// checkDecision refuses, before the confirmation, a decision that the request's parameters rule out.
+func checkDecision(d creto.Decision, q *creto.Question) error {
+	if err := q.CheckDecision(d); errors.Is(err, creto.ErrArgumentsErased) {
+		return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err}
+	} else if err != nil {
+		return cmdenv.UsageError(err)
+	}
+	return nil
+}
