@@ -19,6 +19,8 @@ type Event struct {
 	Refused   string          `json:"refused,omitempty"` // the leaf's outcome, unless it was accepted
 	Suggested json.RawMessage `json:"suggested_parameters,omitempty"`
 	Requests  []Reference     `json:"requests"`
+
+	SuggestedDigest string `json:"suggested_arguments_digest,omitempty"` // of erasable arguments
 }
 
 // Reference is a request that an event names. Only the request's own proof contains the action.
@@ -48,6 +50,9 @@ func Describe(e *nhi.Event, leaf *verify.Subject) *Event {
 		d.Decision, d.Requests[0].Action = "request", new(actionOf(&b.Action))
 	case *kind.DecideBody:
 		d.Decision, d.Suggested = b.Choice.String(), b.Parameters
+		if b.Arguments != (nhi.Digest{}) {
+			d.SuggestedDigest = fmt.Sprintf("%x", b.Arguments)
+		}
 		for _, ballot := range b.Ballots {
 			refer(ballot.Request, ballot.ActionDigest)
 		}
@@ -106,6 +111,8 @@ func (e *Event) Lines() []string {
 	}
 	if e.Suggested != nil {
 		l.add("suggested", "%s", e.Suggested)
+	} else if e.SuggestedDigest != "" {
+		l.add("suggested", "%s; their salted digest is %s", missingText[ArgumentsWithheld], e.SuggestedDigest)
 	}
 	if label == "decision" && e.Refused == "" {
 		l.add("counted", "not shown by this proof; see `creto approval evidence`")

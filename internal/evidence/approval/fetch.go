@@ -26,16 +26,16 @@ type FetchOptions struct {
 // Fetch returns the evidence file of a request as it is now. The caller needs the role auditor,
 // reader, developer or tenant-admin. Fetch does not verify the evidence.
 func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64, o FetchOptions) ([]byte, error) {
-	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
+	d, err := describeRequest(ctx, conn, tenant, request)
 	if err != nil {
 		return nil, err
 	}
-	f := &fetcher{conn: conn, tenant: tenant, options: o, records: map[uint64]*record{}, registered: map[nhi.ID]bool{}}
-	if err := f.addRequest(ctx, r.GetDetail()); err != nil {
+	f := &fetcher{conn: conn, tenant: tenant, options: o, request: request, detail: d, records: map[uint64]*record{}, registered: map[nhi.ID]bool{}}
+	if err := f.addRequest(ctx, d); err != nil {
 		return nil, err
 	}
-	a := r.GetDetail().GetApproval()
-	e := &Evidence{Request: request, Policies: a.GetPolicies()}
+	a := d.GetApproval()
+	e := &Evidence{Request: request, Chains: []Chain{}, Policies: a.GetPolicies()}
 	for _, c := range a.GetChainStatus() {
 		chain := Chain{Name: c.GetChain().GetName()}
 		for _, step := range c.GetChain().GetSteps() {
@@ -53,7 +53,14 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	return e.Encode()
 }
 
+func describeRequest(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64) (*cretov1.ApprovalDetail, error) {
+	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
+	return r.GetDetail(), err
+}
+
 type fetcher struct {
+	request    uint64
+	detail     *cretov1.ApprovalDetail
 	conn       grpc.ClientConnInterface
 	tenant     nhi.ID
 	options    FetchOptions
@@ -64,7 +71,10 @@ type fetcher struct {
 // addRequest adds all leaves about a request.
 func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) error {
 	id := d.GetApproval().GetRequestId()
-	indexes := []uint64{id, d.GetPolicyIndex(), d.GetClaimIndex(), d.GetReportIndex(), d.GetReview().GetIndex()}
+	if err := f.add(ctx, f.request); err != nil {
+		return err
+	}
+	indexes := []uint64{d.GetPolicyIndex(), d.GetClaimIndex(), d.GetReportIndex(), d.GetReview().GetIndex()}
 	for _, vote := range d.GetVotes() {
 		indexes = append(indexes, vote.GetPasskeyIndex(), vote.GetIndex(), vote.GetWithdrawnIndex())
 		for _, b := range d.GetBases() {
@@ -87,7 +97,7 @@ func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) err
 			return err
 		}
 	}
-	if d.GetPolicyIndex() == 0 { // the request opened below feature level 3
+	if d.GetPolicyIndex() == 0 && !d.GetApproval().GetAllowed() { // the request opened below feature level 3
 		if _, err := f.search(ctx, &cretov1.EventFilter{Kind: kind.Publish, ToIndex: id}, func(any) bool { return true }); err != nil {
 			return err
 		}
@@ -99,7 +109,7 @@ func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) err
 func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) error {
 	a := d.GetApproval()
 	var kinds []string
-	if d.GetNotBeforeNs() != 0 {
+	if d.GetNotBeforeNs() != 0 && !a.GetAllowed() {
 		kinds = append(kinds, kind.Granted)
 	}
 	state, _ := kind.ParseState(a.GetState())
@@ -231,21 +241,7 @@ func (f *fetcher) add(ctx context.Context, index uint64) error {
 	if len(f.records) == maxEntries {
 		return errTooLarge
 	}
-	proof, err := cretov1.NewLedgerServiceClient(f.conn).GetProof(ctx,
-		&cretov1.GetProofRequest{Tenant: f.tenant[:], Index: index, Wait: true, Witnessed: f.options.Witnessed})
-	if err != nil {
-		return err
-	}
-	resp, err := cretov1.NewEventServiceClient(f.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: f.tenant[:], Index: index, WithAddenda: true})
-	if err != nil {
-		return err
-	}
-	view := resp.GetEvent()
-	entry := Entry{Proof: proof.GetFile(), Detail: view.GetDetail()}
-	if len(view.GetSignature()) == 0 {
-		entry.Body = view.GetPayload()
-	}
-	r, err := decodeRecord(entry)
+	r, view, err := f.read(ctx, index)
 	if err != nil {
 		return err
 	}
@@ -261,21 +257,51 @@ func (f *fetcher) add(ctx context.Context, index uint64) error {
 	return f.addEnrollment(ctx, r)
 }
 
-// addTexts adds a leaf's texts or name to its entry, or adds the leaf that erased or lost them.
+// read returns a leaf's record without addenda, and the event that has them.
+func (f *fetcher) read(ctx context.Context, index uint64) (*record, *cretov1.EventView, error) {
+	proof, err := cretov1.NewLedgerServiceClient(f.conn).GetProof(ctx,
+		&cretov1.GetProofRequest{Tenant: f.tenant[:], Index: index, Wait: true, Witnessed: f.options.Witnessed})
+	if err != nil {
+		return nil, nil, err
+	}
+	resp, err := cretov1.NewEventServiceClient(f.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: f.tenant[:], Index: index, WithAddenda: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	view := resp.GetEvent()
+	entry := Entry{Proof: proof.GetFile(), Detail: view.GetDetail()}
+	if len(view.GetSignature()) == 0 {
+		entry.Body = view.GetPayload()
+	}
+	r, err := decodeRecord(entry)
+	return r, view, err
+}
+
+// addTexts adds a leaf's texts, arguments or name to its entry, or adds the leaf that erased or lost them.
 func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventView) error {
 	_, _, named := r.registers()
+	request := f.records[f.request]
+	// A suggestion usually repeats most of the request's arguments, so it must not outlive them.
+	withheld := r != request && request.lacksArguments()
 	for _, a := range view.GetAddenda() {
 		addendum := nhi.Addendum{Data: a.GetData()}
 		copy(addendum.Salt[:], a.GetSalt())
+		if withheld && nhi.AddendumDigest(addendum) == r.arguments() {
+			continue
+		}
 		if r.discloses(addendum) && (!named || len(r.Entry.Addenda) == 0) {
 			r.Entry.Addenda = append(r.Entry.Addenda, addendum)
 		}
 	}
 	var erasure uint64
-	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0) {
-		return f.add(ctx, erasure)
+	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0 || r.lacksArguments()) {
+		if err := f.add(ctx, erasure); err != nil || r != request || !r.lacksArguments() {
+			return err
+		}
+		return f.addLinked(ctx, r, f.records[erasure])
 	}
-	if !named && len(r.Entry.Addenda) < len(r.texts()) {
+	lacks := func(digest nhi.Digest) bool { _, ok := r.addendum(digest); return !ok }
+	if slices.ContainsFunc(r.texts(), lacks) || r.lacksArguments() && !withheld {
 		return f.addLastRestore(ctx, r.Index)
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package approval builds and verifies the evidence file of one approval request.
+// Package approval builds and verifies the evidence file of one approval request or allowed action.
 //
 // The file is a set of proven leaves. Verify derives every fact from them, and refuses a file with
 // content that it does not use. docs/formats.md specifies the format and the checks.

@@ -21,7 +21,13 @@ type identity struct {
 }
 
 // erased reports whether the file proves that a leaf's addenda were erased.
-func (v *verifier) erased(r *record) (found bool) {
+func (v *verifier) erased(r *record) bool {
+	direct := v.erasedDirectly(r)
+	return r.erasesWithRequest() && v.erasedWithRequest() || direct
+}
+
+// erasedDirectly reports whether an erasure in the file covers the leaf itself.
+func (v *verifier) erasedDirectly(r *record) (found bool) {
 	for _, erasure := range v.records {
 		if erasure.erases(r) {
 			erasure.used, found = true, true
@@ -35,10 +41,8 @@ func (v *verifier) text(r *record, digest nhi.Digest) *Text {
 	if digest == (nhi.Digest{}) {
 		return nil
 	}
-	for _, a := range r.Entry.Addenda {
-		if nhi.AddendumDigest(a) == digest {
-			return &Text{Text: strings.ToValidUTF8(string(a.Data), "\uFFFD")}
-		}
+	if data, ok := r.addendum(digest); ok {
+		return &Text{Text: strings.ToValidUTF8(string(data), "\uFFFD")}
 	}
 	if v.erased(r) {
 		return &Text{Erased: true}

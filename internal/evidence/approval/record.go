@@ -25,6 +25,7 @@ type record struct {
 	body  any
 	chain []nhi.ID // the delegation chain from its root to the leaf's agent
 
+	linked  bool // the leaf is another request, which only shows that an erasure covers this one
 	used    bool // by a step of Verify
 	reopens bool // the leaf is a restore that reopened the request
 }
@@ -121,6 +122,8 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return unmarshal[registry.EraseBody](raw)
 	case ledger.KindEraseSubject:
 		return unmarshal[ledger.EraseSubjectBody](raw)
+	case ledger.KindRetentionSet:
+		return unmarshal[ledger.RetentionBody](raw)
 	case ledger.KindEraseTenant:
 		return unmarshal[ledger.EraseTenantBody](raw)
 	}
@@ -209,7 +212,9 @@ func (r *record) identities() []nhi.ID {
 	actor, _ := r.actor()
 	switch b := r.body.(type) {
 	case *kind.RequestBody:
-		return r.chain
+		if !r.linked {
+			return r.chain
+		}
 	case *kind.AwayBody:
 		return []nhi.ID{actor, b.Human}
 	case *kind.PublishBody, *kind.DecideBody, *kind.StandingBody, *kind.CommentBody, *kind.ReviewBody, *kind.RefBody:
@@ -223,7 +228,9 @@ func (r *record) identities() []nhi.ID {
 func (r *record) texts() (digests []nhi.Digest) {
 	switch b := r.body.(type) {
 	case *kind.RequestBody:
-		digests = []nhi.Digest{b.Reasoning, b.Memory}
+		if !r.linked {
+			digests = []nhi.Digest{b.Reasoning, b.Memory}
+		}
 	case *kind.DecideBody:
 		digests = []nhi.Digest{b.Reason}
 	case *kind.CommentBody:
@@ -240,7 +247,7 @@ func (r *record) discloses(a nhi.Addendum) bool {
 	if _, _, named := r.registers(); named {
 		return nameIn(a) != "" && slices.Contains(r.Leaf.Addenda, digest)
 	}
-	return slices.Contains(r.texts(), digest)
+	return slices.Contains(r.texts(), digest) || digest == r.arguments()
 }
 
 // nameIn returns the name in a registration's addendum, or "" if it has any other personal data.
@@ -265,6 +272,8 @@ func (r *record) erases(other *record) bool {
 		return b.Index == other.Index
 	case *ledger.EraseSubjectBody:
 		return r.Index > other.Index && (b.Subject == other.chain[0] || bytes.Contains(other.proof.Payload, b.Subject[:]))
+	case *ledger.RetentionBody:
+		return other.allowed() && expiresArguments(b)
 	}
 	return r.Kind == ledger.KindEraseTenant
 }

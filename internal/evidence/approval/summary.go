@@ -20,8 +20,9 @@ type Summary struct {
 	Ends      string `json:"ends"`
 	// Outcome is the last state in the file, or edited or responded for a denial of that kind.
 	Outcome    string `json:"outcome"`
-	Decided    string `json:"decided,omitempty"` // when it was approved, denied or expired
+	Decided    string `json:"decided,omitempty"` // when it was allowed, approved, denied or expired
 	BreakGlass bool   `json:"break_glass,omitempty"`
+	Allowed    bool   `json:"allowed,omitempty"` // by policy, so that nobody was asked
 
 	Action     Action       `json:"action"`
 	Rendered   string       `json:"rendered_digest,omitempty"` // if the agent named a rendering of the action
@@ -52,6 +53,11 @@ type Action struct {
 	Parameters json.RawMessage `json:"parameters"`
 	Run        string          `json:"run,omitempty"`
 	Digest     string          `json:"digest"`
+
+	// ArgumentsDigest is set for erasable arguments. Parameters has them, or is null and
+	// ArgumentsMissing says why.
+	ArgumentsDigest  string `json:"arguments_digest,omitempty"`
+	ArgumentsMissing string `json:"arguments_missing,omitempty"`
 }
 
 // Identity is a registered identity.
@@ -91,10 +97,12 @@ type Passkey struct {
 type Policy struct {
 	Act
 	Digest string `json:"digest"`
-	Rules  []Rule `json:"rules"` // that required the approval
+	Rules  []Rule `json:"rules"` // that required the approval, or that allowed the action
+	// Default means that the tenant had published no policy. Act is then empty.
+	Default bool `json:"default,omitempty"`
 }
 
-// Rule is a soft policy, or without text the requirement of a delegation.
+// Rule is a policy, or without text the requirement of a delegation.
 type Rule struct {
 	ID   string `json:"id"`
 	Text string `json:"text,omitempty"`
@@ -160,6 +168,8 @@ type Vote struct {
 	Standing   *Standing       `json:"standing,omitempty"`
 	Eligible   []Basis         `json:"eligible"`
 	Withdrawn  *Act            `json:"withdrawn,omitempty"`
+
+	SuggestedMissing string `json:"suggested_missing,omitempty"` // why the file lacks suggested arguments
 }
 
 // Standing is the pattern of a standing grant.
@@ -193,7 +203,11 @@ type Execution struct {
 }
 
 func actionOf(a *kind.Action) Action {
-	return Action{Operation: a.Operation, Resource: a.Resource, Parameters: a.Parameters, Run: a.Run, Digest: fmt.Sprintf("%x", a.Digest())}
+	action := Action{Operation: a.Operation, Resource: a.Resource, Parameters: a.Parameters, Run: a.Run, Digest: fmt.Sprintf("%x", a.Digest())}
+	if a.Erasable() {
+		action.Parameters, action.ArgumentsDigest, action.ArgumentsMissing = nil, fmt.Sprintf("%x", a.Arguments), ArgumentsWithheld
+	}
+	return action
 }
 
 func standingOf(b *kind.StandingBody, granted int64) *Standing {

@@ -17,9 +17,17 @@ func (l *lines) add(label, format string, args ...any) {
 	*l = append(*l, fmt.Sprintf("%-11s ", label)+fmt.Sprintf(format, args...))
 }
 
+var missingText = map[string]string{
+	ArgumentsErased: "erased", ArgumentsLost: "missing since a restore", ArgumentsWithheld: "not in this file",
+}
+
 func (l *lines) addAction(a *Action) {
 	l.add("action", "%s on %s", a.Operation, a.Resource)
-	l.add("parameters", "%s", a.Parameters)
+	if a.ArgumentsMissing == "" {
+		l.add("parameters", "%s", a.Parameters)
+	} else {
+		l.add("parameters", "%s; their salted digest is %s", missingText[a.ArgumentsMissing], a.ArgumentsDigest)
+	}
 	if a.Run != "" {
 		l.add("run", "%s", a.Run)
 	}
@@ -27,14 +35,24 @@ func (l *lines) addAction(a *Action) {
 
 // Headline says who decided which action, and whether it ran.
 func (s *Summary) Headline() string {
+	text := s.decisionText()
 	if n := len(s.Restores); n > 0 {
-		return s.decisionText() + " The cluster was restored to " + s.Restores[n-1].Cutoff + " while the request was open."
+		text += " The cluster was restored to " + s.Restores[n-1].Cutoff + " while the request was open."
 	}
-	return s.decisionText()
+	switch s.Action.ArgumentsMissing {
+	case ArgumentsErased:
+		text += " The arguments were erased."
+	case ArgumentsLost:
+		text += " The arguments are missing since a restore."
+	}
+	return text
 }
 
 func (s *Summary) decisionText() string {
 	action := s.Action.Operation + " on " + s.Action.Resource
+	if s.Allowed {
+		return "Policy allowed " + action + " without approval. " + s.executionText()
+	}
 	switch s.Outcome {
 	case kind.StatePending.String():
 		return "The request for " + action + " is pending in this file."
@@ -79,7 +97,7 @@ func (s *Summary) voters(choices ...kind.Choice) string {
 	return strings.Join(names, "")
 }
 
-// executionText says whether an approved action ran.
+// executionText says whether an approved or allowed action ran.
 func (s *Summary) executionText() string {
 	switch s.Outcome {
 	case kind.StateExecuted.String():
@@ -94,6 +112,9 @@ func (s *Summary) executionText() string {
 	case kind.StateUnknown.String():
 		return "The agent did not report in time; it may have run."
 	case kind.StateClaimed.String():
+		if s.Allowed {
+			return "This file has no report."
+		}
 		return "The agent claimed the approval; this file has no report."
 	}
 	return "This file does not show that it ran."
@@ -133,7 +154,11 @@ func (s *Summary) Lines() []string {
 	if s.Memory != nil {
 		l.add("references", "(unverified) %s", s.Memory)
 	}
-	l.add("policy", "published by %s", s.Policy.describe())
+	if s.Policy.Default {
+		l.add("policy", "the default, because the tenant had published none")
+	} else {
+		l.add("policy", "published by %s", s.Policy.describe())
+	}
 	for _, rule := range s.Policy.Rules {
 		l.add("rule", "%q", rule.ID)
 		for line := range strings.Lines(rule.Text) {
@@ -179,6 +204,9 @@ func (s *Summary) outcomeText() string {
 		decision = "denied"
 	case kind.StateDenied.String(), kind.StateExpired.String():
 		decision = s.Outcome
+	}
+	if s.Allowed {
+		decision = "allowed by policy"
 	}
 	text := decision
 	if s.BreakGlass {
@@ -246,6 +274,8 @@ func (l *lines) addVote(v *Vote) {
 	}
 	if v.Suggested != nil {
 		detail("suggested", "%s", v.Suggested)
+	} else if v.SuggestedMissing != "" {
+		detail("suggested", "%s", missingText[v.SuggestedMissing])
 	}
 	if !v.Counted {
 		detail("counted", "no: %s", v.NotCounted)
@@ -276,7 +306,7 @@ func (l *lines) addExecution(s *Summary) {
 	if s.Review != nil {
 		l.add("review", "%s", s.Review.describe())
 		l.add("", "%s", &s.Review.Text)
-	} else if s.BreakGlass || unknown {
+	} else if s.BreakGlass || unknown && !s.Allowed {
 		l.add("review", "none in this file")
 	}
 }

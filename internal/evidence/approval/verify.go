@@ -26,6 +26,7 @@ const (
 	StepIdentities  = "identities"
 	StepTexts       = "texts"
 	StepRequest     = "request"
+	StepArguments   = "arguments" // only for an erasable action
 	StepPasskeys    = "passkeys"
 	StepVotes       = "votes"
 	StepEligibility = "eligibility"
@@ -44,19 +45,38 @@ func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Su
 		{Name: StepTexts, Check: v.checkTexts},
 		{Name: StepIdentities, Check: v.checkIdentities},
 		{Name: StepRequest, Check: v.checkRequest},
-		{Name: StepPasskeys, Check: v.checkPasskeys},
-		{Name: StepVotes, Check: v.checkVotes},
-		{Name: StepEligibility, Check: v.checkEligibility},
-		{Name: StepQuorum, Check: v.checkQuorum},
-		{Name: StepOutcome, Check: v.checkOutcome},
-		{Name: StepContent, Check: v.checkContent},
 	})
+	if err == nil {
+		v.report.OK = false // until the remaining steps pass
+		err = container.Run(v.report, v.remainingSteps())
+	}
 	if err != nil {
 		return v.report, nil, err
 	}
 	v.conclude()
 	v.labelKeys()
 	return v.report, &v.summary, nil
+}
+
+// remainingSteps returns the steps that apply to the request that checkRequest has verified.
+func (v *verifier) remainingSteps() (steps []container.Step) {
+	add := func(name string, check func() (string, error)) {
+		steps = append(steps, container.Step{Name: name, Check: check})
+	}
+	if v.action.Erasable() {
+		add(StepArguments, v.checkArguments)
+	}
+	add(StepPasskeys, v.checkPasskeys)
+	if v.summary.Allowed {
+		add(StepOutcome, v.checkAllowedOutcome)
+	} else {
+		add(StepVotes, v.checkVotes)
+		add(StepEligibility, v.checkEligibility)
+		add(StepQuorum, v.checkQuorum)
+		add(StepOutcome, v.checkOutcome)
+	}
+	add(StepContent, v.checkContent)
+	return steps
 }
 
 // verifier holds what the steps have established so far.
@@ -132,6 +152,7 @@ func (v *verifier) checkProofs() (string, error) {
 		if i > 0 && r.Index <= v.records[i-1].Index {
 			return "", fmt.Errorf("%s is repeated or out of order", r)
 		}
+		r.linked = r.Kind == kind.Request && r.Index != v.file.Request
 		v.records = append(v.records, r)
 	}
 	tenant := v.options.Expect.Tenant
@@ -195,19 +216,23 @@ func (v *verifier) checkRequest() (string, error) {
 		return "", errors.New("the request's proof lacks the delegation chain")
 	}
 	i := slices.IndexFunc(v.records, func(p *record) bool { return p.Kind == kind.Publish && p.Index < r.Index })
-	if i < 0 {
+	var publish *record
+	policy := &kind.PublishBody{Hard: authz.DefaultHard} // which can allow an action, but asks nobody
+	if i >= 0 {
+		publish = v.records[i]
+		policy, publish.used = publish.body.(*kind.PublishBody), true
+	} else if !r.allowed() {
 		return "", errors.New("the file lacks the policy")
 	}
-	publish := v.records[i]
-	body, policy := r.body.(*kind.RequestBody), publish.body.(*kind.PublishBody)
+	body := r.body.(*kind.RequestBody)
 	opened, err := kind.DecodeOpened(r.Detail)
 	if err != nil {
 		return "", err
 	}
 	statement := kind.RequestStatement{
 		V: 1, Ledger: r.proof.LedgerID, Tenant: r.proof.Tenant, Request: r.Index, Payload: r.Payload, Action: body.Action.Digest(), Rendered: body.Rendered,
-		Policy: authz.Bundle{Hard: []byte(policy.Hard), Soft: []byte(policy.Soft), Chains: policy.Chains}.Digest(),
-		End:    opened.End, Policies: v.file.Policies, Created: r.Time,
+		Policy: authz.Bundle{Hard: []byte(policy.Hard), Soft: []byte(policy.Soft), Chains: policy.Chains, Totals: policy.Totals}.Digest(),
+		End:    opened.End, Policies: v.file.Policies, Created: r.Time, Chains: []kind.Chain{},
 	}
 	published, err := kind.DecodeChains(policy.Chains)
 	if err != nil {
@@ -224,16 +249,20 @@ func (v *verifier) checkRequest() (string, error) {
 	if v.digest = statement.Digest(); v.digest != opened.RequestDigest {
 		return "", errors.New("the policy, rules or approvers do not match the digest that the ledger recorded for the request")
 	}
-	v.request, v.action, r.used, publish.used = r, &body.Action, true, true
-	v.summarizeRequest(body, publish, &statement)
+	v.request, v.action, r.used = r, &body.Action, true
+	v.summarizeRequest(body, &statement)
+	v.summarizePolicy(publish, policy, statement.Policy)
+	if v.summary.Allowed {
+		return fmt.Sprintf("the action and the policy that allowed it match the digest of request %d", r.Index), nil
+	}
 	return fmt.Sprintf("the action, the policy and the approvers match the digest of request %d", r.Index), nil
 }
 
-func (v *verifier) summarizeRequest(body *kind.RequestBody, publish *record, statement *kind.RequestStatement) {
+func (v *verifier) summarizeRequest(body *kind.RequestBody, statement *kind.RequestStatement) {
 	r, s := v.request, &v.summary
 	s.Request, s.ShortCode, s.Requested, s.Ends = r.Index, kind.ShortCode(v.digest), formatTime(r.Time), formatTime(statement.End)
 	s.Action, s.Supersedes, s.WithToken = actionOf(v.action), body.Supersedes, r.Assurance == verify.AssuranceGateway
-	s.Root = v.report.Subject.Root
+	s.Root, s.Allowed = v.report.Subject.Root, r.allowed()
 	s.Reason, s.Memory = v.text(r, body.Reasoning), v.text(r, body.Memory)
 	if body.Rendered != statement.Action {
 		s.Rendered = fmt.Sprintf("%x", body.Rendered)
@@ -244,8 +273,20 @@ func (v *verifier) summarizeRequest(body *kind.RequestBody, publish *record, sta
 	for _, reservation := range body.Reserve {
 		s.Reserves = append(s.Reserves, reservationText(reservation))
 	}
-	s.Policy = Policy{Act: v.act(publish), Digest: fmt.Sprintf("%x", statement.Policy)}
-	texts := authz.PolicyTexts([]byte(publish.body.(*kind.PublishBody).Soft))
+}
+
+// summarizePolicy takes a nil publication for the default policy.
+func (v *verifier) summarizePolicy(publish *record, policy *kind.PublishBody, digest nhi.Digest) {
+	s := &v.summary
+	s.Policy = Policy{Default: publish == nil, Digest: fmt.Sprintf("%x", digest)}
+	if publish != nil {
+		s.Policy.Act = v.act(publish)
+	}
+	source := policy.Soft
+	if s.Allowed {
+		source, s.Chains, s.Policy.Rules = policy.Hard, []Quorum{}, []Rule{}
+	}
+	texts := authz.PolicyTexts([]byte(source))
 	for _, id := range v.file.Policies {
 		s.Policy.Rules = append(s.Policy.Rules, Rule{ID: id, Text: texts[id]})
 	}
@@ -266,8 +307,19 @@ func (v *verifier) conclude() {
 	r, s := v.report, &v.summary
 	proves := func(text string) { r.Statement = append(r.Statement, text) }
 	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
-	proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this action, policy and list of approvers, or is a standing grant that matches", r.Subject.Tenant))
-	proves("the signers of the checkpoints vouch for the times, that this policy was in force, and that keys, passkeys and group memberships were not revoked when they were used")
+	if s.Allowed {
+		proves(fmt.Sprintf("the events above are in the log of tenant %s, which recorded this action as allowed without approval", r.Subject.Tenant))
+		proves("the signers of the checkpoints vouch for the times, that this policy was in force and its rules allowed the action, and that the keys were not revoked when they were used")
+	} else {
+		proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this action, policy and list of approvers, or is a standing grant that matches", r.Subject.Tenant))
+		proves("the signers of the checkpoints vouch for the times, that this policy was in force, and that keys, passkeys and group memberships were not revoked when they were used")
+	}
+	if s.Action.ArgumentsMissing != "" {
+		doesNotProve("what the arguments were: the request and any votes cite only their salted digest")
+		if slices.ContainsFunc(v.votes, func(one *vote) bool { return one.standing != nil }) {
+			doesNotProve("that the arguments met a standing grant's conditions: only the signers of the checkpoints vouch for that")
+		}
+	}
 	if s.WithToken {
 		doesNotProve("that the agent itself signed: it presented a token, and only the node that signed for it vouches for that")
 	}

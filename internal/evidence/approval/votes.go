@@ -33,7 +33,7 @@ func (v *verifier) checkVotes() (string, error) {
 	}
 	for _, r := range v.records {
 		if b, ok := r.body.(*kind.StandingBody); ok {
-			if r.Index > v.request.Index || v.request.Time >= r.Time+b.Duration || !b.Matches(v.action) {
+			if r.Index > v.request.Index || v.request.Time >= r.Time+b.Duration || !v.matchesStanding(b) {
 				return "", fmt.Errorf("%s does not cover this request", r)
 			}
 			one := v.addVote(r, kind.Approve)
@@ -111,6 +111,9 @@ func (v *verifier) checkBallot(r *record, b *kind.DecideBody, revision nhi.Diges
 	one := v.addVote(r, b.Choice)
 	one.state, one.Reason, one.Suggested, one.Requests = result.State, v.text(r, b.Reason), b.Parameters, len(b.Ballots)
 	one.Answers = answers
+	if b.Arguments != (nhi.Digest{}) {
+		one.Suggested, one.SuggestedMissing = v.argumentsOf(r)
+	}
 	// An overdue vote counts after all if its chain loses its quorum and moves to the next step.
 	if one.overdue = !result.Counted && result.State == kind.StatePending; !result.Counted && !one.overdue {
 		one.discount("it was late")
@@ -294,7 +297,6 @@ func (v *verifier) checkOutcome() (string, error) {
 }
 
 func (v *verifier) checkExecution() error {
-	s := &v.summary
 	claim, report, unknown := v.takeOne(kind.Claim), v.takeOne(kind.Report), v.takeOne(kind.Unknown)
 	switch {
 	case claim == nil && report == nil && unknown == nil:
@@ -314,7 +316,22 @@ func (v *verifier) checkExecution() error {
 	case claim.Time < g.NotBefore || claim.Time >= g.NotAfter:
 		return fmt.Errorf("%s is outside the grant's validity", claim)
 	}
-	state := kind.StateClaimed
+	return v.checkResult(claim, claimed, report, unknown)
+}
+
+// checkAllowedOutcome follows an action that policy allowed. Its request is also its claim.
+func (v *verifier) checkAllowedOutcome() (string, error) {
+	opened, err := kind.DecodeOpened(v.request.Detail)
+	if err == nil {
+		err = v.checkResult(v.request, opened.Claimed, v.takeOne(kind.Report), v.takeOne(kind.Unknown))
+	}
+	v.summary.Decided = v.summary.Requested
+	return "the last state in the file is " + v.summary.Outcome, err
+}
+
+// checkResult sets the outcome of a claim. report and unknown can be nil.
+func (v *verifier) checkResult(claim *record, claimed *kind.Claimed, report, unknown *record) error {
+	s, state := &v.summary, kind.StateClaimed
 	s.Claim = &Execution{Index: claim.Index, Time: formatTime(claim.Time)}
 	if report != nil {
 		b := report.body.(*kind.ReportBody)
