@@ -237,6 +237,9 @@ var requestedFields = map[string][]field{
 	"approval.request":  {{"requested", 4, each(member(plain, plain))}},
 }
 
+// erasableFields replace the fields of a request whose arguments are not in the log.
+var erasableFields = []field{{"action", 1, member(plain, plain)}, {"digest of erasable arguments", 1, at(actionArguments, plain)}}
+
 var linkFields = []field{
 	{"from", 1, encoded(at(linkIssuer, identity))}, {"to", 1, encoded(at(linkSubject, identity))},
 	{"expires", 1, encoded(at(13, instantMS))}, {"may delegate", 1, encoded(at(18, plain))},

@@ -123,13 +123,13 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	o.Expect.From, o.Expect.To = &start, &end
 	restores := s.newRestores()
 	visitOutside := func(leaf *verify.Leaf, raw, payload []byte) {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, outside: true}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, v1: s.manifest.v1(), outside: true}
 		restores.add(e)
 		visit(e)
 	}
 	o.VisitOutside = visitOutside
 	o.Visit = func(leaf *verify.Leaf, raw, payload []byte) error {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, v1: s.manifest.v1()}
 		if e.accepted() && e.is("delegation.register", "delegation.assign") {
 			s.people.addLink(e.body().at(1).bytes())
 		}

@@ -15,6 +15,7 @@ import (
 const (
 	eventBody       = 12 // key of an event
 	bodyActor       = 20 // key of a body that a node signed for a person
+	actionArguments = 6  // key of an action
 	maxDetailsBytes = 1024
 	maxPolicyBytes  = 4096 // the details of a policy
 	timeLayout      = "2006-01-02T15:04:05.000000000Z"
@@ -26,6 +27,7 @@ type entry struct {
 	*verify.Leaf
 	raw, payload []byte
 	people       *people
+	v1           bool // the format being derived
 	outside      bool // the period
 
 	decoded *value
@@ -173,6 +175,9 @@ func (e *entry) details() string {
 	}
 	var parts []string
 	fields, limit := detailFields[e.Kind], maxDetailsBytes
+	if e.Kind == "approval.request" && !e.v1 && e.body().at(1, actionArguments).v != nil {
+		fields = erasableFields
+	}
 	if !e.accepted() {
 		fields = slices.Concat(requestedFields[e.Kind], fields)
 	}

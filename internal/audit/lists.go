@@ -18,6 +18,8 @@ type list struct {
 	population bool
 	// needsBody marks a list that can be wrong if payloads are missing.
 	needsBody bool
+	// approvedOnly leaves out the results of the period's actions that needed no approval.
+	approvedOnly bool
 	// explanation is set for exceptions, which every pack shows.
 	explanation string
 	// extra has the columns that follow the common ones.
@@ -121,7 +123,7 @@ var lists = []*list{
 	{name: "multiple-approvals", title: "Requests approved by two or more people", needsBody: true,
 		match: acceptedIf("system.approval.granted", func(b value) bool { return len(b.at(12).items()) >= 2 })},
 	{name: "denials", title: "Requests denied or expired", match: accepted("system.approval.denied", "system.approval.expired")},
-	{name: "executions", title: "Claims of approved actions, and their reported results", match: accepted("approval.claim", "approval.report")},
+	{name: "executions", title: "Claims of approved actions, and their reported results", approvedOnly: true, match: accepted("approval.claim", "approval.report")},
 	{name: "overrides", title: "Votes to deny, edit or answer a request, and withdrawals of approvals", needsBody: true, match: isOverride},
 	{name: "comments", title: "Questions and answers on requests", match: accepted("approval.comment")},
 	{name: "standing-grants", title: "Approvals given in advance, and their revocations", match: accepted("approval.standing*")},
@@ -159,7 +161,7 @@ var lists = []*list{
 		explanation: "One person approved without the quorum, and another reviewed it. A review does not mean that the approval was justified."},
 	{name: "reviews", title: "Reviews of break-glass approvals and unknown results, which may be adverse", match: accepted("approval.review"),
 		explanation: "A finding is erasable text outside the log. To read it, run creto approval evidence with the request's number, and verify that file."},
-	{name: "unknown-results", title: "Approved actions with an unknown result", match: accepted("system.approval.unknown"),
+	{name: "unknown-results", title: "Approved actions with an unknown result", approvedOnly: true, match: accepted("system.approval.unknown"),
 		explanation: "The agent claimed an approval and did not report a result in time."},
 	{name: "erasures", title: "Erasures", match: accepted("identity.erase", "admin.erase.*"),
 		explanation: "Names or other personal data were ordered to be erased. The entries and their proofs remain."},

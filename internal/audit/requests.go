@@ -1,10 +1,12 @@
 package audit
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/nhi"
 )
@@ -13,6 +15,7 @@ import (
 const (
 	maxRequests = 100_000
 	maxVotes    = 400_000
+	maxAllowed  = 1_000_000
 )
 
 // The choices of a vote or decision.
@@ -33,6 +36,22 @@ const (
 	resultPending  = "pending"
 	resultApproved = "approved"
 )
+
+// reportDeadline is later than the entry that ends an allowed action which is not reported.
+const reportDeadline = 20 * time.Minute
+
+// execution is how an allowed action ended.
+type execution uint8
+
+const (
+	executed execution = iota + 1
+	failed
+	notReported
+)
+
+func (x execution) String() string {
+	return enum("executed", "failed", "not_reported")(value{uint64(x)})
+}
 
 // requestColumns follow leaf_hash in the approvals list. requestResult.cells has the same order.
 var requestColumns = []string{"request_result", "decided_by", "break_glass", "execution"}
@@ -63,6 +82,9 @@ func (r *requestResult) cells() []string {
 // requests follows the period's approval requests.
 type requests struct {
 	byIndex map[uint64]*request
+	// allowed has the actions that policy allowed, apart from byIndex because they are far more common.
+	allowed map[uint64]execution
+	now     int64 // the time of the latest entry
 	votes   int
 	// missing is the latest entry about an unknown request, because its payload is missing.
 	missing uint64
@@ -93,6 +115,9 @@ type request struct {
 	reopened          uint64 // the last restore that did
 	earlySteps        uint16
 	breakGlass        bool
+	// mayBeAllowed means that the request is also its claim if policy allowed it. Only the outcome's
+	// detail says so, which an export lacks, so the request's next entry has to show it.
+	mayBeAllowed bool
 	// closed means that no later entry can change the result or the execution.
 	closed bool
 	// lost means that an entry about it may have been missed.
@@ -109,11 +134,11 @@ type vote struct {
 
 // newRequests returns a table for a first pass, so that a later one can show each request's result.
 func (s *source) newRequests() *requests {
-	return &requests{byIndex: map[uint64]*request{}, v1: s.manifest.v1()}
+	return &requests{byIndex: map[uint64]*request{}, allowed: map[uint64]execution{}, v1: s.manifest.v1()}
 }
 
 func (t *requests) add(e *entry) {
-	switch {
+	switch t.now = e.Time; {
 	case t.steps.match(e):
 		if r := t.get(e.body().at(1).uint()); r != nil {
 			r.earlySteps++
@@ -125,9 +150,9 @@ func (t *requests) add(e *entry) {
 		if len(t.byIndex) == maxRequests {
 			return
 		}
-		r := &request{result: resultPending, created: e.Time}
+		r := &request{result: resultPending, created: e.Time, mayBeAllowed: !t.v1 && e.body().at(10).v != nil}
 		if hex.EncodeToString(e.Outcome.Detail[:]) == notNeededDetail {
-			r.result, r.closed = "not_needed", true
+			r.result, r.closed, r.mayBeAllowed = "not_needed", true, false
 		}
 		t.byIndex[e.Index] = r
 	case !e.is("approval.vote", "approval.decide", "approval.withdraw", "approval.cancel", "approval.claim", "approval.report",
@@ -139,11 +164,38 @@ func (t *requests) add(e *entry) {
 		for _, b := range ballots {
 			t.vote(t.get(b.at(1).uint()), e, e.body().at(2).uint(), len(ballots) > 1 && !e.body().at(5).bool())
 		}
+	case t.endsAllowed(e):
 	default:
 		if r := t.get(e.body().at(1).uint()); r != nil {
+			r.mayBeAllowed = false
 			t.apply(r, e)
 		}
 	}
+}
+
+// endsAllowed records a result without an earlier claim, which only an allowed action can have.
+func (t *requests) endsAllowed(e *entry) bool {
+	index := e.body().at(1).uint()
+	r, known := t.get(index), t.allowed[index] != 0
+	if !e.is("approval.report", "system.approval.unknown") || !known && (r == nil || !r.mayBeAllowed || r.lost) {
+		return false
+	}
+	delete(t.byIndex, index)
+	switch {
+	case !known && len(t.allowed) == maxAllowed:
+	case e.system():
+		t.allowed[index] = cmp.Or(t.allowed[index], notReported)
+	case e.body().at(3).uint() == 1:
+		t.allowed[index] = executed
+	default:
+		t.allowed[index] = failed
+	}
+	return true
+}
+
+// aboutAllowed reports whether an entry is the result of an action that needed no approval.
+func (t *requests) aboutAllowed(e *entry) bool {
+	return e.is("approval.report", "system.approval.unknown") && t.allowed[e.body().at(1).uint()] != 0
 }
 
 // reopen voids the approvals of the requests that a restore found pending or unclaimed.
@@ -271,8 +323,12 @@ func (t *requests) history(r *request) *requestHistory {
 // row returns the row of a request with its result.
 func (t *requests) row(e *entry) *row {
 	row := *e.row()
+	if x := t.allowed[e.Index]; x != 0 {
+		row.Request = &requestResult{"not_needed", "", "no", x.String(), t.history(new(request))}
+		return &row
+	}
 	r := t.get(e.Index)
-	if r == nil || r.lost {
+	if r == nil || r.lost || r.mayBeAllowed && len(r.votes) == 0 && time.Duration(t.now-r.created) < reportDeadline {
 		row.Request = &requestResult{unknown, unknown, unknown, unknown, t.history(nil)}
 		return &row
 	}

@@ -16,6 +16,39 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
+func TestAllowedActionsAreNotApprovals(t *testing.T) {
+	f := newFixture(t)
+	digest := nhi.Digest{0xab}
+	call := func() uint64 {
+		return f.add("approval.request", body{1: body{1: "tool.Bash", 2: "repo", 3: []byte("{}"), actionArguments: digest}, 10: digest})
+	}
+	f.add("approval.report", body{1: call(), 3: 1})
+	f.add("system.approval.unknown", body{1: call()}, system)
+	approved := call()
+	f.add("system.approval.granted", body{1: approved, 12: []int{1}}, system)
+	claim, report := f.add("approval.claim", body{1: approved}), f.add("approval.report", body{1: approved, 3: 2})
+	call()
+	f.ledger.Time += int64(reportDeadline)
+	call() // no entry shows yet whether this one waits for approvers
+
+	dir, _ := f.build(population("approvals"))
+	for name, want := range map[string][]string{
+		"request_result": {"not_needed", "not_needed", "approved", "pending", "unknown"},
+		"execution":      {"executed", "not_reported", "failed", "", "unknown"},
+	} {
+		if got := column(dir, "population.csv", name); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+	if got, want := column(dir, "population.csv", "details")[0], fmt.Sprintf("action: tool.Bash repo | digest of erasable arguments: %x", digest[:]); got != want {
+		t.Errorf("got the details %q, want %q", got, want)
+	}
+	dir, _ = f.build(packOfAll())
+	if got, want := column(dir, "entries/executions.csv", "index"), []string{fmt.Sprint(claim), fmt.Sprint(report)}; !slices.Equal(got, want) {
+		t.Errorf("executions of approved actions: got the entries %q, want %q", got, want)
+	}
+}
+
 func TestRequestResults(t *testing.T) {
 	f := newFixture(t)
 	ada, bob := f.approver.String(), f.owner.String()

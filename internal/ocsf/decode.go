@@ -202,6 +202,9 @@ func members(m map[any]any, t reflect.Type) any {
 		for _, f := range fieldsOf(t) {
 			set(f.name, f.convert(m[f.key]))
 		}
+		if t == reflect.TypeFor[oversight.Action]() && out["arguments"] != nil {
+			delete(out, "parameters") // {} would read as an action without arguments
+		}
 	default:
 		return nil
 	}

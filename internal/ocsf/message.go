@@ -156,6 +156,8 @@ func phraseOf(kind string, body, detail object) string {
 		return phrase + " by break-glass"
 	case kind == oversight.Request && detail["request"] == uint64(0):
 		return "request/requested to {action.operation} {action.resource}, allowed without approval"
+	case kind == oversight.Request && detail["claimed"] != nil:
+		return "request/requested to {action.operation} {action.resource}, allowed without approval, request {detail.request}"
 	case kind == ledger.KindTenantRestored && body["stopped"] == true:
 		return phrase + ", the kill switch of the whole tenant is set"
 	case kind == oversight.Away && body["until"] == nil:

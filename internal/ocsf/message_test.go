@@ -56,7 +56,12 @@ func readableCases(t *testing.T) []readableCase {
 	restored := ok(ledger.KindTenantRestored, restore, nil)
 	restored.Payload = canon.MustMarshal(restore)
 
+	tool := oversight.RequestBody{Action: oversight.Action{Operation: "tool.Bash", Resource: "repo", Parameters: []byte("{}"), Arguments: nhi.Digest{0xab}}}
+
 	return []readableCase{
+		{ok(oversight.Request, tool, oversight.Opened{Request: 7, Claimed: &oversight.Claimed{Leases: []uint64{}}}),
+			"requested to tool.Bash repo, allowed without approval, request 7", `"operation":"tool.Bash","resource":"repo"`},
+		{ok(oversight.Request, tool, oversight.Opened{Request: 7}), "requested approval to tool.Bash repo, request 7", `"action":{"arguments":"ab00`},
 		{restored, "the ledger was restored, entries after 2027-01-15T08:00:00Z are lost, resumed at 2027-01-15T09:00:00Z, " +
 			"the kill switch of the whole tenant is set", `"severity":"High"`},
 		{ok(ledger.KindRoleSet, ledger.RoleSetBody{ID: subject, Roles: []roles.Role{roles.Auditor}}, demotion),
