@@ -1,8 +1,10 @@
 package oversight
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -46,7 +48,8 @@ func CurrentPolicy(v ledger.View) *Policy {
 		panic(&CorruptRowError{Table: TableText, Key: key, Err: errMissing})
 	}
 	text := decodeRow[textRow](TableText, key, value)
-	p.Bundle = authz.Bundle{Hard: []byte(text.Hard), Soft: []byte(text.Soft), Chains: row.Chains}
+	totals, _ := v.Get(TableTotal, declaredTotalsKey())
+	p.Bundle = authz.Bundle{Hard: []byte(text.Hard), Soft: []byte(text.Soft), Chains: row.Chains, Totals: slices.Clone(totals)}
 	p.Chains = row.chains(index)
 	return p
 }
@@ -91,11 +94,11 @@ func checkPublish(ev *nhi.Event) error {
 	return CheckPolicy(b)
 }
 
-// CheckPolicy compiles a policy, looks for the chains that it names, and refuses soft policies that could hold back events which
+// CheckPolicy compiles a policy, checks its running totals, looks for the chains that it names, and refuses soft policies that could hold back events which
 // no approval can be used for: whoever asked and was approved would be refused again. The error is an authz.PolicyErrors
 // with all that is wrong with the texts, or a *kind.InvalidError.
 func CheckPolicy(b *kind.PublishBody) error {
-	e, err := authz.Compile(authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains})
+	e, err := authz.Compile(bundleOf(b))
 	if err != nil {
 		return err
 	}
@@ -111,15 +114,20 @@ func CheckPolicy(b *kind.PublishBody) error {
 			return &kind.InvalidError{Field: "soft", Reason: fmt.Sprintf("names the chain %q, which chains does not define: nobody could approve", name)}
 		}
 	}
-	return nil
+	return checkTotals(e, b)
+}
+
+func bundleOf(b *kind.PublishBody) authz.Bundle {
+	return authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains, Totals: b.Totals}
 }
 
 func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodePublishBody(ev.Body)
 	if err == nil {
-		err = level2Error(v, ev.Event)
+		_, err = kind.DecodeTotals(b.Totals)
+		err = cmp.Or(err, level2Error(v, ev.Event))
 	}
-	if err != nil {
+	if err := cmp.Or(level3PublishError(v, ev.Body), err); err != nil {
 		return refuseInvalid(err)
 	}
 	if ev.Signer == nil || ev.Signer.Type != registry.Authority && ev.Signer.Type != registry.Human {
@@ -139,7 +147,7 @@ func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Deci
 			}
 		}
 	}
-	bundle := authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains}
+	bundle := bundleOf(b)
 	row := policyRow{
 		Epoch: v.Epochs().Policy + 1, Time: at.Time, By: ev.Agent, Digest: bundle.Digest(), SoftDigest: sha256.Sum256(bundle.Soft),
 		Chains: b.Chains,
@@ -147,10 +155,10 @@ func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Deci
 	key := requestKey(v.NextIndex())
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Published{Epoch: row.Epoch, Digest: row.Digest}),
-		Writes: []ledger.Write{
+		Writes: append([]ledger.Write{
 			{Table: TablePolicy, Key: key, Value: canon.MustMarshal(row)},
 			{Table: TableText, Key: key, Value: canon.MustMarshal(textRow{Hard: b.Hard, Soft: b.Soft})},
-		},
+		}, declareTotals(v, b.Totals)...),
 		Bump: ledger.BumpPolicy,
 	}
 }

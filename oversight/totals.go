@@ -1,0 +1,216 @@
+package oversight
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// TableTotal holds the running totals, from feature level 4:
+//
+//	0                     → the policy's declarations, if it has any
+//	1 ‖ counter           → buckets
+//	1 ‖ counter ‖ request → a refund that the buckets do not include yet
+//	2 ‖ request           → the shares of an unclaimed request
+const TableTotal ledger.Table = 0x4f
+
+const (
+	timerTotal = handlerName + ".total" // Ref = counter: the end of one of its buckets
+
+	maxTotalAmount = 1<<53 - 1
+	maxTotal       = 1 << 62 // leaves room to add an amount without overflow
+
+	// windowSteps is the number of buckets in a rolling window. An amount counts for the window and
+	// up to one more bucket.
+	windowSteps = 24
+)
+
+func declaredTotalsKey() []byte            { return []byte{0} }
+func counterKey(counter nhi.Digest) []byte { return append([]byte{1}, counter[:]...) }
+func sharesKey(request uint64) []byte      { return append([]byte{2}, requestKey(request)...) }
+
+// totalFinding tells Apply to add an amount to a counter. The verdict holds only if the counter is
+// then between Low and High.
+type totalFinding struct {
+	Counter nhi.Digest  `cbor:"1,keyasint"`
+	Amount  int64       `cbor:"2,keyasint"`
+	Low     int64       `cbor:"3,keyasint"`
+	High    int64       `cbor:"4,keyasint"`
+	Period  kind.Period `cbor:"5,keyasint,omitempty"`
+	Window  int64       `cbor:"6,keyasint,omitzero"`
+}
+
+// bucket is the part of a total that stops counting at one time.
+type bucket struct {
+	End    int64 `cbor:"1,keyasint"`
+	Amount int64 `cbor:"2,keyasint"`
+}
+
+// share is what an unclaimed request has added to a counter.
+type share struct {
+	Counter nhi.Digest `cbor:"1,keyasint"`
+	Bucket  bucket     `cbor:"2,keyasint"`
+	Value   int64      `cbor:"3,keyasint"` // of the total, including this share
+}
+
+// counter is a running total for one scope and group. A bucket counts until its timer removes it,
+// so the edge and Apply read the same value without sharing a clock.
+type counter struct {
+	id      nhi.Digest
+	buckets []bucket
+	refunds [][]byte // keys of the refunds that buckets includes
+}
+
+func loadCounter(v ledger.View, id nhi.Digest) *counter {
+	c, prefix := &counter{id: id}, counterKey(id)
+	v.Scan(TableTotal, prefix, nil, false, func(key, value []byte) bool {
+		if len(key) == len(prefix) {
+			c.buckets = *decodeRow[[]bucket](TableTotal, key, value)
+			return true
+		}
+		refund := decodeRow[bucket](TableTotal, key, value)
+		if b := c.bucket(refund.End); b != nil {
+			b.Amount -= refund.Amount
+		}
+		c.refunds = append(c.refunds, slices.Clone(key))
+		return true
+	})
+	return c
+}
+
+func (c *counter) bucket(end int64) *bucket {
+	if i := slices.IndexFunc(c.buckets, func(b bucket) bool { return b.End == end }); i >= 0 {
+		return &c.buckets[i]
+	}
+	return nil
+}
+
+func (c *counter) value() (sum int64) {
+	for _, b := range c.buckets {
+		sum += b.Amount
+	}
+	return sum
+}
+
+func (c *counter) add(b bucket) (timers []ledger.Timer) {
+	if existing := c.bucket(b.End); existing != nil {
+		existing.Amount += b.Amount
+		return nil
+	}
+	c.buckets = append(c.buckets, b)
+	return []ledger.Timer{{Due: b.End, Name: timerTotal, Ref: c.id[:]}}
+}
+
+func (c *counter) writes() []ledger.Write {
+	writes := []ledger.Write{{Table: TableTotal, Key: counterKey(c.id), Delete: len(c.buckets) == 0}}
+	if len(c.buckets) > 0 {
+		writes[0].Value = canon.MustMarshal(c.buckets)
+	}
+	for _, key := range c.refunds {
+		writes = append(writes, ledger.Write{Table: TableTotal, Key: key, Delete: true})
+	}
+	return writes
+}
+
+// expireTotal removes the buckets of a counter that have ended, and the counter with the last one.
+func expireTotal(v ledger.View, ref []byte, at int64) ledger.Decision {
+	c := loadCounter(v, nhi.Digest(ref))
+	c.buckets = slices.DeleteFunc(c.buckets, func(b bucket) bool { return b.End <= at })
+	return ledger.Decision{Writes: c.writes()}
+}
+
+// bucketEnd returns when an amount that is added now stops counting.
+func (o *Oversight) bucketEnd(v ledger.View, f *totalFinding, at int64) int64 {
+	if f.Period != "" && o.cfg.PeriodEnd != nil {
+		return o.cfg.PeriodEnd(v, f.Period, at)
+	}
+	window := max(cmp.Or(f.Window, int64(longestPeriod(f.Period))), int64(kind.MinTotalWindow))
+	step := window / windowSteps
+	return ((at+window)/step + 1) * step
+}
+
+func longestPeriod(p kind.Period) time.Duration {
+	switch p {
+	case kind.PeriodHour:
+		return time.Hour
+	case kind.PeriodDay:
+		return 24 * time.Hour
+	case kind.PeriodWeek:
+		return 7 * 24 * time.Hour
+	}
+	return 31 * 24 * time.Hour
+}
+
+// countAction adds the running totals to the decision about a request or claim. If other actions
+// have moved a total past a rule's threshold since the edge read it, the edge must evaluate again.
+func (o *Oversight) countAction(v ledger.View, ev *ledger.Event, at int64, d ledger.Decision) ledger.Decision {
+	accepted := d.Outcome == verify.OutcomeAccepted
+	if accepted && ev.Kind == kind.Claim {
+		request := refOf(ev.Body, kind.DecodeClaimBody, func(b *kind.ClaimBody) uint64 { return b.Request })
+		if len(sharesOf(v, request)) > 0 { // they can no longer be refunded
+			d.Writes = append(d.Writes, ledger.Write{Table: TableTotal, Key: sharesKey(request), Delete: true})
+		}
+	}
+	encoded := findingsOf(ev).Totals
+	if len(encoded) == 0 || !accepted && !isNotNeeded(d) {
+		return d
+	}
+	var findings []totalFinding
+	if err := canon.Unmarshal(encoded, &findings); err != nil {
+		return refuseInvalid(err)
+	}
+	shares := make([]share, len(findings))
+	for i, f := range findings {
+		c := loadCounter(v, f.Counter)
+		s := share{Counter: f.Counter, Bucket: bucket{End: o.bucketEnd(v, &f, at), Amount: f.Amount}, Value: c.value() + f.Amount}
+		if s.Value < f.Low || s.Value > f.High {
+			return ledger.Decision{Stale: true}
+		}
+		d.Timers = append(d.Timers, c.add(s.Bucket)...)
+		d.Writes, shares[i] = append(d.Writes, c.writes()...), s
+	}
+	if ev.Verdict.Outcome == ledger.VerdictNeedsOversight {
+		d.Writes = append(d.Writes, ledger.Write{Table: TableTotal, Key: sharesKey(v.NextIndex()), Value: canon.MustMarshal(shares)})
+	}
+	d.KeepWrites = !accepted
+	return d
+}
+
+// isNotNeeded reports whether a refusal tells a client without an idempotency key to go ahead.
+func isNotNeeded(d ledger.Decision) bool {
+	r, err := kind.DecodeRefusal(d.Detail)
+	return err == nil && r.Reason == kind.ReasonNotNeeded
+}
+
+func sharesOf(v ledger.View, request uint64) []share {
+	key := sharesKey(request)
+	value, ok := v.Get(TableTotal, key)
+	if !ok {
+		return nil
+	}
+	return *decodeRow[[]share](TableTotal, key, value)
+}
+
+// refundTotals returns the amounts of a request that has just ended without a claim. Each refund is
+// its own row, because one decision can end several requests that share a counter.
+func (r *request) refundTotals(v ledger.View) (writes []ledger.Write) {
+	if !r.status.State.Final() || r.status.Claim != 0 {
+		return nil
+	}
+	shares := sharesOf(v, r.id)
+	if len(shares) == 0 {
+		return nil
+	}
+	for _, s := range shares {
+		if loadCounter(v, s.Counter).bucket(s.Bucket.End) != nil {
+			writes = append(writes, ledger.Write{Table: TableTotal, Key: append(counterKey(s.Counter), requestKey(r.id)...), Value: canon.MustMarshal(s.Bucket)})
+		}
+	}
+	return append(writes, ledger.Write{Table: TableTotal, Key: sharesKey(r.id), Delete: true})
+}
