@@ -18,20 +18,21 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// The files of a policy directory. Only TestsFile is optional, so that a misnamed file cannot
-// publish a more permissive policy.
+// The files of a policy directory. Only TotalsFile and TestsFile are optional, so that a misnamed
+// file cannot publish a more permissive policy.
 const (
 	HardFile   = "hard.cedar"
 	SoftFile   = "soft.cedar"
 	ChainsFile = "chains.yaml"
+	TotalsFile = "totals.yaml"
 	TestsFile  = "tests.yaml"
 )
 
 // Source is the text of a policy.
 type Source struct {
-	Hard, Soft, Chains string
+	Hard, Soft, Chains, Totals string
 	// The names of the files, for errors.
-	HardName, SoftName, ChainsName string
+	HardName, SoftName, ChainsName, TotalsName string
 }
 
 // ReadDir reads a policy directory.
@@ -40,11 +41,25 @@ func ReadDir(dir string) (*Source, error) {
 	hard, hardErr := textfile.Read(s.HardName, kind.MaxPolicyBytes)
 	soft, softErr := textfile.Read(s.SoftName, kind.MaxPolicyBytes)
 	chains, chainsErr := textfile.Read(s.ChainsName, kind.MaxChainsBytes)
-	if err := cmp.Or(hardErr, softErr, chainsErr); err != nil {
+	s.TotalsName = filepath.Join(dir, TotalsFile)
+	totals, totalsErr := textfile.Read(s.TotalsName, kind.MaxPolicyBytes)
+	if errors.Is(totalsErr, fs.ErrNotExist) {
+		totalsErr = checkNoMisnamedTotals(dir)
+	}
+	if err := cmp.Or(hardErr, softErr, chainsErr, totalsErr); err != nil {
 		return nil, err
 	}
-	s.Hard, s.Soft, s.Chains = string(hard), string(soft), string(chains)
+	s.Hard, s.Soft, s.Chains, s.Totals = string(hard), string(soft), string(chains), string(totals)
 	return s, nil
+}
+
+func checkNoMisnamedTotals(dir string) error {
+	for _, name := range []string{"totals.yml", "total.yaml"} {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return fmt.Errorf("%s is not read; rename it to %s", filepath.Join(dir, name), TotalsFile)
+		}
+	}
+	return nil
 }
 
 // HasFiles reports whether dir contains at least one of the files that ReadDir reads.
@@ -71,6 +86,9 @@ func (s *Source) WriteDir(dir string) error {
 		return err
 	}
 	files := map[string]string{HardFile: s.Hard, SoftFile: s.Soft, ChainsFile: s.Chains}
+	if s.Totals != "" {
+		files[TotalsFile] = s.Totals
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(files[name]), 0o644); err != nil {
 			return err
@@ -88,6 +106,9 @@ func (s *Source) Encode(resolve Resolver) (*kind.PublishBody, error) {
 	b := &kind.PublishBody{Hard: s.Hard, Soft: s.Soft}
 	if b.Chains, err = kind.EncodeChains(chains); err != nil {
 		return nil, fmt.Errorf("check chains: %w", err)
+	}
+	if b.Totals, err = EncodeTotals(s.Totals); err != nil {
+		return nil, fmt.Errorf("read totals %s: %w", s.TotalsName, err)
 	}
 	return b, nil
 }
