@@ -79,8 +79,10 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 		}),
 		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }), // but for Authorization, which always goes along
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
-		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
-			problemOf(err).write(w)
+		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
+			p := problemOf(err)
+			p.Erasable = p.Status == http.StatusBadRequest && r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/approvals")
+			p.write(w)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, code int) {
 			newProblem(code, "", "see /v1/openapi.json").write(w)

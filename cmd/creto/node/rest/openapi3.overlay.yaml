@@ -508,6 +508,9 @@ components:
         detail: {type: string}
         kind: {type: string, description: "Machine-readable error kind, such as not_found."}
         hint: {type: string, description: How to fix the error.}
+        erasable_supported:
+          type: boolean
+          description: Set when a request for approval is invalid. A node that does not know erasable actions omits it.
         retry_after_ms: {type: integer, format: int64}
         refusal:
           type: object

@@ -28,6 +28,9 @@ type problem struct {
 	After  int64  `json:"retry_after_ms,omitempty"`
 	// Refusal describes the budget or quota that refused a reservation.
 	Refusal json.RawMessage `json:"refusal,omitempty"`
+	// Erasable is set when a request for approval is invalid. Earlier releases, which refuse the
+	// fields of erasable actions as unknown, do not set it, so a client can tell the two apart.
+	Erasable bool `json:"erasable_supported,omitempty"`
 }
 
 // kinds are the words of refusals that the node's services have not made themselves, which say theirs.
