@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import inspect
-import json
 import logging
 import math
 import time
@@ -51,6 +51,9 @@ class Approvals(Operations):
         currency: str = "USD",
         ttl: int | None = None,
         supersedes: Approval | int | None = None,
+        record: bool = False,
+        call_id: str = "",
+        conversation: str = "",
     ) -> Steps[Approval]:
         """Evaluate policy for an action, and open a request if people must approve it.
 
@@ -58,7 +61,7 @@ class Approvals(Operations):
 
         Args:
             operation: The policy's action, such as "pay".
-            parameters: What approvers see and approve. They are permanent.
+            parameters: What approvers see and approve: any JSON object up to 1 MiB.
             resource: "account:ID" or any name. Default: the agent's account.
             run: A name for the agent's run.
             reason: Shown to approvers as unverified, like the references in `memory`.
@@ -69,10 +72,15 @@ class Approvals(Operations):
             reserve: Units by meter that the claim reserves. `reserve_budget` reserves money.
             ttl: Seconds until the request expires, if that is sooner than its chain allows.
             supersedes: The edited request whose suggested parameters these are.
+            record: If policy allows the action, record it as started, so that a repeat with the
+                same key does not run. Pass the result to `claim_approval` at once.
+            call_id: The ID that the model's provider gave the tool call.
+            conversation: The agent's session or thread.
         """
         self._check_can_request()
         values.text("operation", operation, 1, 64)
-        encoded = _parameters.encode(values.mapping("parameters", parameters))
+        arguments = _arguments(parameters)
+        text = _parameters.dumps(arguments)
         stored = _checkpoint.encrypt(checkpoint, checkpoint_key, operation)
         amounts = [
             (values.meter_name(meter), values.quantity(f"the quantity of {meter}", n))
@@ -86,7 +94,7 @@ class Approvals(Operations):
             raise errors.InvalidRequestError("ttl must be from 1 to 2^32-1 seconds")
         body = {
             "reason": values.text("reason", reason, 0, _MAX_TEXT),
-            "memory": [values.text("a reference in memory", text, 1, 512) for text in memory],
+            "memory": [values.text("a reference in memory", item, 1, 512) for item in memory],
             "checkpoint": base64.b64encode(stored).decode(),
             "reserve": [{"meter": meter, "amount": str(n)} for meter, n in amounts],
             "ttl_seconds": ttl or 0,
@@ -101,14 +109,46 @@ class Approvals(Operations):
             operation=operation,
             resource=values.text("resource", resource, 1, 128),
             run=values.text("run", run, 0, 64),
-            parameters=encoded,
+            parameters=_parameters.to_parameters(arguments),
+            arguments=arguments,
             _checkpoint=stored,
             _reserve=tuple(amounts),
         )
+        if supersedes is not None:
+            if not isinstance(supersedes, Approval) or supersedes.outcome != "edited":
+                supersedes = yield from self.get_approval(supersedes)
+            suggested = _parameters.unescape_names(supersedes.suggested_parameters or {})
+            if supersedes._erasable and _parameters.same(arguments, suggested):
+                text = supersedes._suggested_text or text
+        extension = {
+            "action": {**_action(allowed, text), "erasable": True},
+            "execution_id": uuid.uuid4().hex if record else "",
+            "call_id": values.text("call_id", call_id, 0, 512),
+            "conversation": values.text("conversation", conversation, 0, 512),
+        }
         with _idempotent(idempotency_key) as key:
-            request = {**body, "action": _action(allowed, encoded), "idempotency_key": key}
-            answer = yield from self._nodes.call("POST", f"{self._tenant}/approvals", body=request)
-        return allowed if answer["allowed"] is True else _approval(answer["detail"])
+            while True:
+                answer = yield from self._post(allowed, {**body, "idempotency_key": key}, extension)
+                if answer["allowed"] is True:
+                    return _recorded(allowed, answer) if answer.get("claim") else allowed
+                found = _approval(answer["detail"])
+                if not found.recorded or supersedes is not None:
+                    return found
+                if record and found.outcome != "failed":
+                    return found
+                # Policy decides again. Every repeat derives the same key, so one retry runs once.
+                key = f"{'retry' if record else 'ask'}/{found._digest or found.id}"
+
+    def _post(self, action: Approval, body: JSON, extension: JSON) -> Steps[JSON]:
+        """Send a request. A node that predates feature level 4 gets it without the extension."""
+        path = f"{self._tenant}/approvals"
+        try:
+            return (yield from self._nodes.call("POST", path, body=body | extension))
+        except errors.InvalidRequestError as error:
+            if error._erasable_supported or (error.status, error.kind) != (400, "invalid"):
+                raise
+        plain = _action(action, _parameters.dumps(action.parameters))
+        return (yield from self._nodes.call("POST", path, body={**body, "action": plain}))
 
     def get_approval(self, approval: Approval | int) -> Steps[Approval]:
         """Return the current state of a request."""
@@ -214,18 +254,37 @@ class Approvals(Operations):
         Run the action in the result's `with` block. This raises an ApprovalError unless exactly
         these parameters are approved and unused. It waits out a chain's hold period.
         """
+        return self.claim_call(approval, parameters, {})
+
+    def claim_call(
+        self, approval: Approval | int, parameters: Mapping[str, Any] | None, origin: JSON
+    ) -> Steps[Execution]:
+        """Like claim_approval. `origin` has the call_id and conversation of the call that runs."""
         self._check_can_request()
-        actual = _parameters.encode(values.mapping("parameters", parameters))
+        actual = _arguments(parameters)
         if not isinstance(approval, Approval) or approval.outcome == "pending":
             approval = yield from self.get_approval(approval)
         if not approval:
             raise refusal(approval)
-        if not _parameters.same(actual, approval.parameters):
+        if approval._erasable and approval.arguments is None:
+            text = "has erased parameters; request a new approval with another idempotency key"
+            raise approval_error(errors.ActionMismatchError, approval, text, "arguments_erased")
+        if not _covers(approval, actual):
             text = "has other parameters; request an approval for these"
             raise approval_error(errors.ActionMismatchError, approval, text, "digest_mismatch")
-        if approval.outcome == "allowed":
+        if approval.outcome != "allowed":
+            claimed = yield from self._claim(approval, origin)
+            execution = self._execution(approval, claimed)
+            execution.start_by = values.from_ns(claimed["start_by_ns"])
+            return execution
+        if not approval.recorded:
             return (yield from self._reserve_allowed(approval))
-        claimed = yield from self._claim(approval, actual)
+        try:
+            return self._execution(approval, approval._claim.pop())
+        except IndexError:
+            raise refusal(dataclasses.replace(approval, outcome="claimed")) from None
+
+    def _execution(self, approval: Approval, claimed: JSON) -> Execution:
         token, report_by = claimed["fencing_token"], values.from_ns(claimed["report_by_ns"])
         holds = [
             self._hold(Grant(int(lease), _unit(meter), units, report_by, False))
@@ -236,12 +295,18 @@ class Approvals(Operations):
         def report(result: str) -> Steps[JSON]:
             return self._nodes.call("POST", path, body={"fencing_token": token, "result": result})
 
-        return Execution(approval, holds, report, token, values.from_ns(claimed["start_by_ns"]))
+        return Execution(approval, holds, report, token)
 
-    def _claim(self, approval: Approval, parameters: JSON) -> Steps[JSON]:
+    def _claim(self, approval: Approval, origin: JSON) -> Steps[JSON]:
+        action = _action(approval, approval._text or _parameters.dumps(approval.parameters))
+        # Only a cluster that stores erasable actions is sure to know these fields.
+        if approval._erasable:
+            action["erasable"] = True
+        else:
+            origin = {}
         while True:
             # The ID is new for each execution. A reused one would succeed as a retry.
-            body = {"action": _action(approval, parameters), "execution_id": uuid.uuid4().hex}
+            body = {**origin, "action": action, "execution_id": uuid.uuid4().hex}
             try:
                 return (
                     yield from self._nodes.call("POST", self._path(approval, "claim"), body=body)
@@ -301,7 +366,7 @@ class Approvals(Operations):
 
         A plain approval returns "approved". Other outcomes raise an ApprovalError.
         """
-        parameters = {"question": values.text("question", question, 1, 4096)}
+        parameters = {"question": values.text("question", question, 1, 1 << 20)}
         approval = yield from self.request_approval(
             "ask", parameters, idempotency_key=idempotency_key, ttl=ttl
         )
@@ -377,8 +442,33 @@ def _unit(meter: str) -> Unit:
     return Unit(meter, values.meter_currency(meter) or "")
 
 
-def _action(approval: Approval, parameters: JSON) -> JSON:
-    text = values.text("parameters", json.dumps(parameters, ensure_ascii=False), 0, 128 << 10)
+def _arguments(parameters: Mapping[str, Any] | None) -> JSON:
+    return _parameters.unescape_names(_parameters.encode(values.mapping("parameters", parameters)))
+
+
+def _covers(approval: Approval, actual: JSON) -> bool:
+    """Whether these arguments are the request's, or equal its `parameters`."""
+    if not approval._erasable:
+        return _parameters.same(_parameters.to_parameters(actual), approval.parameters)
+    return _parameters.same(actual, approval.arguments) or _parameters.same(
+        _parameters.escape_names(actual), approval.parameters
+    )
+
+
+def _recorded(allowed: Approval, answer: JSON) -> Approval:
+    """Return an allowed action with the ID and the claim that the cluster recorded."""
+    request = answer["detail"]["approval"]
+    return dataclasses.replace(
+        allowed,
+        id=int(request["request_id"]),
+        url=answer["detail"]["console_url"],
+        recorded=True,
+        _erasable=True,
+        _claim=[answer["claim"]],
+    )
+
+
+def _action(approval: Approval, text: str) -> JSON:
     return {
         "operation": approval.operation,
         "resource": approval.resource,
@@ -389,14 +479,22 @@ def _action(approval: Approval, parameters: JSON) -> JSON:
 
 def _approval(detail: JSON) -> Approval:
     request, action = detail["approval"], detail["action"]
+    erasable = action.get("erasable") is True
+    arguments = _parameters.loads(action["parameters"]) if action["parameters"] else None
+    suggested = None
+    if detail["suggested_parameters"]:
+        suggested = _parameters.loads(detail["suggested_parameters"])
+        suggested = _parameters.escape_names(suggested) if erasable else suggested
+    if arguments is not None and not erasable:
+        arguments = _parameters.unescape_names(arguments)
     return Approval(
         id=int(request["request_id"]),
         outcome=detail["outcome"],
         operation=action["operation"],
         resource=action["resource"],
         run=action["run"],
-        parameters=json.loads(action["parameters"]),
-        suggested_parameters=json.loads(detail["suggested_parameters"] or "null"),
+        parameters=_parameters.to_parameters(arguments or {}),
+        suggested_parameters=suggested,
         response=detail["response"],
         comments=tuple(
             Comment(
@@ -416,6 +514,11 @@ def _approval(detail: JSON) -> Approval:
         _reserve=tuple((r["meter"], int(r["n"])) for r in request["reserve"]),
         _digest=request.get("request_digest", ""),
         restored_to=values.optional_time(request.get("restored_to_ns", "0")),
+        arguments=arguments,
+        recorded=request.get("allowed") is True,
+        _erasable=erasable,
+        _text=action["parameters"],
+        _suggested_text=detail["suggested_parameters"],
     )
 
 

@@ -36,7 +36,7 @@ def refusal(approval: Approval) -> errors.ApprovalError:
     default = errors.ApprovalError, f"is {approval.outcome}"
     error_type, text = _REFUSALS.get(approval.outcome, default)
     if approval.suggested_parameters is not None:
-        text += f" {approval.suggested_parameters}"
+        text += f" {approval.suggested_parameters!s:.16384}"
     if approval.response:
         text += f": {approval.response}"
     return approval_error(error_type, approval, text)
@@ -55,7 +55,7 @@ def approval_error(
 class Execution:
     approval: Approval
     holds: list[Hold[Any]]
-    # An action that needs no approval has none of these.
+    # An allowed action has no start_by, and the other two only if it was recorded.
     report: Callable[[str], Steps[object]] | None = None
     fencing_token: str = ""
     start_by: datetime | None = None
@@ -67,8 +67,7 @@ class Execution:
             raise approval_error(errors.AlreadyClaimedError, self.approval, text, "claimed")
         self._entered = True
         if self.start_by is not None and datetime.now(timezone.utc) > self.start_by:
-            yield from self._report("failed")
-            yield from self.release()
+            yield from self.abandon()
             text = (
                 f"had to start by {self.start_by:%H:%M:%S} UTC; enter the claim at once, and "
                 "check this machine's clock"
@@ -81,6 +80,11 @@ class Execution:
             yield from self._report("executed" if failure is None else "failed")
         for hold in self.holds:
             yield from _logged(hold.exit(failure), f"settle reservation {hold.grant.lease}")
+
+    def abandon(self) -> Steps[None]:
+        """End an action that has not started."""
+        yield from self._report("failed")
+        yield from self.release()
 
     def release(self) -> Steps[None]:
         for hold in self.holds:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import time
 import typing
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
@@ -15,6 +16,8 @@ from . import _parameters, errors
 from ._approvals import Approvals, OnQuestion
 from ._config import load
 from ._execution import Execution, approval_error
+from ._generated import find_generated
+from ._origin import Memo, Origin, looks_unique
 from ._transport import Steps, http_options, run, run_async
 from .approval import Approval
 from .claim import AsyncClaim, Claim
@@ -29,6 +32,8 @@ Text = str | Callable[[Mapping[str, Any]], str]
 
 REFUSALS = (errors.ApprovalError, errors.DeniedError, errors.InvalidRequestError)
 """The errors that a model can act on. Others mean that the program or the cluster needs a fix."""
+
+_START_WINDOW = 60  # seconds for which an early check stays valid, like a claim
 
 
 class Options(TypedDict, total=False):
@@ -64,7 +69,8 @@ def require_approval(operation: Any = None, /, **options: Unpack[Options]) -> An
         resource, run, reason: As in `request_approval`. Each is a string, or a function that
             takes the arguments as a dict.
         idempotency_key: Likewise. Calls with the same key and arguments share one request and run
-            once. By default each call is a new request.
+            once. If they need no approval, a call that raised can be repeated. By default each
+            call is a new request.
         exclude: Arguments that are neither shown nor approved, such as a connection. `self` and
             `cls` are always excluded.
         ttl: As in `request_approval`.
@@ -106,7 +112,15 @@ async def connect_async(client: AnyClient) -> AsyncIterator[tuple[httpx.AsyncCli
 
 def not_run(error: errors.CretoError) -> str:
     """Return the tool result that tells a model about a refusal."""
+    if already_ran(error):
+        return f"This call already ran, but its result is no longer available: {error}"
+    if isinstance(error, errors.AlreadyClaimedError):
+        return f"This call was not run again: {error}"
     return f"This call was not run: {error}"
+
+
+def already_ran(error: errors.CretoError) -> bool:
+    return isinstance(error, errors.AlreadyClaimedError) and error.approval.outcome == "executed"
 
 
 class Gate:
@@ -123,6 +137,8 @@ class Gate:
         self.operation = operation or function.__name__
         self.client = options.get("client")
         self.signature = inspect.signature(function)
+        self.checked: Memo[tuple[Call, Approval, float]] = Memo()
+        """The allowed calls that `check` recorded, and that have not run yet."""
         if unknown := set(options.get("exclude", ())) - self.signature.parameters.keys():
             raise TypeError(f"exclude lists {min(unknown)!r}, not an argument of {self.operation}")
 
@@ -132,9 +148,21 @@ class Gate:
             return lambda function: cls(function, operation, options).wrap()
         return cls(operation, None, options).wrap()
 
-    def default_key(self) -> str | None:
-        """Return the idempotency key of the current call, or None for a random one."""
+    def origin(self, call: Call) -> Origin:
+        """Identify the current call, which has no idempotency_key of its own."""
+        return Origin()
+
+    def call_id(self) -> str:
+        """Return the provider's ID of the current tool call, if there is one."""
+        return ""
+
+    def recall(self, call: Call) -> tuple[Any] | None:
+        """Return the result of a call that the framework repeats, if it is still known."""
         return None
+
+    def remember(self, call: Call, result: Any) -> Any:
+        """Return the result of a call that ran."""
+        return result
 
     def is_injected(self, hint: Any) -> bool:
         """Whether the framework, not the model, supplies arguments with this annotation."""
@@ -143,7 +171,7 @@ class Gate:
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
         """Return the request once it is decided, or raise."""
         timeout, on_question = self.options.get("timeout"), self.options.get("on_question")
-        return approvals.await_decision(approval, timeout, on_question, call.key is None)
+        return approvals.await_decision(approval, timeout, on_question, call.origin.key is None)
 
     def refuse(self, error: errors.CretoError) -> Any:
         """Return the result of a call that did not run, or raise."""
@@ -154,48 +182,124 @@ class Gate:
             call = Call(self, args, kwargs)
             with connect(self.client) as (http, approvals):
                 try:
+                    if known := self.recall(call):
+                        return known[0]
                     execution = run(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
                 with Claim(http, execution):
-                    return self.function(*call.bound.args, **call.bound.kwargs)
+                    return self.remember(call, self.function(*call.bound.args, **call.bound.kwargs))
 
         async def awaitable(*args: Any, **kwargs: Any) -> Any:
             call = Call(self, args, kwargs)
             async with connect_async(self.client) as (http, approvals):
                 try:
+                    if known := self.recall(call):
+                        return known[0]
                     execution = await run_async(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
                 async with AsyncClaim(http, execution):
-                    return await self.function(*call.bound.args, **call.bound.kwargs)
+                    result = await self.function(*call.bound.args, **call.bound.kwargs)
+                    return self.remember(call, result)
 
         wrapper = awaitable if inspect.iscoroutinefunction(self.function) else blocking
         return functools.wraps(self.function)(wrapper)
 
-    def request(
-        self, approvals: Approvals, call: Call, edited: Approval | None = None
+    def check(self, approvals: Approvals, call: Call) -> Steps[Approval]:
+        """Make the request of a call that the framework runs later, through the wrapper."""
+        approval = yield from self._request(approvals, call)
+        if approval.recorded and approval.outcome == "allowed":
+            self.checked.put(call.slot(), (call, approval, time.monotonic()))
+        return approval
+
+    def _take_checked(self, approvals: Approvals, call: Call) -> Steps[Approval | None]:
+        """Return what `check` recorded for this call, so that the call is recorded only once."""
+        if (entry := self.checked.pop(call.slot())) is None:
+            return None
+        early, approval, checked_at = entry
+        if call.call_id:  # the same input was parsed twice, so only generated defaults differ
+            call.bound.arguments.update({n: early.bound.arguments[n] for n in self.shown.values()})
+        fresh = time.monotonic() - checked_at < _START_WINDOW
+        if fresh and _parameters.same(call.arguments(), approval.arguments):
+            return approval
+        unused = yield from approvals.claim_approval(approval, approval.parameters)
+        yield from unused.abandon()
+        return None
+
+    def check_resumable(
+        self, approvals: Approvals, approval: Approval, call: Call, given: Any = None
+    ) -> Steps[None]:
+        """Refuse to pause a call that would have other arguments when it is resumed.
+
+        `given` is the model's input, if it is known.
+        """
+        arguments = {name: call.bound.arguments[name] for name in self.shown.values()}
+        if approval.supersedes or not (path := find_generated(self.signature, arguments, given)):
+            return
+        yield from approvals.cancel_approval(approval)
+        error = errors.InvalidRequestError(
+            f"{path} has a generated default, which would change after the approval; give it a "
+            "value, or generate it inside the tool"
+        )
+        error.kind = "generated_default"
+        raise error
+
+    def _request(self, approvals: Approvals, call: Call) -> Steps[Approval]:
+        """Open or find the request that belongs to this call."""
+        origin = call.origin
+        if not origin.occurrence:
+            approval = yield from self._send(approvals, call, origin.key)
+            if origin.repeatable and approval.recorded and approval.outcome != "allowed":
+                return (yield from self._send(approvals, call, None))
+            return approval
+        # The first call with a key gets it, and stores its occurrence. Later ones derive their own.
+        own = origin.occurrence.encode()
+        try:
+            approval = yield from self._send(approvals, call, origin.key, checkpoint=own)
+            if approval.checkpoint() in (None, own):
+                return approval
+        except errors.CretoError as error:
+            # Otherwise one erasure would end all later calls of a provider that reuses its IDs.
+            if error.kind not in ("arguments_erased", "too_many") or looks_unique(call.call_id):
+                raise
+        return (yield from self._send(approvals, call, origin.own_key()))
+
+    def _send(
+        self,
+        approvals: Approvals,
+        call: Call,
+        key: str | None,
+        edited: Approval | None = None,
+        checkpoint: bytes | None = None,
     ) -> Steps[Approval]:
         return approvals.request_approval(
             self.operation,
-            call.parameters(),
+            _parameters.escape_names(call.arguments()),
             resource=call.option("resource"),
             run=(call.option("run") or "") if edited is None else edited.run,
             reason=call.option("reason") or "",
-            # With the call's own key, an edit back to earlier arguments would find their denial.
-            idempotency_key=call.key if edited is None else f"edit/{edited.id}",
+            idempotency_key=key,
+            checkpoint=checkpoint,
             ttl=self.options.get("ttl"),
             supersedes=edited,
+            record=True,
+            call_id=call.call_id,
+            conversation=call.origin.conversation,
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
-        approval = yield from self.request(approvals, call)
+        approval = yield from self._take_checked(approvals, call)
+        if approval is None:
+            approval = yield from self._request(approvals, call)
+        origin = {"call_id": call.call_id, "conversation": call.origin.conversation}
         while True:
             if approval.outcome == "pending":
                 approval = yield from self.wait(approvals, approval, call)
             if approval.outcome != "edited" or not self.options.get("follow_edits", True):
                 try:
-                    return (yield from approvals.claim_approval(approval, call.parameters()))
+                    actual = _parameters.escape_names(call.arguments())
+                    return (yield from approvals.claim_call(approval, actual, origin))
                 except errors.ApprovalPendingError as error:
                     if approval.outcome != "approved":
                         raise
@@ -203,7 +307,8 @@ class Gate:
                     continue
             call.edit(approval)
             try:
-                approval = yield from self.request(approvals, call, approval)
+                # With the call's own key, an edit back to earlier arguments would find the denial.
+                approval = yield from self._send(approvals, call, f"edit/{approval.id}", approval)
             except errors.ConflictError as error:
                 if error.kind != "already_claimed":
                     raise
@@ -253,13 +358,21 @@ class Call:
 
     def __init__(self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         self._gate = gate
-        # Edited parameters as the approver wrote them, such as "12.50", or None if omitted. The
-        # next request must equal the suggestion, so it does not get an omitted argument's default.
-        self._suggested: dict[str, Any] = {}
+        # After an edit: the arguments as they were then, and as the approver wrote them. The next
+        # request must equal the suggestion, so it does not get an omitted argument's default.
+        self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None
         self.bound = gate.signature.bind(*args, **kwargs)
         self.bound.apply_defaults()
-        given = self.option("idempotency_key")
-        self.key = gate.default_key() if given is None else given
+        self._key = self.option("idempotency_key")
+        call_id = gate.call_id()
+        self.call_id = call_id if len(call_id.encode(errors="replace")) <= 512 else ""
+
+    @functools.cached_property
+    def origin(self) -> Origin:
+        return self._gate.origin(self) if self._key is None else Origin(self._key)
+
+    def slot(self) -> tuple[str | None, str]:
+        return self.origin.key, self.call_id
 
     def option(self, name: str) -> str | None:
         value = self._gate.options.get(name)
@@ -269,33 +382,45 @@ class Call:
             raise TypeError(f"the function given as {name} must return a string")
         return text
 
-    def parameters(self) -> dict[str, Any]:
+    def arguments(self) -> dict[str, Any]:
         """Encode the arguments as they are now, since mutable ones can change during a wait."""
-        shown = {key: self.bound.arguments[name] for key, name in self._gate.shown.items()}
-        encoded: dict[str, Any] = _parameters.encode(shown | self._suggested)
+        encoded = self._encode()
+        if self._edited and _parameters.same(encoded, self._edited[0]):
+            return self._edited[1]
+        return encoded
+
+    def _encode(self) -> dict[str, Any]:
+        shown = {name: self.bound.arguments[name] for name in self._gate.shown.values()}
+        encoded: dict[str, Any] = _parameters.encode(shown)
         return encoded
 
     def edit(self, approval: Approval) -> None:
         """Replace the arguments with those that an approver suggested."""
         gate, arguments = self._gate, self.bound.arguments
-        suggested = approval.suggested_parameters or {}
+        suggested, seen = approval.suggested_parameters, approval.arguments or {}
+        if suggested is None:
+            text = "was denied with suggested parameters that have been erased"
+            raise approval_error(errors.ApprovalEditedError, approval, text)
         try:
             if unknown := suggested.keys() - gate.shown.keys():
                 raise ValueError(f"there is no argument {min(unknown)!r}")
             for key, name in gate.shown.items():
                 value = suggested.get(key)
-                if _parameters.same(value, approval.parameters.get(key)):
+                if (key in suggested) == (name in seen) and _parameters.same(value, seen.get(name)):
                     continue
                 hint, parameter = gate.hints.get(name, Any), gate.signature.parameters[name]
                 if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
-                    hint = Any  # the annotation describes one item
-                if value is None and (default := _default(parameter)) is not parameter.empty:
+                    hint = type(arguments[name])  # the annotation describes one item
+                if key not in suggested and (default := _default(parameter)) is not parameter.empty:
                     arguments[name] = default
+                elif key not in suggested and hint is Any and arguments[name] is not None:
+                    raise ValueError(f"the argument {name!r} is missing")
                 else:
                     arguments[name] = _parameters.decode(value, hint, arguments[name])
-                self._suggested[key] = value
+            self._edited = self._encode(), _parameters.unescape_names(suggested)
             if self.option("resource") not in (None, approval.resource):
                 raise ValueError("they change the resource")
         except ValueError as error:
-            text = f"was denied with suggested parameters {suggested} that do not fit: {error}"
+            shown = f"{suggested!s:.16384}"
+            text = f"was denied with suggested parameters {shown} that do not fit: {error}"
             raise approval_error(errors.ApprovalEditedError, approval, text) from None

@@ -1,7 +1,8 @@
-"""Converts arguments to an action's parameters, and an approver's parameters back.
+"""Converts a function's arguments to JSON, and an approver's suggestion back.
 
-Parameters are JSON without null, fractions or large integers. The TypeScript SDK and `creto mcp`
-use the same rules.
+An action has two forms. Its *arguments* are any JSON object. Its *parameters* are what policies
+read, and what a cluster below feature level 4 stores: JSON without null members, fractions, large
+integers or reserved names. The server and the TypeScript SDK convert by the same rules.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from uuid import UUID
 from .errors import InvalidRequestError
 
 _MAX_INTEGER = 2**53 - 1
-_MAX_DEPTH = 6
+_MAX_BYTES = 1 << 20
+_MAX_DEPTH = 256
+_MAX_EXPONENT = 308  # of the numbers that the server can convert for policies
 _MAX_DIGITS = 4096
 _RESERVED = ("approval", "chain_depth", "purpose", "root_human")  # the ledger's own context keys
 
@@ -35,11 +38,75 @@ def escape(argument: str) -> str:
     return f"{argument}_" if argument.rstrip("_") in _RESERVED else argument
 
 
+def escape_names(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    return {escape(name): value for name, value in arguments.items()}
+
+
+def unescape_names(members: dict[str, Any]) -> dict[str, Any]:
+    """Return the arguments of an object that uses the names that policies read.
+
+    An object with a reserved name cannot be one of those, so its names stay as they are.
+    """
+    if any(name in members for name in _RESERVED):
+        return members
+    return {k if escape(k) == k else k[:-1]: v for k, v in members.items()}
+
+
+def to_parameters(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the parameters of encoded arguments."""
+    return escape_names(_plain(arguments))
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {k: _plain(v) for k, v in value.items() if v is not None}
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
+    if isinstance(value, float):
+        # RFC 8785 writes the shortest digits, with an exponent only outside this range.
+        exact = Decimal(repr(value))
+        return f"{exact:f}".removesuffix(".0") if -7 < exact.adjusted() < 21 else f"{exact:e}"
+    return str(value) if isinstance(value, int) and abs(value) > _MAX_INTEGER else value
+
+
+def dumps(arguments: Mapping[str, Any]) -> str:
+    """Return the JSON text of encoded arguments."""
+    text = json.dumps(arguments, ensure_ascii=False, separators=(",", ":"))
+    try:
+        size = len(text.encode())
+    except UnicodeEncodeError:
+        raise InvalidRequestError("parameters have text that is not valid Unicode") from None
+    if size > _MAX_BYTES:
+        raise InvalidRequestError(
+            f"parameters have {size} bytes as JSON, and the limit is {_MAX_BYTES}; pass a "
+            "reference to the data, or list the argument in exclude"
+        )
+    return text
+
+
+def loads(text: str) -> dict[str, Any]:
+    """Parse arguments into the form of `encode`. A number that a float would round stays text."""
+
+    def fraction(literal: str) -> Any:
+        number = float(literal)
+        try:
+            exact = Decimal(repr(number)) == Decimal(literal)
+        except ArithmeticError:
+            exact = False
+        return _number(number, "") if exact else literal
+
+    def integer(literal: str) -> Any:
+        return int(literal) if len(literal.lstrip("-")) <= _MAX_EXPONENT else literal
+
+    arguments: dict[str, Any] = json.loads(text, parse_float=fraction, parse_int=integer)
+    return arguments
+
+
 def encode(value: Any, path: str = "parameters", depth: int = 0) -> Any:
     """Return the JSON form of a value."""
     if isinstance(value, Enum):
         return encode(value.value, path, depth)
-    if isinstance(value, bool | str):
+    if value is None or isinstance(value, bool | str):
         return value
     if isinstance(value, int | float | Decimal):
         return _number(value, path)
@@ -58,12 +125,12 @@ def encode(value: Any, path: str = "parameters", depth: int = 0) -> Any:
             "convert it, or list the argument in exclude"
         )
     if depth == _MAX_DEPTH:
-        raise InvalidRequestError(f"{path} is nested more than {_MAX_DEPTH} levels deep")
+        raise InvalidRequestError(f"{path:.100} is nested more than {_MAX_DEPTH} levels deep")
     if not isinstance(value, Mapping):
         return [encode(item, f"{path}[{i}]", depth + 1) for i, item in enumerate(value)]
     if not all(isinstance(name, str) for name in value):
         raise InvalidRequestError(f"{path} has a key that is not a string")
-    return {k: encode(v, f"{path}.{k}", depth + 1) for k, v in value.items() if v is not None}
+    return {k: encode(v, f"{path}.{k}", depth + 1) for k, v in value.items()}
 
 
 def same(a: Any, b: Any) -> bool:
@@ -71,22 +138,23 @@ def same(a: Any, b: Any) -> bool:
     return json.dumps(a, sort_keys=True) == json.dumps(b, sort_keys=True)
 
 
-def _number(value: int | float | Decimal, path: str) -> int | str:
+def _number(value: int | float | Decimal, path: str) -> int | float | str:
     exact = Decimal(float.__repr__(value) if isinstance(value, float) else value)
     if not exact.is_finite() or abs(exact.adjusted()) >= _MAX_DIGITS:
         raise InvalidRequestError(f"{path} must be a finite number of at most {_MAX_DIGITS} digits")
     if -_MAX_INTEGER <= exact <= _MAX_INTEGER and exact == math.floor(exact):
         return int(exact)
-    if not isinstance(value, float):
-        return f"{exact:f}"
-    # RFC 8785 writes the shortest digits, with an exponent only outside this range.
-    return f"{exact:f}".removesuffix(".0") if -7 < exact.adjusted() < 21 else f"{exact:e}"
+    if isinstance(value, float):
+        return float(value)
+    if isinstance(value, int) and exact.adjusted() < _MAX_EXPONENT:
+        return int(value)
+    return f"{exact:f}"  # as a number, Decimal("1.50") would reach policies as "1.5"
 
 
 def decode(value: Any, hint: Any, old: Any) -> Any:
     """Convert a suggested value to the annotated type, or else to the type of the `old` value.
 
-    `value` is None for a removed member. Raise ValueError if no conversion keeps the value.
+    `value` is None for a removed member too. Raise ValueError if no conversion keeps the value.
     """
     origin, args = typing.get_origin(hint), typing.get_args(hint)
     if old is not None and value is not None and same(encode(old), value):
@@ -101,10 +169,10 @@ def decode(value: Any, hint: Any, old: Any) -> Any:
                 continue
     elif origin is Literal:
         for option in args:
-            if same(None if option is None else encode(option), value):
+            if _equivalent(option, value):
                 return option
     elif hint is Any or hint is object or not isinstance(origin or hint, type):
-        return value if old is None else decode(value, type(old), old)
+        return value if old is None or value is None else decode(value, type(old), old)
     else:
         try:
             return _convert(value, origin or hint, args, old)
@@ -116,9 +184,9 @@ def decode(value: Any, hint: Any, old: Any) -> Any:
 def _convert(value: Any, kind: Any, args: tuple[Any, ...], old: Any) -> Any:
     if value is None and kind is type(None):
         return None
-    if kind in (float, Decimal) and type(value) in (int, str):
-        number = kind(value)
-        if math.isfinite(number) and Decimal(str(number)) == Decimal(value):
+    if kind in (float, Decimal) and type(value) in (int, float, str):
+        number = kind(str(value))
+        if math.isfinite(number) and Decimal(str(number)) == Decimal(str(value)):
             return number
         raise TypeError
     if typing.is_typeddict(kind):
@@ -149,6 +217,11 @@ def _convert(value: Any, kind: Any, args: tuple[Any, ...], old: Any) -> Any:
         result = kind(value)
     else:
         raise TypeError
-    if not same(encode(result), value):
+    if not _equivalent(result, value) or (isinstance(result, str) and not isinstance(value, str)):
         raise TypeError
     return result
+
+
+def _equivalent(result: Any, value: Any) -> bool:
+    """Whether policies read a converted value as they read the suggested one."""
+    return same(_plain(encode(result)), _plain(value))

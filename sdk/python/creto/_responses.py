@@ -116,6 +116,8 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
         error = error_type(problem.get("detail") or f"HTTP {status}")
         error.kind = kind
     error.status, error.hint = status, error.hint or problem.get("hint", "")
+    if isinstance(error, errors.InvalidRequestError):
+        error._erasable_supported = problem.get("erasable_supported") is True
     if isinstance(error, errors.LimitExceededError):
         error.hint = _limit_hint(error, error.hint)
     return error

@@ -24,6 +24,7 @@ from agent_framework import (
 from ._approvals import Approvals, OnQuestion
 from ._execution import refusal
 from ._gate import REFUSALS, AnyClient, Call, F, Gate, Options, connect_async, not_run
+from ._origin import Origin, looks_unique
 from ._transport import Steps, run_async
 from .approval import Approval
 from .errors import ApprovalPendingError, CretoError, InvalidRequestError
@@ -36,7 +37,10 @@ __all__ = ["ApprovalMiddleware", "require_approval", "resume"]
 
 @dataclass
 class _Invocation:
+    session: str
     call_id: str
+    occurrence: str
+    """The framework's own ID of the call, which a resume keeps."""
     pending: Approval | None = None
 
 
@@ -67,7 +71,8 @@ class ApprovalMiddleware(FunctionMiddleware):
         self, context: FunctionInvocationContext, call_next: Callable[[], Awaitable[None]]
     ) -> None:
         call_id, session = context.metadata["call_id"], context.session
-        invocation = _Invocation(f"{session.session_id if session else ''}/{call_id}")
+        occurrence = context.metadata.get("function_call_occurrence_id")
+        invocation = _Invocation(session.session_id if session else "", call_id, occurrence or "")
         token = _invocation.set(invocation)
         try:
             await call_next()
@@ -78,7 +83,7 @@ class ApprovalMiddleware(FunctionMiddleware):
         call = Content.from_function_call(
             call_id, context.function.name, arguments=dict(context.arguments)
         )
-        call.id = context.metadata.get("function_call_occurrence_id")
+        call.id = occurrence
         context.result = Content.from_function_approval_request(
             call.id or call_id,
             call,
@@ -108,17 +113,29 @@ async def resume(
 
 
 class _Gate(Gate):
-    def default_key(self) -> str:
+    def origin(self, call: Call) -> Origin:
         if (invocation := _invocation.get(None)) is None:
             raise MiddlewareFailure(
                 f"add ApprovalMiddleware() to the agent that has {self.operation}"
             )
-        return f"agent-framework/{invocation.call_id}"
+        origin = Origin(
+            f"agent-framework/{invocation.session}/{invocation.call_id}",
+            conversation=invocation.session,
+            occurrence="" if looks_unique(invocation.call_id) else invocation.occurrence,
+        )
+        if origin.occurrence and not invocation.session:  # all runs would share the key
+            return Origin(origin.own_key())
+        return origin
+
+    def call_id(self) -> str:
+        invocation = _invocation.get(None)
+        return invocation.call_id if invocation else ""
 
     def is_injected(self, hint: Any) -> bool:
         return FunctionInvocationContext in (hint, *typing.get_args(hint))
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
+        yield from self.check_resumable(approvals, approval, call)
         raise refusal(approval)
 
     def refuse(self, error: CretoError) -> str:

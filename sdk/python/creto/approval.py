@@ -43,12 +43,13 @@ class Approval:
     """An approval request at the time it was read."""
 
     id: int
-    """The ID that `creto approval` commands take. It is 0 if the outcome is "allowed"."""
+    """The ID that `creto approval` commands take. It is 0 for an unrecorded allowed action."""
     outcome: Outcome
     operation: str
     resource: str
     run: str
     parameters: dict[str, Any]
+    """The arguments as policies read them: no None members, and fractions as strings."""
     suggested_parameters: dict[str, Any] | None = None
     """The approver's parameters, if the outcome is "edited"."""
     response: str = ""
@@ -67,6 +68,16 @@ class Approval:
     restored_to: datetime | None = None
     """Set if the cluster was restored to this time while the request was open. Earlier approvals
     are then void, and the action may already have run."""
+    arguments: dict[str, Any] | None = field(default=None, repr=False)
+    """The arguments as approvers see them, or None if they were erased."""
+    recorded: bool = False
+    """Whether policy allowed the action, and the cluster recorded it without asking anyone."""
+    _erasable: bool = field(default=False, repr=False)
+    # The server compares numbers as they were written, so these are sent back unchanged.
+    _text: str = field(default="", repr=False, compare=False)
+    _suggested_text: str = field(default="", repr=False, compare=False)
+    # The claim of a newly recorded action, until it is used.
+    _claim: list[dict[str, Any]] = field(default_factory=list, repr=False, compare=False)
 
     def __bool__(self) -> bool:
         """Whether the action can be claimed, so that `if approval:` does not pass on a denial."""

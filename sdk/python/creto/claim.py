@@ -15,7 +15,7 @@ class _Base:
         self._execution = execution
         self.approval = execution.approval
         self.fencing_token = execution.fencing_token
-        """Identifies this execution. It is empty if the action needed no approval."""
+        """Identifies this execution. It is empty for an allowed action that was not recorded."""
         self.start_by = execution.start_by
         """Entering the block after this time raises ApprovalExpiredError."""
 

@@ -12,6 +12,7 @@ from crewai.execution import get_execution_uuid
 from crewai.flow import Flow, HumanFeedbackPending, PendingFeedbackContext
 
 from ._gate import REFUSALS, Call, F, Gate, Options, connect, not_run
+from ._origin import Origin
 from ._transport import run
 from .errors import CretoError
 
@@ -27,16 +28,28 @@ def require_approval(
     """Like `creto.require_approval`, but a refusal becomes the tool's result.
 
     Put it below `@tool`, or on a BaseTool's `_run`. CrewAI retries tools and gives them no call
-    ID, so by default the same arguments share one request, and run once, in each kickoff.
+    ID, so by default an approval covers one run of the same arguments in each kickoff. Calls that
+    need no approval all run, and each is recorded.
     """
     decorator: Callable[[F], F] = _ToolGate.decorator(operation, options)
     return decorator
 
 
+def _origin(run_id: str) -> Origin:
+    return Origin(f"crewai/{run_id}", conversation=run_id, repeatable=True)
+
+
+class _FlowGate(Gate):
+    flow_id: str
+
+    def origin(self, call: Call) -> Origin:
+        return _origin(self.flow_id)
+
+
 class _ToolGate(Gate):
-    def default_key(self) -> str | None:
+    def origin(self, call: Call) -> Origin:
         kickoff = get_execution_uuid()
-        return f"crewai/{kickoff}" if kickoff else None
+        return _origin(kickoff) if kickoff else Origin()
 
     def refuse(self, error: CretoError) -> str:
         if not isinstance(error, REFUSALS):
@@ -61,12 +74,12 @@ class ApprovalProvider:
         """Pause the flow if the request is pending. `callback_info` has creto_approval and url."""
         gate = self._for_flow(flow)
         with connect(gate.client) as (http, approvals):
-            approval = run(http, gate.request(approvals, Call(gate, (), context.method_output)))
+            approval = run(http, gate.check(approvals, Call(gate, (), context.method_output)))
         if approval.outcome == "pending":
             raise HumanFeedbackPending(
                 context, {"creto_approval": approval.id, "url": approval.url}
             )
-        return approval.outcome
+        return "allowed" if approval.recorded else approval.outcome
 
     def run(self, flow: Flow[Any], arguments: Mapping[str, Any]) -> Any:
         """Call the function if it is approved, whatever feedback the flow was resumed with.
@@ -76,5 +89,6 @@ class ApprovalProvider:
         return self._for_flow(flow).wrap()(**arguments)
 
     def _for_flow(self, flow: Flow[Any]) -> Gate:
-        options: Options = {"idempotency_key": f"crewai/{flow.flow_id}", **self._gate.options}
-        return Gate(self._gate.function, self._gate.operation, options)
+        gate = _FlowGate(self._gate.function, self._gate.operation, self._gate.options)
+        gate.flow_id, gate.checked = flow.flow_id, self._gate.checked
+        return gate

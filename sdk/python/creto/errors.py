@@ -96,7 +96,7 @@ class ApprovalPendingError(ApprovalError):
 
 
 class AlreadyClaimedError(ApprovalError):
-    """An earlier execution used the approval. `approval.outcome` says how it ended."""
+    """An earlier call used the approval or the key. `approval.outcome` says how it ended."""
 
 
 class ActionMismatchError(ApprovalError):

@@ -7,8 +7,11 @@ cluster, and claims it for its actual arguments.
 from __future__ import annotations
 
 import hashlib
+import itertools
+import json
 import typing
-from collections.abc import Callable, Mapping, Sequence
+import weakref
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
 from langchain_core.messages import ToolMessage
@@ -16,11 +19,23 @@ from langchain_core.runnables import RunnableConfig
 from langchain_core.tools import InjectedToolArg
 from langgraph.config import get_config
 from langgraph.prebuilt import ToolRuntime
-from langgraph.runtime import Runtime
+from langgraph.runtime import Runtime, get_runtime
 from langgraph.types import Command, Interrupt, Send, interrupt
 
 from ._approvals import Approvals, OnQuestion
-from ._gate import REFUSALS, AnyClient, Call, F, Gate, Options, connect, connect_async, not_run
+from ._gate import (
+    REFUSALS,
+    AnyClient,
+    Call,
+    F,
+    Gate,
+    Options,
+    already_ran,
+    connect,
+    connect_async,
+    not_run,
+)
+from ._origin import Memo, Origin, looks_unique
 from ._transport import Steps, run, run_async
 from .approval import Approval
 from .errors import ConfigurationError, CretoError, InvalidRequestError
@@ -29,6 +44,11 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 __all__ = ["aresume", "require_approval", "resume", "route_tools"]
+
+# A resume repeats a whole task. The calls in it that have finished get their results from here.
+_results: Memo[tuple[Any]] = Memo()
+# Numbers the identical calls within one run of a task.
+_counters: weakref.WeakKeyDictionary[Any, dict[Any, Iterator[int]]] = weakref.WeakKeyDictionary()
 
 
 def require_approval(
@@ -49,7 +69,7 @@ def require_approval(
 def route_tools(state: Any) -> list[Send] | Literal["__end__"]:
     """Like `tools_condition`, but run each tool call as its own task of the node "tools".
 
-    Each call then pauses by itself, and a resume does not repeat the calls that have finished.
+    Each call then pauses by itself, and the checkpointer keeps the results of those that finish.
     """
     messages = state["messages"] if isinstance(state, Mapping) else state.messages
     calls = getattr(messages[-1], "tool_calls", ())
@@ -105,14 +125,65 @@ def _tool_call_id() -> str | None:
     return get_config().get("metadata", {}).get("lc_tool_call_id")
 
 
+def _read_state() -> Any:
+    """Return the function that reads the graph's state. Each run of a task has its own."""
+    return get_config().get("configurable", {}).get("__pregel_read")
+
+
+def _count(identity: tuple[str, ...]) -> int:
+    """Return how many such calls this attempt of the current task has made before."""
+    if (task := _read_state()) is None:
+        return 0
+    attempt = getattr(get_runtime().execution_info, "node_attempt", 1)
+    return next(_counters.setdefault(task, {}).setdefault((attempt, identity), itertools.count()))
+
+
 class _Gate(Gate):
-    def default_key(self) -> str:
-        settings = get_config().get("configurable", {})
+    def origin(self, call: Call) -> Origin:
+        config = get_config()
+        settings, metadata = config.get("configurable", {}), config.get("metadata", {})
         if settings.get("thread_id") is None:
             raise ConfigurationError("require_approval needs a checkpointer and a thread_id")
-        call = _tool_call_id() or settings["checkpoint_ns"]
-        digest = hashlib.sha256(repr((str(settings["thread_id"]), call)).encode())
-        return f"langgraph/{digest.hexdigest()}"
+        thread, task, call_id = str(settings["thread_id"]), settings["checkpoint_ns"], call.call_id
+        name = _tool_call_id() or task
+        key = f"langgraph/{hashlib.sha256(repr((thread, name)).encode()).hexdigest()}"
+        action = json.dumps([call.option("resource"), call.option("run"), call.arguments()])
+        identity = (key, task, self.operation, hashlib.sha256(action.encode()).hexdigest())
+        if earlier := _count(identity):
+            key += f"/{earlier}"
+        occurrence = ""
+        if call_id and not looks_unique(call_id):
+            # A replay has the same step and path. A subgraph counts steps from 0 in each turn.
+            position = f"{metadata.get('langgraph_step')}/{metadata.get('langgraph_path')}"
+            occurrence = task if "|" in task else position
+        return Origin(key, thread, occurrence, result_key=(self.function, *identity, earlier))
+
+    def call_id(self) -> str:
+        try:
+            return _tool_call_id() or ""
+        except RuntimeError:  # outside a graph, which only a call with its own key can be
+            return ""
+
+    def recall(self, call: Call) -> tuple[Any] | None:
+        return _results.get(call.origin.result_key)
+
+    def remember(self, call: Call, result: Any) -> Any:
+        if call.origin.result_key is not None:
+            _results.put(call.origin.result_key, (result,))
+        return result
+
+    def _model_input(self) -> Any:
+        """Return the arguments that the model gave this tool, if the state has the message."""
+        read = _read_state()
+        try:
+            messages = read(["messages"], False).get("messages") if read else None
+        except KeyError:
+            return None
+        for message in reversed(messages if isinstance(messages, list) else []):
+            for call in getattr(message, "tool_calls", ()):
+                if (call["id"], call["name"]) == (_tool_call_id(), self.function.__name__):
+                    return call["args"]
+        return None
 
     def is_injected(self, hint: Any) -> bool:
         return any(
@@ -123,6 +194,7 @@ class _Gate(Gate):
         )
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
+        yield from self.check_resumable(approvals, approval, call, self._model_input())
         # The node runs again from its start, so this read is newer than any resume. interrupt()
         # returns once for each earlier resume, and then raises.
         while True:
@@ -140,4 +212,5 @@ class _Gate(Gate):
         if call is None or not isinstance(error, REFUSALS):
             raise error
         name = self.function.__name__
-        return ToolMessage(not_run(error), tool_call_id=call, name=name, status="error")
+        status = "success" if already_ran(error) else "error"
+        return ToolMessage(not_run(error), tool_call_id=call, name=name, status=status)

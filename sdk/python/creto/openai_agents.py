@@ -6,28 +6,34 @@ its actual arguments.
 
 from __future__ import annotations
 
+import functools
+import hashlib
 import json
 import typing
+import uuid
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from agents import FunctionTool, RunContextWrapper, RunState, function_tool
 from agents.function_schema import function_schema
+from agents.run_context import _ApprovalRecord
 from agents.tool_context import ToolContext
 
-from ._approvals import OnQuestion
+from ._approvals import Approvals, OnQuestion
 from ._gate import REFUSALS, Call, Gate, Options, connect_async, not_run
-from ._transport import run_async
+from ._origin import Memo, Origin, looks_unique
+from ._transport import Steps, run_async
 from .approval import Approval
-from .errors import CretoError
+from .errors import CretoError, InvalidRequestError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 __all__ = ["approval_tool", "resume"]
 
-_call_id: ContextVar[str] = ContextVar("creto_call_id")
+# The current call's ID and conversation.
+_current: ContextVar[tuple[str, str]] = ContextVar("creto_call")
 
 
 def approval_tool(
@@ -40,8 +46,8 @@ def approval_tool(
     """Use this instead of `@function_tool`, whose arguments go in `tool_options`.
 
     The other options are those of `creto.require_approval`. The idempotency key defaults to the
-    tool call's ID, and a refusal becomes the tool's result. A tool that is resumed too early, or
-    whose edited arguments need another approval, waits inside the run.
+    run and the tool call's ID, and a refusal becomes the tool's result. A tool that is resumed too
+    early, or whose edited arguments need another approval, waits inside the run.
     """
 
     def decorate(function: Callable[..., Any]) -> FunctionTool:
@@ -50,11 +56,12 @@ def approval_tool(
         invoke = tool.on_invoke_tool
 
         async def on_invoke_tool(context: ToolContext[Any], arguments: str) -> Any:
-            token = _call_id.set(context.tool_call_id)
+            call_id = context.tool_call_id
+            token = _current.set((call_id, _conversation(context, call_id)))
             try:
                 return await invoke(context, arguments)
             finally:
-                _call_id.reset(token)
+                _current.reset(token)
 
         tool.on_invoke_tool, tool.needs_approval = on_invoke_tool, gate
         return tool
@@ -80,7 +87,9 @@ async def resume(
             if tool.name != item.name or not isinstance(gate, _Gate):
                 continue
             arguments = json.loads(item.arguments or "{}")
-            approval = await gate.find(state._context, arguments, item.call_id or "")
+            nested = state._find_nested_approval_state(item)  # of an agent that runs as a tool
+            context = (nested[0] if nested else state)._context
+            approval = await gate.find(context, arguments, item.call_id or "", paused=True)
             if approval is None:
                 state.approve(item)  # the tool tells the model why it cannot run
                 timeout = 0
@@ -97,6 +106,31 @@ async def resume(
     return state
 
 
+def _conversation(context: Any, call_id: str, paused: bool = False) -> str:
+    """Return the conversation of a call, which is chosen when the adapter first sees the call.
+
+    The framework has no ID for a run. Its approval records are saved with the RunState, so an empty
+    one carries the choice. It is "" for a call that an SDK without conversations paused.
+    """
+    records, prefix = context._approvals, f"creto/{_digest(call_id)}/"
+    for name in records:
+        if isinstance(name, str) and name.startswith(prefix):
+            return name.removeprefix(prefix)
+    approved = (r.approved for r in records.values() if isinstance(r.approved, list))
+    if paused or any(call_id in calls for calls in approved):
+        conversation = ""
+    elif looks_unique(call_id):  # the same input and ID are a replay, even in a new run
+        conversation = _digest([call_id, context.turn_input])
+    else:
+        conversation = uuid.uuid4().hex
+    records[prefix + conversation] = _ApprovalRecord()
+    return conversation
+
+
+def _digest(value: Any) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()[:32]
+
+
 class _Gate(Gate):
     async def __call__(
         self, context: RunContextWrapper[Any], arguments: dict[str, Any], call_id: str
@@ -105,7 +139,9 @@ class _Gate(Gate):
         approval = await self.find(context, arguments, call_id)
         return approval is not None and approval.outcome == "pending"
 
-    async def find(self, context: Any, arguments: Any, call_id: str) -> Approval | None:
+    async def find(
+        self, context: Any, arguments: Any, call_id: str, paused: bool = False
+    ) -> Approval | None:
         """Open or find the request that the tool will use. Return None if the tool will refuse."""
         schema = function_schema(self.function)
         try:
@@ -114,19 +150,42 @@ class _Gate(Gate):
             )
         except ValueError:
             return None
-        token = _call_id.set(call_id)
+        token = _current.set((call_id, _conversation(context, call_id, paused)))
         try:
             call = Call(self, [context, *args] if schema.takes_context else args, kwargs)
+            async with connect_async(self.client) as (http, approvals):
+                return await run_async(http, self._check(approvals, call, arguments))
+        except REFUSALS:
+            return None
         finally:
-            _call_id.reset(token)
-        async with connect_async(self.client) as (http, approvals):
-            try:
-                return await run_async(http, self.request(approvals, call))
-            except REFUSALS:
-                return None
+            _current.reset(token)
 
-    def default_key(self) -> str:
-        return f"openai-agents/{_call_id.get()}"
+    def _check(self, approvals: Approvals, call: Call, given: Any) -> Steps[Approval]:
+        approval = yield from self.check(approvals, call)
+        if approval.outcome == "pending":
+            try:
+                yield from self.check_resumable(approvals, approval, call, given)
+            except InvalidRequestError as error:
+                self._unresumable.put(_current.get(), error)
+                raise
+        return approval
+
+    @functools.cached_property
+    def _unresumable(self) -> Memo[InvalidRequestError]:
+        return Memo()
+
+    def recall(self, call: Call) -> None:
+        if error := self._unresumable.pop(_current.get()):
+            raise error
+
+    def origin(self, call: Call) -> Origin:
+        call_id, conversation = _current.get()
+        if conversation and not looks_unique(call_id):
+            return Origin(f"openai-agents/{conversation}/{call_id}", conversation)
+        return Origin(f"openai-agents/{call_id}", conversation, occurrence=conversation)
+
+    def call_id(self) -> str:
+        return _current.get()[0]
 
     def is_injected(self, hint: Any) -> bool:
         return (typing.get_origin(hint) or hint) in (RunContextWrapper, ToolContext)

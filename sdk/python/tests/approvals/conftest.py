@@ -1,11 +1,13 @@
 """test/python runs these tests in environments that have the agent frameworks."""
 
+import json
 import os
 import runpy
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import httpx
 import pytest
 
 SOFT = """
@@ -16,6 +18,10 @@ forbid (principal, action == Action::"pay", resource) when { context.amount > 50
 HARD = """
 @id("all") permit (principal, action, resource);
 @id("max") forbid (principal, action == Action::"pay", resource) when { context.amount > 100000 };
+@id("converted") forbid (principal, action == Action::"pay", resource) when {
+  context has purpose_ && context has fee && context.fee == "1.50" && context.rate == "0.1" &&
+  !(context has note)
+};
 """
 
 for name in (
@@ -50,6 +56,36 @@ def bot(cluster, monkeypatch):
 def client(bot):
     with bot.client() as client:
         yield client
+
+
+@pytest.fixture
+def open_plain(cluster, bot):
+    """Opens a request for a payment as SDKs before feature level 4 do, and returns its ID."""
+
+    def open_plain(key, parameters):
+        text = json.dumps(parameters)
+        action = {"operation": "pay", "resource": f"account:{bot.account}", "parameters": text}
+        response = httpx.post(
+            f"{cluster.urls[0]}/v1/tenants/{cluster.env['CRETO_TENANT']}/approvals",
+            headers={"Authorization": f"Bearer {bot.token}"},
+            json={"action": action, "idempotency_key": key},
+            timeout=60,
+            trust_env=False,
+        )
+        return int(response.raise_for_status().json()["detail"]["approval"]["request_id"])
+
+    return open_plain
+
+
+@pytest.fixture
+def recorded(cluster, bot):
+    """Returns the states of the agent's actions that needed no approval."""
+
+    def recorded():
+        listed = json.loads(cluster.run("approval", "list", "--allowed", "--limit=0", "-o", "json"))
+        return [r["state"] for r in listed if r["agent"] == bot.id and r.get("allowed")]
+
+    return recorded
 
 
 @pytest.fixture

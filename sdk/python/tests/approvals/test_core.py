@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 
 import creto
-from creto._parameters import decode, encode
+from creto._parameters import decode, encode, loads, to_parameters
 
 BIG = {"amount": 900}
 
@@ -80,7 +80,7 @@ def test_decorator_escapes_reserved_names(cluster, bot, client, background):
     call = background(pay, 900, "a", "b")
     [request] = cluster.pending(bot)
     assert client.get_approval(request).parameters == {**BIG, "purpose_": "a", "purpose__": "b"}
-    cluster.edit(request, {"amount": 8, "purpose_": "c", "purpose__": "d"})
+    cluster.edit(request, {"amount": 8, "purpose": "c", "purpose_": "d"})
     assert call.result() == ("c", "d")
 
 
@@ -146,6 +146,109 @@ def test_questions_in_both_directions(cluster, bot, client, background):
     assert asked.result() == "The second."
 
 
+def test_any_json_up_to_the_limit(cluster, bot, client, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, page: dict):
+        return page
+
+    deep = {"text": "é\"" * 250_000}
+    for _ in range(40):
+        deep = {"child": [deep]}
+    page = {"a b": [None, 0.5, 2**60], "": None, "é": deep}
+    assert pay(5, page) == page
+    call = background(pay, 900, page)
+    [request] = cluster.pending(bot)
+    approval = client.get_approval(request)
+    assert approval.arguments == {"amount": 900, "page": page}
+    assert approval.parameters["page"] == {"a b": [None, "0.5", str(2**60)], "é": deep}
+    cluster.approve(request)
+    assert call.result() == page
+    with pytest.raises(creto.InvalidRequestError, match="the limit is 1048576"):
+        pay(5, {"text": "x" * 2**20})
+
+
+def test_policies_read_converted_values(client):
+    exact = {"amount": 5, "fee": Decimal("1.50"), "rate": 0.1, "note": None}
+    for name in ("purpose", "purpose_"):
+        with pytest.raises(creto.DeniedError, match="converted"):
+            client.request_approval("pay", {**exact, name: "x"})
+    assert client.request_approval("pay", {**exact, "purpose__": "x"}).outcome == "allowed"
+
+
+def test_a_claim_tells_null_from_a_missing_member(cluster, client):
+    request = client.request_approval("pay", {**BIG, "rate": 0.5})
+    cluster.approve(request.id)
+    with pytest.raises(creto.ActionMismatchError):
+        client.claim_approval(request, {**BIG, "rate": 0.5, "email": None})
+    with client.claim_approval(request, request.parameters):
+        pass
+
+
+def test_edit_keeps_the_approvers_numbers(cluster, bot, client, background):
+    @creto.require_approval(timeout=60)
+    def pay(amount: int, fee: Decimal, rate: float | None = 1.0, note: str | None = "none"):
+        return amount, fee, rate, note
+
+    call = background(pay, 900, Decimal(1), note=None)
+    edit = '--params={"amount":800.0,"fee":2.50,"rate":null}'
+    cluster.run("approval", "edit", str(*cluster.pending(bot)), edit, "--as=dev-approver", "--yes")
+    cluster.approve(*cluster.pending(bot))
+    assert call.result() == (800, Decimal("2.5"), None, "none")
+
+
+def test_an_allowed_call_runs_once_unless_it_raised(client):
+    results = [KeyError(), KeyError(), "paid"]
+
+    @creto.require_approval(idempotency_key="invoice")
+    def pay(amount):
+        if isinstance(result := results.pop(0), Exception):
+            raise result
+        return result
+
+    for _ in range(2):
+        with pytest.raises(KeyError):
+            pay(5)
+    assert pay(5) == "paid"
+    with pytest.raises(creto.AlreadyClaimedError) as replay:
+        pay(5)
+    assert (replay.value.approval.outcome, replay.value.approval.recorded) == ("executed", True)
+    asked = client.request_approval("pay", {"amount": 5}, idempotency_key="invoice")
+    assert (asked.outcome, asked.id) == ("allowed", 0)
+
+
+def test_a_recorded_request_is_claimed_once(client):
+    options = {"idempotency_key": "k", "record": True, "reserve_budget": "3"}
+    approval = client.request_approval("pay", {"amount": 5}, **options)
+    assert client.request_approval("pay", {"amount": 5}, **options).outcome == "claimed"
+    with client.claim_approval(approval, {"amount": 5}) as claim:
+        claim.reservations[0].settle("1")
+    with pytest.raises(creto.AlreadyClaimedError):
+        client.claim_approval(approval, {"amount": 5})
+    assert (client.get_approval(approval.id).outcome, client.budgets()[0].used) == ("executed", 1)
+
+
+def test_resumes_a_request_with_plain_parameters(cluster, open_plain):
+    request = open_plain("k", {**BIG, "rate": "0.5", "purpose_": "a"})
+    cluster.edit(request, {"amount": 800, "rate": "0.25", "purpose_": "b"})
+
+    @creto.require_approval(idempotency_key="k", timeout=0)
+    def pay(amount: int, rate: float, purpose: str, note: str | None = None):
+        return amount, rate, purpose, note
+
+    with pytest.raises(creto.ApprovalPendingError) as pending:
+        pay(900, 0.5, "a")
+    cluster.approve(pending.value.approval.id)
+    assert pay(900, 0.5, "a") == (800, 0.25, "b", None)
+
+
+def test_an_invalid_request_is_not_repeated_with_plain_parameters(client):
+    sent = []
+    client._http.event_hooks["request"] = [sent.append]
+    with pytest.raises(creto.InvalidRequestError):
+        client.request_approval("pay", BIG, resource="a space")
+    assert len(sent) == 1
+
+
 @dataclass
 class Line:
     price: float
@@ -155,12 +258,17 @@ class Line:
 def test_parameters():
     numbers = [5.0, 0.1, 1e-6, 1e-7, 1e16, 1.5e21, 2**53, Decimal("1.50"), True]
     texts = [5, "0.1", "0.000001", "1e-7", "10000000000000000", "1.5e+21", str(2**53), "1.50", True]
-    assert encode({"a": numbers, "b": None, "c": Line(2)}) == {"a": texts, "c": {"price": 2}}
-    for bad in (float("nan"), float("inf"), [None], b"x", {1: 2}, {1}, Decimal("1e999999")):
+    arguments = encode({"a": numbers, "b": None, "c": Line(2)})
+    assert to_parameters(arguments) == {"a": texts, "c": {"price": 2}}
+    assert arguments["a"][:2] == [5, 0.1] and arguments["c"] == {"price": 2, "due": None}
+    exact = ["0.1234567890123456789", "1e400"]
+    assert loads(f'{{"a":[1.50,2.0,{",".join(exact)}]}}') == {"a": [1.5, 2, *exact]}
+    for bad in (float("nan"), float("inf"), b"x", {1: 2}, {1}, Decimal("1e999999")):
         with pytest.raises(creto.InvalidRequestError):
             encode({"a": bad})
     suggested = [{"price": "2.5", "due": "2030-01-02"}]
     assert decode(suggested, list[Line], [Line(1)]) == [Line(2.5, date(2030, 1, 2))]
-    for value, hint in [("5", int), (True, int), (5, str), (None, int), ("nan", float), (1, bool)]:
+    wrong = [("5", int), (True, int), (5, str), (0.5, str), (0.5, int), (None, int), (1, bool)]
+    for value, hint in [*wrong, ("nan", float)]:
         with pytest.raises(ValueError):
             decode(value, hint, None)

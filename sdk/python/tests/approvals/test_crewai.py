@@ -55,6 +55,32 @@ def test_parallel_calls_are_decided_separately_and_run_once(cluster, bot, client
     assert "wrong supplier" in told and "already used" in told
 
 
+def test_equal_allowed_calls_all_run_and_are_recorded(bot, recorded):
+    paid, _ = kickoff([5], [6], [5], [5])
+    assert paid == [5, 6, 5, 5]
+    assert recorded() == ["executed"] * 4
+
+
+def test_an_allowed_flow_is_recorded_once(bot, recorded, tmp_path):
+    paid = []
+    payment = ApprovalProvider(lambda amount: paid.append(amount), "pay")
+
+    class Payment(Flow):
+        _skip_auto_memory = True
+
+        @start()
+        @human_feedback(message="Pay?", provider=payment)
+        def plan(self):
+            return {"amount": 5}
+
+        @listen(plan)
+        def send(self, feedback):
+            payment.run(self, feedback.output)
+
+    Payment(persistence=SQLiteFlowPersistence(str(tmp_path / "flows.db"))).kickoff()
+    assert (paid, recorded()) == ([5], ["executed"])
+
+
 def test_unreachable_cluster_runs_nothing(unreachable):
     paid, told = kickoff([5], client=unreachable)
     assert paid == [] and "no node can answer" in told

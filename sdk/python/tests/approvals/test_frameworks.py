@@ -2,7 +2,9 @@
 
 import asyncio
 import copy
+import hashlib
 import uuid
+from dataclasses import dataclass, field
 
 import agent_framework as af
 import agents
@@ -12,9 +14,9 @@ from langchain_core.messages import AIMessage
 from langchain_core.tools import tool
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
-from langgraph.prebuilt import ToolNode, ToolRuntime
+from langgraph.prebuilt import ToolNode, ToolRuntime, tools_condition
 from langgraph.types import Command
-from pydantic import Field
+from pydantic import BaseModel, Field
 
 import creto
 import creto.agent_framework
@@ -25,15 +27,19 @@ import creto.openai_agents
 class Run:
     """A run whose model calls `pay` once for each amount. Starting it again is a replay."""
 
-    def __init__(self, *amounts, client=None):
+    def __init__(self, *amounts, client=None, call_id=None, tool=None):
         self.id, self.amounts, self.client = uuid.uuid4().hex, list(amounts), client
+        self.call_id, self.tool = call_id or self.id, tool
         self.paid, self.told = [], ""
 
     def calls(self):
-        return [(f"{self.id}-{i}", {"amount": n}) for i, n in enumerate(self.amounts)]
+        more = {"order": {"item": "desk"}} if self.tool else {}
+        return [(f"{self.call_id}-{i}", {"amount": n, **more}) for i, n in enumerate(self.amounts)]
 
 
 class LangGraph(Run):
+    route = staticmethod(creto.langgraph.route_tools)
+
     def start(self):
         @tool
         @creto.langgraph.require_approval(client=self.client)
@@ -42,11 +48,16 @@ class LangGraph(Run):
             self.paid.append(amount)
             return "sent"
 
-        calls = [{"id": id, "name": "pay", "args": args} for id, args in self.calls()]
+        if self.tool:
+            pay = tool(creto.langgraph.require_approval()(self.tool))
         builder = StateGraph(MessagesState)
         builder.add_node("tools", ToolNode([pay]))
-        builder.add_conditional_edges(START, creto.langgraph.route_tools)
+        builder.add_conditional_edges(START, self.route)
         self.graph = builder.compile(checkpointer=InMemorySaver())
+        return self.next_turn()
+
+    def next_turn(self):
+        calls = [{"id": id, "name": "pay", "args": args} for id, args in self.calls()]
         return self.step({"messages": [AIMessage("", tool_calls=calls)]})
 
     def step(self, input):
@@ -62,16 +73,22 @@ class LangGraph(Run):
 
 
 class OpenAIAgents(Run):
+    prompt = "pay"
+
     def start(self):
         @creto.openai_agents.approval_tool(client=self.client, timeout=0)
         async def pay(context: agents.RunContextWrapper, amount: int, currency: str = "EUR") -> str:
             self.paid.append(amount)
             return "sent"
 
+        if self.tool:
+            pay = creto.openai_agents.approval_tool(timeout=0)(self.tool)
         calls = [scripted.function_call("pay", args, call_id=id) for id, args in self.calls()]
         model = scripted.ScriptedModel([calls, [scripted.assistant_message("done")]])
         self.agent = agents.Agent(name="payer", model=model, tools=[pay])
-        return self.step("pay")
+        return self.step(self.prompt)
+
+    next_turn = start
 
     def step(self, input):
         self.result = asyncio.run(agents.Runner.run(self.agent, input))
@@ -99,11 +116,14 @@ class AgentFramework(Run):
             run.paid.append(amount)
             return "sent"
 
+        if run.tool:
+            pay = af.tool(creto.agent_framework.require_approval()(run.tool))
+
         class Model(af.FunctionInvocationLayer, af.BaseChatClient):
             async def _inner_get_response(self, *, messages, **_):
-                told = [
-                    c.result for m in messages for c in m.contents if c.type == "function_result"
-                ]
+                start = max(i for i, m in enumerate(messages) if m.text == "pay")
+                contents = [c for m in messages[start:] for c in m.contents]
+                told = [c.result for c in contents if c.type == "function_result"]
                 run.told = str(told)
                 calls = [
                     af.Content.from_function_call(i, "pay", arguments=a) for i, a in run.calls()
@@ -113,7 +133,10 @@ class AgentFramework(Run):
         middleware = [creto.agent_framework.ApprovalMiddleware()]
         run.agent = af.Agent(Model(), tools=[pay], middleware=middleware)
         run.session = run.agent.create_session(session_id=run.id)
-        return run.step("pay")
+        return run.next_turn()
+
+    def next_turn(self):
+        return self.step("pay")
 
     def step(self, input):
         async def run():
@@ -165,6 +188,145 @@ def test_parallel_calls_are_decided_separately(framework, cluster, bot, client):
     cluster.edit(requests[800], {"amount": 80})  # currency has a default
     assert (run.resume(), run.paid) == (0, [5, 700, 80])
     assert "wrong supplier" in run.told and "forbidden by policies max" in run.told
+
+
+def test_a_replay_does_not_repeat_an_allowed_call(framework, bot, recorded):
+    run = framework(5)
+    assert (run.start(), run.start(), run.paid) == (0, 0, [5])
+    assert "already ran" in run.told
+    assert recorded() == ["executed"]
+
+
+def test_conversations_with_the_same_call_id_do_not_share_an_approval(framework, cluster, bot):
+    first, second = framework(900, call_id="call"), framework(900, call_id="call")
+    assert first.start() == 1
+    cluster.approve(*cluster.pending(bot))
+    assert (second.start(), second.paid) == (1, [])
+    assert (first.resume(), first.paid) == (0, [900])
+    cluster.approve(*cluster.pending(bot))
+    assert (second.resume(), second.paid) == (0, [900])
+
+
+def test_later_turns_may_reuse_a_call_id(framework, cluster, bot):
+    run = framework(5, 900, call_id="call")
+    for turn, begin in enumerate([run.start, run.next_turn, run.next_turn], 1):
+        assert begin() == 1
+        cluster.approve(*cluster.pending(bot))
+        assert (run.resume(), run.paid) == (0, [5, 900] * turn)
+
+
+def test_openai_agents_tells_conversations_apart_by_their_input(cluster, bot):
+    first = OpenAIAgents(900)
+    second = OpenAIAgents(900, call_id=first.id)
+    second.prompt = "pay again"
+    first.start()
+    cluster.approve(*cluster.pending(bot))
+    assert (second.start(), second.paid) == (1, [])
+    assert (first.resume(), first.paid) == (0, [900])
+
+
+def test_openai_agents_resumes_an_agent_that_runs_as_a_tool(cluster, bot):
+    run = OpenAIAgents(900, call_id="call")
+    run.start()
+    cluster.deny(*cluster.pending(bot))
+    pay = scripted.function_call("pay", {"amount": 900}, call_id="call_0")
+    delegate = scripted.function_call("payer", {"input": "pay"}, call_id="call_1")
+    done = [scripted.assistant_message("done")]
+    inner = run.agent.clone(model=scripted.ScriptedModel([[pay], done]))
+    model = scripted.ScriptedModel([[delegate], done])
+    run.agent = agents.Agent(name="boss", model=model, tools=[inner.as_tool("payer", "Pays.")])
+    assert run.step("pay") == 1
+    cluster.approve(*cluster.pending(bot))
+    assert (run.resume(), run.paid) == (0, [900])
+
+
+def test_resumes_a_request_from_before_level_4(framework, cluster, open_plain, monkeypatch):
+    run = framework(900, call_id="call")
+    key = {
+        LangGraph: f"langgraph/{hashlib.sha256(repr((run.id, 'call-0')).encode()).hexdigest()}",
+        OpenAIAgents: "openai-agents/call-0",
+        AgentFramework: f"agent-framework/{run.id}/call-0",
+    }[framework]
+    request = open_plain(key, {"amount": 900, "currency": "EUR"})
+    with monkeypatch.context() as earlier:  # its saved state has no conversation
+        earlier.setattr(creto.openai_agents, "_conversation", lambda *_: "")
+        assert run.start() == 1
+    cluster.approve(request)
+    assert (run.resume(), run.paid) == (0, [900])
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_langgraph_calls_that_share_a_task_run_once(cluster, bot, monkeypatch, restart):
+    run = LangGraph(600, 700, 5)
+    run.route = tools_condition
+    run.start()
+    for request in cluster.pending(bot, count=2):
+        cluster.approve(request)
+        if restart:
+            monkeypatch.setattr(creto.langgraph, "_results", type(creto.langgraph._results)())
+        run.step(creto.langgraph.resume(run.paused, timeout=0))
+    assert (run.paused, sorted(run.paid)) == ([], [5, 600, 700])
+    assert "not run" not in run.told and "status='error'" not in run.told
+    told = run.told.count("'sent'"), run.told.count("already ran")
+    assert told == ((1, 2) if restart else (3, 0))
+
+
+def test_langgraph_node_may_repeat_an_allowed_call(cluster, bot):
+    paid = []
+    pay = creto.langgraph.require_approval("pay")(lambda amount: paid.append(amount))
+
+    def node(state):
+        for amount in (5, 5, 900):
+            pay(amount)
+
+    graph = StateGraph(MessagesState).add_node(node).add_edge(START, "node")
+    graph, config = graph.compile(InMemorySaver()), {"configurable": {"thread_id": "t"}}
+    paused = graph.invoke({"messages": []}, config)["__interrupt__"]
+    cluster.approve(*cluster.pending(bot))
+    graph.invoke(creto.langgraph.resume(paused), config)
+    assert paid == [5, 5, 900]
+
+
+class Order(BaseModel):
+    item: str
+    tags: list[str] = Field(default_factory=list)
+    reference: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+@dataclass
+class PlainOrder:
+    item: str
+    reference: uuid.UUID = field(default_factory=uuid.uuid4)
+
+
+@pytest.mark.parametrize("kind", [Order, PlainOrder])
+@pytest.mark.parametrize("framework", [LangGraph, OpenAIAgents])
+def test_a_generated_default_cannot_pause(framework, kind, cluster, bot, recorded):
+    ordered = []
+
+    def pay(amount: int, order: kind) -> str:
+        """Pay."""
+        ordered.append(amount)
+        return "sent"
+
+    run = framework(5, 900, tool=pay)
+    assert (run.start(), ordered, recorded()) == (0, [5], ["executed"])
+    assert "order.reference has a generated default" in run.told
+    assert cluster.pending(bot, count=0) == []
+
+
+def test_agent_framework_generates_no_default(cluster, bot):
+    ordered = []
+
+    def pay(amount: int, order: Order) -> str:
+        """Pay."""
+        ordered.append(order)
+        return "sent"
+
+    run = AgentFramework(900, tool=pay)
+    assert run.start() == 1
+    cluster.approve(*cluster.pending(bot))
+    assert (run.resume(), ordered) == (0, [{"item": "desk"}])
 
 
 def test_edit_uses_the_default_of_a_pydantic_field(cluster, bot, background):

@@ -1,7 +1,8 @@
-"""Approvals across a restore of the cluster, against scripted responses."""
+"""Approvals across a restore of the cluster and with older nodes, against scripted responses."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -53,6 +54,24 @@ def test_a_wrapped_call_waits_for_the_new_approval() -> None:
             return "paid"
 
         assert pay() == "paid"
+
+
+def test_an_older_node_gets_plain_parameters() -> None:
+    def older(request: httpx.Request) -> httpx.Response:
+        body = json.loads(request.content)
+        if body.keys() & {"execution_id", "call_id", "conversation"} or len(body["action"]) > 4:
+            return httpx.Response(400, json={"kind": "invalid", "detail": "unknown field"})
+        assert json.loads(body["action"]["parameters"]) == {"rate": "0.5", "purpose_": "a"}
+        return httpx.Response(200, json={"allowed": True})
+
+    with scripted("") as client:
+        client._http = httpx.Client(transport=httpx.MockTransport(older))
+
+        @creto.require_approval(client=client, resource="r")
+        def pay(rate: float, purpose: str, note: None = None) -> str:
+            return "paid"
+
+        assert pay(0.5, "a") == "paid"
 
 
 def test_a_claim_reports_the_restore() -> None:
