@@ -17,7 +17,7 @@ export class ApprovalExpiredError extends ApprovalError {}
 export class ApprovalCancelledError extends ApprovalError {}
 /** The wait ended. The same idempotency key resumes the request. */
 export class ApprovalPendingError extends ApprovalError {}
-/** An earlier execution used the approval, so the action may have run. */
+/** An earlier call used the approval or the key, so the action may have run. */
 export class AlreadyClaimedError extends ApprovalError {}
 /** The actual parameters are not the approved ones. */
 export class ActionMismatchError extends ApprovalError {}

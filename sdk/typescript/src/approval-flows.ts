@@ -1,13 +1,17 @@
 // Whole approval flows, built on the client's public calls.
 
-import { AlreadyClaimedError, ApprovalExpiredError, ApprovalPendingError, errorOfApproval } from "./approval-errors.js";
+import { createHash } from "node:crypto";
+
+import {
+  AlreadyClaimedError, ApprovalEditedError, ApprovalExpiredError, ApprovalPendingError, errorOfApproval,
+} from "./approval-errors.js";
 import type {
-  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, RequestApprovalOptions, RequireApprovalOptions,
+  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions, RequireApprovalOptions,
 } from "./approval-types.js";
 import { hasKind } from "./approvals.js";
 import { ConfigurationError, InvalidRequestError } from "./errors.js";
 import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
-import { escapeNames, toArgument, toParameters, unescapeNames } from "./parameters.js";
+import { escapeNames, restoreTypes, toArguments } from "./parameters.js";
 import type { CallOptions } from "./types.js";
 
 /** The methods of Client that the flows call. */
@@ -15,7 +19,7 @@ interface ApprovalClient {
   requestApproval(operation: string, parameters: object, options: RequestApprovalOptions): Promise<Approval>;
   getApproval(approval: Approval): Promise<Approval>;
   awaitApproval(approval: Approval, options: AwaitApprovalOptions): Promise<Approval>;
-  claimApproval(approval: Approval, parameters: object, options: CallOptions): Promise<Claim>;
+  claimApproval(approval: Approval, parameters: object, options: ClaimApprovalOptions): Promise<Claim>;
   cancelApproval(approval: Approval, options?: CallOptions): Promise<void>;
 }
 
@@ -25,39 +29,42 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
     operation: "string", resource: "derived", run: "derived", reason: "derived", idempotencyKey: "derived",
-    ttlSeconds: "number", followEdits: "boolean", ...AWAIT_OPTIONS,
+    callId: "derived", conversation: "derived", ttlSeconds: "number", followEdits: "boolean", ...AWAIT_OPTIONS,
   });
   const { operation = fn.name, ttlSeconds, followEdits = true, timeoutMs, onQuestion, signal } = options;
   if (!operation) throw new InvalidRequestError("the function has no name", { hint: "pass operation" });
 
   return async function (this: unknown, ...args: Args): Promise<Awaited<Result>> {
-    const derive = (name: "resource" | "run" | "reason" | "idempotencyKey"): string | undefined => {
+    const derive = (name: "resource" | "run" | "reason" | "idempotencyKey" | "callId" | "conversation"): string | undefined => {
       const option = options[name];
       return typeof option === "function" ? option(...args) : option;
     };
+    const origin = { callId: derive("callId"), conversation: derive("conversation"), signal };
     const request = {
       resource: derive("resource"), run: derive("run"), reason: derive("reason"),
-      idempotencyKey: derive("idempotencyKey"), ttlSeconds, signal,
+      idempotencyKey: scopeKey(derive("idempotencyKey"), origin.conversation), ttlSeconds, record: true, ...origin,
     };
     const resumable = request.idempotencyKey !== undefined;
     // A private copy, so that the caller cannot change the arguments between the claim and the run.
-    toParameters(args[0]);
-    let input = escapeNames(structuredClone(args[0]));
-    let approval = await client.requestApproval(operation, input, request);
+    let parameters = escapeNames(toArguments(args[0]));
+    let input = structuredClone(args[0]);
+    let approval = await client.requestApproval(operation, parameters, request);
     for (;;) {
       approval = await awaitDecision(client, approval, { timeoutMs, onQuestion, signal }, resumable);
       if (approval.outcome !== "edited" || !followEdits) {
-        const claim = await client.claimApproval(approval, input, { signal }).catch((error: unknown) => {
+        const claim = await client.claimApproval(approval, parameters, origin).catch((error: unknown) => {
           if (!(error instanceof ApprovalPendingError)) throw error;
           approval = error.approval; // a restore voided the approval
         });
-        if (claim) return await claim.run(() => fn.apply(this, [unescapeNames(input), ...args.slice(1)] as Args));
+        if (claim) return await claim.run(() => fn.apply(this, [input, ...args.slice(1)] as Args));
         continue;
       }
-      input = toArgument(approval.suggestedParameters, input) as object;
+      if (!approval.suggestedArguments) throw new ApprovalEditedError(approval, "was edited, and the suggestion has been erased");
+      parameters = escapeNames(approval.suggestedArguments);
+      input = restoreTypes(approval.suggestedArguments, input, !approval.erasable) as object;
       // With the first key, an edit back to the first parameters would find the first request.
       const edited = approval;
-      approval = await client.requestApproval(operation, input, {
+      approval = await client.requestApproval(operation, parameters, {
         ...request, idempotencyKey: `edit/${edited.id}`, supersedes: edited.id,
       }).catch((error: unknown) => {
         if (!hasKind(error, "already_claimed")) throw error;
@@ -65,6 +72,12 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
       });
     }
   };
+}
+
+/** Keeps conversations apart whose provider gives their tool calls the same IDs. */
+function scopeKey(key: string | undefined, conversation: string | undefined): string | undefined {
+  if (!key || !conversation) return key;
+  return `conversation/${createHash("sha256").update(JSON.stringify([conversation, key])).digest("hex")}`;
 }
 
 export async function askHuman(client: ApprovalClient, question: string, options: AskHumanOptions): Promise<string> {

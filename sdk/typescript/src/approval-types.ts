@@ -1,6 +1,12 @@
 import type { CallOptions, WriteOptions } from "./types.js";
 
-/** A value as policies and approvers see it. Numbers are safe integers. */
+/** A value as approvers see it. */
+export type Argument = string | number | boolean | null | Argument[] | Arguments;
+export interface Arguments {
+  [name: string]: Argument;
+}
+
+/** A value as policies read it. Numbers are safe integers. An array keeps the nulls that it was given. */
 export type Parameter = string | number | boolean | Parameter[] | Parameters;
 export interface Parameters {
   [name: string]: Parameter;
@@ -15,12 +21,20 @@ export interface ApprovalComment {
 }
 
 interface ApprovalFields {
-  /** 0 if the outcome is allowed. */
+  /** 0 for an allowed action that was not recorded. */
   id: bigint;
   operation: string;
   resource: string;
   run: string;
   parameters: Parameters;
+  /** The parameters as approvers see them, unless they were erased. */
+  arguments?: Arguments | undefined;
+  /** The suggested parameters as the approver wrote them, unless they were erased. */
+  suggestedArguments?: Arguments | undefined;
+  /** Whether the log has only a digest of the arguments. This needs feature level 4. */
+  erasable?: boolean | undefined;
+  /** Whether policy allowed the action, and the cluster recorded it without asking anyone. */
+  recorded?: boolean | undefined;
   /** The approver's reason for a denial, feedback or answer. */
   response: string;
   comments: ApprovalComment[];
@@ -65,6 +79,21 @@ export interface RequestApprovalOptions extends WriteOptions {
   ttlSeconds?: number | undefined;
   /** The edited request whose suggested parameters these are. */
   supersedes?: bigint | undefined;
+  /**
+   * If policy allows the action, record it as started, so that a repeat with the same key does not
+   * run. Pass the result to claimApproval at once.
+   */
+  record?: boolean | undefined;
+  /** The ID that the model's provider gave the tool call. */
+  callId?: string | undefined;
+  /** The agent's session or thread. */
+  conversation?: string | undefined;
+}
+
+export interface ClaimApprovalOptions extends CallOptions {
+  /** As in RequestApprovalOptions, for the call that runs. Another conversation's approval is refused. */
+  callId?: string | undefined;
+  conversation?: string | undefined;
 }
 
 export interface AwaitApprovalOptions extends CallOptions {
@@ -88,8 +117,11 @@ export interface RequireApprovalOptions<Args extends unknown[]> extends AwaitApp
   resource?: Derived<Args>;
   run?: Derived<Args>;
   reason?: Derived<Args>;
-  /** Identifies one use, such as a tool call's ID, so that it can resume. Default: random. */
+  /** Identifies one use, such as a tool call's ID, so that it can resume and runs once. Default: random. */
   idempotencyKey?: Derived<Args>;
+  callId?: Derived<Args>;
+  /** Binds the idempotency key and the approval to a session or thread. */
+  conversation?: Derived<Args>;
   ttlSeconds?: number | undefined;
   /** Default: true. If false, an edit is an ApprovalEditedError. */
   followEdits?: boolean | undefined;
@@ -98,7 +130,7 @@ export interface RequireApprovalOptions<Args extends unknown[]> extends AwaitApp
 /** The permission to run an action once. */
 export interface Claim {
   approval: Approval;
-  /** Empty if the action needed no approval. */
+  /** Empty for an allowed action that was not recorded. */
   fencingToken: string;
   /** Records how the action ended. It is safe to repeat. */
   report(result: "executed" | "failed", options?: CallOptions): Promise<void>;

@@ -5,14 +5,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { ActionMismatchError, ApprovalExpiredError, errorOfApproval } from "./approval-errors.js";
 import type {
-  Approval, ApprovalComment, AwaitApprovalOptions, Claim, Parameters, RequestApprovalOptions,
+  Approval, ApprovalComment, Arguments, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions,
 } from "./approval-types.js";
 import { openCheckpoint, sealCheckpoint } from "./checkpoint.js";
 import { ConflictError, CretoError, InvalidRequestError, NotFoundError, UnavailableError } from "./errors.js";
 import type { Fields } from "./fields.js";
-import { sameParameters, toParameters } from "./parameters.js";
+import {
+  covers, parseArguments, sameArguments, stringifyArguments, toArguments, toParameters, unescapeNames,
+} from "./parameters.js";
 import type { Call, Transport } from "./transport.js";
-import type { CallOptions } from "./types.js";
 import { toDate, toQuantity, toResetTime, toText } from "./values.js";
 
 /** Below the idle timeout of common proxies. */
@@ -22,33 +23,66 @@ const RETRY_MS = 1000;
 const START_WINDOW_MS = 60_000;
 const MAX_TEXT_BYTES = 16 << 10;
 
+/** A request's JSON texts. The server compares numbers as they were written, so these are sent back unchanged. */
+const texts = new WeakMap<Approval, { arguments: string; suggested: string }>();
+/** The fencing tokens of newly recorded actions, until they are claimed. */
+const unclaimed = new WeakMap<Approval, string>();
+
 export class Approvals {
   constructor(private readonly api: Transport, private readonly account: (call: Call) => Promise<string>) {}
 
   async request(call: Call, key: string, operation: string, args: unknown, options: RequestApprovalOptions): Promise<Approval> {
     const { run = "", reason = "", memory = [], ttlSeconds, supersedes = 0n } = options;
     toText(operation, "operation", 1, 64);
-    const parameters = toParameters(args);
+    const actual = unescapeNames(toArguments(args));
+    let text = stringifyArguments(actual);
     if (ttlSeconds !== undefined && !(Number.isInteger(ttlSeconds) && ttlSeconds >= 1 && ttlSeconds < 2 ** 32)) {
       throw new InvalidRequestError("ttlSeconds must be an integer from 1 to 2^32-1");
     }
     const checkpoint = await sealCheckpoint(options.checkpoint, options.checkpointKey, operation);
     const allowed: Approval = {
       id: 0n, outcome: "allowed", operation, resource: options.resource ?? `account:${await this.account(call)}`, run,
-      parameters, response: "", comments: [], url: "", deadline: undefined, notBefore: undefined,
+      parameters: toParameters(actual), arguments: actual, response: "", comments: [], url: "", deadline: undefined, notBefore: undefined,
       supersedes: toQuantity(supersedes, "supersedes"),
       checkpoint: (checkpointKey) => openCheckpoint(checkpoint, checkpointKey, operation),
     };
-    const response = await this.api.request(call, this.api.path("/approvals"), {
-      action: toAction(allowed, parameters),
-      idempotency_key: key,
+    const body = {
       reason: toText(reason, "reason", 0, MAX_TEXT_BYTES),
-      memory: memory.map((text) => toText(text, "a reference in memory", 1, 512)),
+      memory: memory.map((item) => toText(item, "a reference in memory", 1, 512)),
       checkpoint: checkpoint.toString("base64"),
       ttl_seconds: ttlSeconds,
       supersedes: String(supersedes),
-    });
-    return response.flag("allowed") ? allowed : readApproval(response);
+    };
+    if (allowed.supersedes) {
+      const edited = await this.get(call, allowed.supersedes);
+      if (edited.erasable && edited.suggestedArguments && covers(edited.suggestedArguments, actual)) {
+        text = texts.get(edited)?.suggested ?? text;
+        allowed.arguments = edited.suggestedArguments;
+      }
+    }
+    const extension = {
+      action: toAction(allowed, text, true), execution_id: options.record ? randomUUID() : "", ...toOrigin(options),
+    };
+    for (;;) {
+      const response = await this.#post(call, allowed, { ...body, idempotency_key: key }, extension);
+      if (response.flag("allowed")) return response.has("claim") ? toRecorded(allowed, response) : allowed;
+      const found = readApproval(response);
+      if (!found.recorded || allowed.supersedes || (options.record && found.outcome !== "failed")) return found;
+      // Policy decides again. Every repeat derives the same key, so one retry runs once.
+      key = `${options.record ? "retry" : "ask"}/${found.requestDigest || found.id}`;
+    }
+  }
+
+  /** Sends a request. A node that predates feature level 4 gets it without the extension. */
+  async #post(call: Call, action: Approval, body: object, extension: object): Promise<Fields> {
+    const path = this.api.path("/approvals");
+    try {
+      return await this.api.request(call, path, { ...body, ...extension });
+    } catch (error) {
+      const older = error instanceof InvalidRequestError && error.status === 400 && error.kind === "invalid" && !error.erasableSupported;
+      if (!older) throw error;
+      return this.api.request(call, path, { ...body, action: toAction(action, JSON.stringify(action.parameters), false) });
+    }
   }
 
   async get(call: Call, approval: Approval | bigint): Promise<Approval> {
@@ -96,20 +130,26 @@ export class Approvals {
     }
   }
 
-  async claim(request: Approval | bigint, args: unknown, { signal }: CallOptions): Promise<Claim> {
-    const parameters = toParameters(args);
+  async claim(request: Approval | bigint, args: unknown, options: ClaimApprovalOptions): Promise<Claim> {
+    const { signal } = options;
+    const actual = unescapeNames(toArguments(args));
     for (;;) {
       const approval = await this.get(this.api.begin({ signal }), request);
       if (approval.outcome !== "allowed" && approval.outcome !== "approved") throw errorOfApproval(approval);
-      if (!sameParameters(parameters, approval.parameters)) {
-        throw new ActionMismatchError(approval, "has other parameters; request an approval for these", "digest_mismatch");
+      checkCovered(approval, actual);
+      if (approval.outcome === "allowed") {
+        const token = unclaimed.get(approval) ?? "";
+        if (approval.recorded && !unclaimed.delete(approval)) throw errorOfApproval({ ...approval, outcome: "claimed" });
+        return this.#toClaim(approval, token, Infinity);
       }
-      if (approval.outcome === "allowed") return this.#toClaim(approval, "", Infinity);
+      const action = toAction(approval, texts.get(approval)?.arguments ?? "", approval.erasable);
+      // Only a cluster that stores erasable actions is sure to know these fields.
+      const origin = approval.erasable ? toOrigin(options) : {};
       try {
         // The local clock may be wrong, so the start window is measured from before the claim.
         const startBy = performance.now() + START_WINDOW_MS;
         // The ID is new for each execution. A reused one would succeed as a retry.
-        const body = { action: toAction(approval, parameters), execution_id: randomUUID() };
+        const body = { action, execution_id: randomUUID(), ...origin };
         const response = await this.api.request(this.api.begin({ signal }), this.#path(approval, "claim"), body);
         return this.#toClaim(approval, response.require("fencing_token").text("fencing_token"), startBy);
       } catch (error) {
@@ -194,23 +234,53 @@ async function pause(ms: number, signal: AbortSignal | undefined): Promise<void>
   signal?.throwIfAborted();
 }
 
-function toAction({ operation, resource, run }: Approval, parameters: Parameters): object {
-  return { operation, resource, run, parameters: JSON.stringify(parameters) };
+function toAction({ operation, resource, run }: Approval, parameters: string, erasable = false): object {
+  return { operation, resource, run, parameters, erasable: erasable || undefined };
+}
+
+function toOrigin({ callId = "", conversation = "" }: ClaimApprovalOptions): object {
+  return { call_id: toText(callId, "callId", 0, 512), conversation: toText(conversation, "conversation", 0, 512) };
+}
+
+function checkCovered(approval: Approval, actual: Arguments): void {
+  const { erasable, arguments: approved } = approval;
+  if (erasable && !approved) {
+    throw new ActionMismatchError(approval, "has erased parameters; request a new approval with another idempotency key", "arguments_erased");
+  }
+  if (erasable && approved ? covers(approved, actual) : sameArguments(toParameters(actual), approval.parameters)) return;
+  throw new ActionMismatchError(approval, "has other parameters; request an approval for these", "digest_mismatch");
+}
+
+/** Returns an allowed action with the ID that the cluster recorded it under, and keeps its claim. */
+function toRecorded(allowed: Approval, response: Fields): Approval {
+  const detail = response.object("detail");
+  const id = detail.object("approval").require("request_id").integer("request_id");
+  const recorded = { ...allowed, id, url: detail.text("console_url"), recorded: true, erasable: true };
+  unclaimed.set(recorded, response.object("claim").require("fencing_token").text("fencing_token"));
+  return recorded;
 }
 
 function readApproval(response: Fields): Approval {
   const detail = response.object("detail").require("outcome");
   const [request, action] = [detail.object("approval"), detail.object("action")];
-  const operation = action.text("operation");
-  const suggested = detail.text("suggested_parameters");
-  return {
+  const [operation, erasable] = [action.text("operation"), action.flag("erasable")];
+  const stored = { arguments: action.text("parameters"), suggested: detail.text("suggested_parameters") };
+  const [args, suggested] = [stored.arguments, stored.suggested].map((text) => {
+    if (!text) return undefined;
+    return erasable ? parseArguments(text) : unescapeNames(parseArguments(text));
+  });
+  const approval = {
     id: request.require("request_id").integer("request_id"),
     outcome: detail.text("outcome"),
     operation,
     resource: action.text("resource"),
     run: action.text("run"),
-    parameters: JSON.parse(action.text("parameters")) as Parameters,
-    suggestedParameters: suggested ? JSON.parse(suggested) as Parameters : undefined,
+    parameters: toParameters(args ?? {}),
+    suggestedParameters: detail.text("outcome") === "edited" ? toParameters(suggested ?? {}) : undefined,
+    arguments: args,
+    suggestedArguments: suggested,
+    erasable,
+    recorded: request.flag("allowed"),
     response: detail.text("response"),
     comments: detail.objects("comments").map((comment) => ({
       author: (detail.has("names") && detail.object("names").text(comment.text("author"))) || comment.text("author"),
@@ -227,4 +297,6 @@ function readApproval(response: Fields): Approval {
     supersedes: detail.integer("supersedes"),
     checkpoint: (key?: Uint8Array) => openCheckpoint(detail.bytes("checkpoint"), key, operation),
   } as Approval;
+  texts.set(approval, stored);
+  return approval;
 }

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { askHuman, requireApproval } from "./approval-flows.js";
 import type {
-  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, RequestApprovalOptions, RequireApprovalOptions,
+  Approval, AskHumanOptions, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions, RequireApprovalOptions,
 } from "./approval-types.js";
 import { Approvals } from "./approvals.js";
 import { READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
@@ -169,7 +169,7 @@ export class Client {
   async requestApproval(operation: string, parameters: object = {}, options: RequestApprovalOptions = {}): Promise<Approval> {
     checkOptions(options, {
       resource: "string", run: "string", reason: "string", memory: "strings", checkpoint: "any", checkpointKey: "any",
-      ttlSeconds: "number", supersedes: "any", ...WRITE_OPTIONS,
+      ttlSeconds: "number", supersedes: "any", record: "boolean", callId: "string", conversation: "string", ...WRITE_OPTIONS,
     });
     return this.#write(options, (call, key) => this.#tokenApprovals().request(call, key, operation, parameters, options));
   }
@@ -190,8 +190,8 @@ export class Client {
    * Uses up an approval for the parameters that the action is about to run with. It throws an
    * ApprovalError unless exactly these are approved and unused. It waits out a chain's hold.
    */
-  async claimApproval(approval: Approval | bigint, parameters: object, options: CallOptions = {}): Promise<Claim> {
-    checkOptions(options, CALL_OPTIONS);
+  async claimApproval(approval: Approval | bigint, parameters: object, options: ClaimApprovalOptions = {}): Promise<Claim> {
+    checkOptions(options, { callId: "string", conversation: "string", ...CALL_OPTIONS });
     return this.#tokenApprovals().claim(approval, parameters, options);
   }
 

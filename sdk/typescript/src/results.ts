@@ -165,7 +165,9 @@ export function errorOfProblem(status: number, problem: Fields): CretoError {
   if (problem.has("refusal")) return errorOfJsonRefusal(problem.object("refusal"), details);
   if (problem.has("results")) return errorOfResult(readResult(problem), status);
   const type = sandboxErrorType(status, problem.text("kind")) ?? ERRORS_BY_STATUS.get(status) ?? CretoError;
-  return new type(problem.text("detail") || `HTTP ${status}`, details);
+  const error = new type(problem.text("detail") || `HTTP ${status}`, details);
+  if (error instanceof InvalidRequestError && problem.flag("erasable_supported")) error.erasableSupported = true;
+  return error;
 }
 
 export function levelOf(account: string, linkId: string): { level: Level; levelId: string } {

@@ -47,9 +47,65 @@ describe("approvals", { concurrency: true }, () => {
     });
     const cycle = {};
     cycle.self = cycle;
-    for (const bad of [NaN, Infinity, [null], new Map(), Buffer.of(1), "\ud800", () => 1, cycle]) {
+    for (const bad of [NaN, Infinity, [undefined], new Map(), Buffer.of(1), "\ud800", () => 1, cycle]) {
       await failure(client.requestApproval("pay", { amount: 1, bad }), InvalidRequestError);
     }
+  });
+
+  test("any JSON up to 1 MiB is approved as it is", async () => {
+    let deep = { text: 'é"'.repeat(250_000) };
+    for (let i = 0; i < 40; i++) deep = { child: [deep] };
+    const input = { ...large, "a b": [null, 0.5, 1e21], "": null, deep };
+    const pay = wrap({ idempotencyKey: "json", timeoutMs: 0 });
+    const request = await pending(pay(input));
+    assert.deepEqual(request.arguments, input);
+    await decide("approve", request);
+    await failure(client.claimApproval(request, { ...input, email: null }), ActionMismatchError);
+    await pay(input);
+    assert.deepEqual(pay.runs, [input]);
+    assert.match((await failure(pay({ text: "x".repeat(1 << 20) }), InvalidRequestError)).message, /the limit is 1048576/);
+  });
+
+  test("an edit's numbers are not rounded", async () => {
+    const pay = wrap({ idempotencyKey: "exact", timeoutMs: 0 });
+    await decide("edit", await pending(pay({ ...large, id: 1n })), "--params", '{"amount":1,"id":12345678901234567891}');
+    await pay({ ...large, id: 1n });
+    assert.deepEqual(pay.runs, [{ amount: 1, id: 12345678901234567891n }]);
+  });
+
+  test("an allowed call runs once, unless it threw", async () => {
+    let runs = 0;
+    const options = { idempotencyKey: "allowed" };
+    const pay = client.requireApproval(() => ++runs < 3 ? Promise.reject(new RangeError()) : "paid", { operation: "pay", ...options });
+    await failure(pay({ amount: 5 }), RangeError);
+    await failure(pay({ amount: 5 }), RangeError);
+    assert.equal(await pay({ amount: 5 }), "paid");
+    assertHas((await failure(pay({ amount: 5 }), AlreadyClaimedError)).approval, { outcome: "executed", recorded: true });
+    assertHas(await client.requestApproval("pay", { amount: 5 }, options), { outcome: "allowed", id: 0n });
+    assert.equal(runs, 3);
+  });
+
+  test("conversations with the same key do not share an approval", async () => {
+    const [first, second] = ["a", "b"].map((conversation) => wrap({ idempotencyKey: "call_0", conversation, timeoutMs: 0 }));
+    const request = await pending(first(large));
+    await decide("approve", request);
+    await pending(second(large));
+    await assert.rejects(client.claimApproval(request, large, { conversation: "b" }), { kind: "other_conversation" });
+    await first(large);
+    assert.deepEqual([first.runs, second.runs], [[large], []]);
+  });
+
+  test("only an older node gets plain parameters", async (t) => {
+    const older = await serve(t, ({ body }, response) => {
+      const unknown = /erasable|execution_id|call_id|conversation/.test(body);
+      response.writeHead(unknown ? 400 : 200).end(JSON.stringify(unknown ? { kind: "invalid", detail: "unknown field" } : { allowed: true }));
+    });
+    const pay = wrap({ resource: "r" }, new Client({ token: agent.token, urls: older.url }));
+    await pay({ rate: 0.5, purpose: "a", memo: null });
+    assert.equal(JSON.parse(older.requests[1].body).action.parameters, '{"purpose_":"a","rate":"0.5"}');
+    const proxy = await lossyProxy(t, () => false);
+    await failure(wrap({ resource: "a space" }, new Client({ token: agent.token, urls: proxy.url }))(large), InvalidRequestError);
+    assert.equal(proxy.requests.length, 1);
   });
 
   test("a denial and feedback run nothing", async () => {
@@ -107,7 +163,7 @@ describe("approvals", { concurrency: true }, () => {
     const input = { amount: 90000n, rate: 0.5, memo: null };
     await decide("edit", await pending(pay(input)), "--params", '{"amount":70000,"rate":"0.5"}');
     await failure(wrap({ ...options, followEdits: false })(input), ApprovalEditedError);
-    await decide("edit", await pending(pay(input)), "--params", '{"amount":100,"rate":"0.25"}');
+    await decide("edit", await pending(pay(input)), "--params", '{"amount":100.0,"rate":0.250,"memo":null}');
     await pay(input);
     await failure(pay(input), AlreadyClaimedError);
     assert.deepEqual(pay.runs, [{ amount: 100n, rate: 0.25, memo: null }]);
@@ -118,7 +174,7 @@ describe("approvals", { concurrency: true }, () => {
     const input = { ...large, purpose: "a", purpose_: 0.5 };
     const request = await pending(pay(input));
     assert.deepEqual(request.parameters, { ...large, purpose_: "a", purpose__: "0.5" });
-    await decide("edit", request, "--params", '{"amount":100,"purpose_":"b","purpose__":"0.25"}');
+    await decide("edit", request, "--params", '{"amount":100,"purpose":"b","purpose_":"0.25"}');
     await pay(input);
     assert.deepEqual(pay.runs, [{ amount: 100, purpose: "b", purpose_: 0.25 }]);
   });
