@@ -17,6 +17,9 @@ import (
 const maxHold = 55_000
 
 // Request is what an agent asks people to approve.
+//
+// Parameters can be any JSON object up to kind.MaxArguments. Policies read its members under the
+// names that it has, except that an object with a reserved name is renamed by kind.ContextName.
 type Request struct {
 	Operation  string             // what policies know as the action
 	Resource   string             // what it touches
@@ -34,16 +37,26 @@ type Request struct {
 	Memory     []string // documents or memories that the agent relied on; shown as unverified
 	Checkpoint []byte   // state that the agent needs to resume; stored encrypted
 	Supersedes uint64   // the edited request whose suggested parameters this one has
+
+	// The remaining fields have an effect from feature level 4.
+
+	CallID       string // the ID that the model's provider gave the tool call
+	Conversation string // the agent's session or thread; a claim for another one is refused
+	// Erasable makes Agent.RequestApproval keep the parameters out of the log, as Approvals always
+	// does. It is implied if they exceed the limits of kind.Parameters. The action's digest is then
+	// salted, so claim with that of Opened.Action, and not that of Agent.Action. The client must be
+	// allowed to read the agent's requests.
+	Erasable bool
 }
 
 // Opened is a request that people can decide about now.
 type Opened struct {
 	*kind.Opened
 	Action *kind.Action
-	Result *Result
+	Result *Result // nil if an erasable request was a repeat, for which no event is sent
 }
 
-// Action returns the action of the request as this agent would do it.
+// Action returns the action of the request as this agent would do it, with its parameters in the log.
 func (a *Agent) Action(r Request) (*kind.Action, error) {
 	return kind.NewAction(a.c.ID, r.Operation, r.Resource, r.Run, r.Parameters)
 }
@@ -52,13 +65,32 @@ func (a *Agent) Action(r Request) (*kind.Action, error) {
 // not_needed means that the action may be done as it is. With a Key, such an action is not refused; Opened.Request is 0 instead.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
 	act, err := a.Action(r)
-	if err != nil {
-		return nil, fmt.Errorf("ask for approval: %w", err)
+	if err != nil || r.Erasable {
+		return a.requestErasable(ctx, r, opts)
 	}
-	body := kind.RequestBody{Action: *act, Rendered: act.Digest(), Reserve: r.Reserve, TTL: int64(r.TTL), Supersedes: r.Supersedes}
+	return a.requestAction(ctx, r, act, opts)
+}
+
+// requestAction requests an action whose parameters are in the log.
+func (a *Agent) requestAction(ctx context.Context, r Request, act *kind.Action, opts []EventOption) (*Opened, error) {
+	opened, err := a.submitRequest(ctx, r, r.body(act), opts)
+	if why, ok := ApprovalRefusal(err); ok && why.Reason == kind.ReasonDuplicate {
+		repeat, _ := errors.AsType[*RefusedError](err)
+		return a.reopen(ctx, why.Index, act, repeat.Result)
+	}
+	return opened, err
+}
+
+func (r *Request) body(act *kind.Action) *kind.RequestBody {
+	body := &kind.RequestBody{Action: *act, Reserve: r.Reserve, TTL: int64(r.TTL), Supersedes: r.Supersedes}
 	if r.Key != "" {
 		body.Key = sha256.Sum256([]byte(r.Key))
 	}
+	return body
+}
+
+// submitRequest signs and sends a request with its texts. The options may complete the body.
+func (a *Agent) submitRequest(ctx context.Context, r Request, body *kind.RequestBody, opts []EventOption) (*Opened, error) {
 	if len(r.Memory) > 0 {
 		memory, _ := json.Marshal(r.Memory) // strings always encode
 		opts = append(opts, withReasoning(string(memory), &body.Memory))
@@ -69,7 +101,10 @@ func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOpt
 	if r.Reasoning != "" {
 		opts = append(opts, withReasoning(r.Reasoning, &body.Reasoning))
 	}
-	s, err := a.signLate(kind.Request, func() ([]byte, error) { return body.Encode() }, opts)
+	s, err := a.signLate(kind.Request, func() ([]byte, error) {
+		body.Rendered = body.Action.Digest()
+		return body.Encode()
+	}, opts)
 	if err != nil {
 		return nil, fmt.Errorf("ask for approval: %w", err)
 	}
@@ -78,23 +113,26 @@ func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOpt
 		return nil, err
 	}
 	if err := refused(kind.Request, out[0]); err != nil {
-		if why, ok := ApprovalRefusal(err); ok && why.Reason == kind.ReasonDuplicate {
-			return a.reopen(ctx, why.Index, act, out[0])
-		}
 		return nil, err
 	}
 	o, err := kind.DecodeOpened(out[0].Detail)
 	if err != nil {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}
-	return &Opened{Opened: o, Action: act, Result: out[0]}, nil
+	return &Opened{Opened: o, Action: &body.Action, Result: out[0]}, nil
 }
 
 // reopen describes the existing request that a repeated one refers to. result is that of the repetition.
+// If act has no parameters, it gets those of the request, or their digest.
 func (a *Agent) reopen(ctx context.Context, request uint64, act *kind.Action, result *Result) (*Opened, error) {
 	p, err := a.GetApproval(ctx, request)
 	if err != nil {
 		return nil, err
+	}
+	if len(act.Parameters) == 0 {
+		if act.Parameters = p.GetParameters(); copy(act.Arguments[:], p.GetArgumentsDigest()) > 0 {
+			act.Parameters = []byte("{}")
+		}
 	}
 	o := &kind.Opened{Request: request, ShortCode: p.GetShortCode(), Deadline: p.GetDeadlineNs(), End: p.GetNotAfterNs()}
 	copy(o.RequestDigest[:], p.GetRequestDigest())

@@ -53,7 +53,7 @@ type ApprovalOutcome string
 
 // The outcomes. Only ApprovalAllowed, and ApprovalApproved after a claim, let an action run.
 const (
-	ApprovalAllowed   ApprovalOutcome = "allowed" // policy needs no approval, so there is no request
+	ApprovalAllowed   ApprovalOutcome = "allowed" // policy needs no approval
 	ApprovalPending   ApprovalOutcome = "pending"
 	ApprovalApproved  ApprovalOutcome = "approved"
 	ApprovalDenied    ApprovalOutcome = "denied"
@@ -71,12 +71,12 @@ const (
 
 // Approval is an approval request as its agent sees it.
 type Approval struct {
-	ID         uint64 // 0 with ApprovalAllowed
+	ID         uint64 // 0 with ApprovalAllowed, unless Run recorded the action
 	Outcome    ApprovalOutcome
 	Suggested  json.RawMessage         // the parameters that an approver suggested
 	Response   string                  // the approver's reason, feedback or answer
 	Checkpoint []byte                  // Request.Checkpoint
-	Detail     *cretov1.ApprovalDetail // nil with ApprovalAllowed
+	Detail     *cretov1.ApprovalDetail // nil if ID is 0
 }
 
 func approvalOf(d *cretov1.ApprovalDetail) *Approval {
@@ -85,16 +85,24 @@ func approvalOf(d *cretov1.ApprovalDetail) *Approval {
 		Checkpoint: d.GetCheckpoint(), Detail: d,
 	}
 	if s := d.GetSuggestedParameters(); s != "" {
-		p.Suggested = json.RawMessage(s)
+		if p.Suggested = json.RawMessage(s); d.GetAction().GetErasable() {
+			p.Suggested = renameMembers(p.Suggested, kind.ContextName)
+		}
 	}
 	return p
 }
+
+// recorded reports whether the request is an action that policy allowed.
+func (p *Approval) recorded() bool { return p.Detail.GetApproval().GetAllowed() }
 
 // ApprovalReason returns why the ledger refused a call of Approvals, or "" for any other error.
 // Besides the kind.Reason constants, it can be "denied", "quota_exhausted" or "needs_approval".
 func ApprovalReason(err error) kind.Reason {
 	if Unavailable(err) {
 		return ""
+	}
+	if e, ok := errors.AsType[*NotApprovedError](err); ok && e.Approval.recorded() {
+		return kind.ReasonAlreadyClaimed
 	}
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok {
@@ -104,44 +112,61 @@ func ApprovalReason(err error) kind.Reason {
 	return ""
 }
 
-func (r *Request) action() (*cretov1.ApprovalAction, error) {
-	action := &cretov1.ApprovalAction{Operation: r.Operation, Resource: r.Resource, Run: r.Run, Parameters: "{}"}
-	if r.Parameters == nil {
-		return action, nil
-	}
-	parameters, err := kind.Parameters(r.Parameters)
-	action.Parameters = string(parameters)
-	return action, err
+// Request evaluates policy for an action and opens a request if people must approve it. With the
+// same Key and action it returns the existing request, which is how a restarted agent resumes. An
+// action that policy allows is allowed each time; only Run records that it ran.
+func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
+	p, _, err := a.request(ctx, r, "")
+	return p, err
 }
 
-// Request evaluates policy for an action and opens a request if people must approve it. With the
-// same Key and action it returns the existing request, which is how a restarted agent resumes.
-func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
-	action, err := r.action()
-	if err != nil {
-		return nil, fmt.Errorf("request approval: %w", err)
-	}
+// request is Request. With an execution ID, an allowed action is recorded and has a claim, unless
+// the cluster is below feature level 4.
+func (a *Approvals) request(ctx context.Context, r Request, execution string) (*Approval, *kind.Claimed, error) {
 	if r.TTL != 0 && (r.TTL < kind.MinTTL || r.TTL > kind.MaxTTL) {
-		return nil, fmt.Errorf("request approval: TTL %s is outside %s to %s", r.TTL, kind.MinTTL, kind.MaxTTL)
+		return nil, nil, fmt.Errorf("request approval: TTL %s is outside %s to %s", r.TTL, kind.MinTTL, kind.MaxTTL)
 	}
 	req := &cretov1.RequestApprovalRequest{
-		Tenant: a.tenant[:], Action: action, IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
+		Tenant: a.tenant[:], IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
 		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
+		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation,
 	}
 	for _, q := range r.Reserve {
 		if !q.Account.IsZero() {
-			return nil, errors.New("request approval: a token can reserve only on its own account")
+			return nil, nil, errors.New("request approval: a token can reserve only on its own account")
 		}
 		req.Reserve = append(req.Reserve, &cretov1.ApprovalReservation{Meter: q.Meter, Amount: strconv.FormatUint(q.Amount, 10)})
 	}
-	resp, err := a.rpc.RequestApproval(ctx, req)
-	if err != nil {
-		return nil, err
+	for {
+		var resp *cretov1.RequestApprovalResponse
+		if err := r.sendAction("request approval", func(action *cretov1.ApprovalAction) (err error) {
+			req.Action = action
+			resp, err = a.rpc.RequestApproval(ctx, req)
+			return err
+		}); err != nil {
+			return nil, nil, err
+		}
+		p := approvalOf(resp.GetDetail())
+		if resp.GetAllowed() {
+			p.Outcome, p.Checkpoint = ApprovalAllowed, r.Checkpoint
+			if resp.GetClaim() == nil {
+				return p, nil, nil
+			}
+			claim, err := claimOf(resp.GetClaim())
+			return p, claim, err
+		}
+		// Policy decides again. Every repeat derives the same key, so one retry runs once.
+		switch digest := p.Detail.GetApproval().GetRequestDigest(); {
+		case !p.recorded() || r.Supersedes != 0:
+			return p, nil, nil
+		case execution == "":
+			req.IdempotencyKey = fmt.Sprintf("ask/%d/%x", p.ID, digest)
+		case p.Outcome == ApprovalFailed:
+			req.IdempotencyKey = fmt.Sprintf("retry/%d/%x", p.ID, digest)
+		default:
+			return p, nil, nil
+		}
 	}
-	if resp.GetAllowed() {
-		return &Approval{Outcome: ApprovalAllowed, Checkpoint: r.Checkpoint}, nil
-	}
-	return approvalOf(resp.GetDetail()), nil
 }
 
 // Get returns a request.

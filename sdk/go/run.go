@@ -46,14 +46,19 @@ func (e *ReportError) Unwrap() error { return e.Err }
 // Claim uses up a request's grant for the action of r, which must be the one that was approved.
 // Start the action before StartBy, and then call Report.
 func (a *Approvals) Claim(ctx context.Context, request uint64, r Request) (*kind.Claimed, error) {
-	action, err := r.action()
-	if err != nil {
-		return nil, fmt.Errorf("claim: %w", err)
-	}
-	resp, err := a.rpc.ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{Tenant: a.tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text()})
-	if err != nil {
+	var resp *cretov1.ClaimApprovalResponse
+	if err := r.sendAction("claim", func(action *cretov1.ApprovalAction) (err error) {
+		resp, err = a.rpc.ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
+			Tenant: a.tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: r.CallID, Conversation: r.Conversation,
+		})
+		return err
+	}); err != nil {
 		return nil, err
 	}
+	return claimOf(resp)
+}
+
+func claimOf(resp *cretov1.ClaimApprovalResponse) (*kind.Claimed, error) {
 	token, err := hex.DecodeString(resp.GetFencingToken())
 	if err != nil || len(token) != len(kind.FencingToken{}) {
 		return nil, errors.New("claim: the server returned an invalid fencing token")
@@ -79,7 +84,8 @@ type Execution struct {
 	// Parameters is the JSON object to run with. After an edit it differs from the request's.
 	Parameters json.RawMessage
 	Approval   *Approval
-	// Claim has the fencing token and the reservations to settle. It is nil if no approval was needed.
+	// Claim has the fencing token and the reservations to settle. It is nil if no approval was
+	// needed and the cluster is below feature level 4.
 	Claim *kind.Claimed
 }
 
@@ -87,24 +93,46 @@ type Execution struct {
 // approver suggests other parameters, Run requests those, so fn must use Execution.Parameters.
 // answer may be nil.
 //
-// Among all calls with the same Key and action, fn runs at most once for an approved or edited
-// request. An action that policy allows without approval runs on every call. After a restore
-// of the cluster, Run waits for the request to be approved again.
+// Among all calls with the same Key and action, fn runs at most once. An action that needs no
+// approval is recorded and reported too, and can be repeated after fn returned an error. Below
+// feature level 4, such an action runs on every call. After a restore of the cluster, Run waits for
+// the request to be approved again.
 //
 // The error is fn's, a *NotApprovedError, a *ReportError, or that of a failed call.
 func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn func(context.Context, *Execution) error) error {
+	// The request, the claim and fn get the same values, even if the caller changes its own meanwhile.
+	text, err := r.parameters()
+	if err != nil {
+		return fmt.Errorf("request approval: %w", err)
+	}
+	ownNames := hasReservedName(text)
 	for {
-		p, err := a.Request(ctx, r)
+		r.Parameters = json.RawMessage(text)
+		p, claim, err := a.request(ctx, r, rand.Text())
 		if err != nil {
 			return err
 		}
-		e, err := a.acquire(ctx, r, p, answer)
-		if refused, ok := errors.AsType[*NotApprovedError](err); ok && refused.Approval.ID == p.ID && refused.Approval.Outcome == ApprovalEdited {
-			r.Parameters, r.Supersedes = refused.Approval.Suggested, p.ID
+		if key := fmt.Sprintf("edit/%d", r.Supersedes); p.ID != 0 && p.ID <= r.Supersedes && r.Key != key {
+			r.Key = key // the edit went back to earlier parameters, whose denial the call's own key finds
+			continue
+		}
+		e := &Execution{Approval: p, Claim: claim}
+		if p.Outcome != ApprovalAllowed {
+			e, err = a.acquire(ctx, r, p, answer)
+		}
+		if refused, ok := errors.AsType[*NotApprovedError](err); ok && refused.Approval.ID == p.ID && refused.Approval.Suggested != nil {
+			if text, r.Supersedes = refused.Approval.Suggested, p.ID; ownNames {
+				if own := renameMembers(text, unescapeName); hasReservedName(own) {
+					text = own
+				}
+			}
 			continue
 		}
 		if err != nil {
 			return err
+		}
+		if e.Parameters, err = kind.Parameters(r.Parameters); err != nil { // it writes 5.0 as 5, which decodes into an int
+			e.Parameters = text
 		}
 		return a.execute(ctx, e, fn)
 	}
@@ -113,17 +141,9 @@ func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn fu
 // acquire waits for a request's approval and claims it. A restore can make an approved request
 // pending again, and the wait then starts over.
 func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer AnswerFunc) (*Execution, error) {
-	action, err := r.action()
-	if err != nil {
-		return nil, err
-	}
-	// The claim and fn get the same bytes, even if the caller changes its value meanwhile.
-	parameters := json.RawMessage(action.GetParameters())
-	r.Parameters = parameters
+	var err error
 	for err == nil {
 		switch p.Outcome {
-		case ApprovalAllowed:
-			return &Execution{Parameters: parameters, Approval: p}, nil
 		case ApprovalPending:
 			p, err = a.await(ctx, p.ID, p, answer)
 		case ApprovalApproved:
@@ -132,7 +152,7 @@ func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer 
 			}
 			claim, claimErr := a.Claim(ctx, p.ID, r)
 			if claimErr == nil {
-				return &Execution{Parameters: parameters, Approval: p, Claim: claim}, nil
+				return &Execution{Approval: p, Claim: claim}, nil
 			}
 			if ApprovalReason(claimErr) != kind.ReasonRestored {
 				return nil, claimErr
@@ -153,7 +173,7 @@ func (a *Approvals) execute(ctx context.Context, e *Execution, fn func(context.C
 	}
 	p := e.Approval
 	report := &ReportError{Request: p.ID, Token: e.Claim.Token}
-	if startBy := time.Unix(0, e.Claim.StartBy); time.Now().After(startBy) {
+	if startBy := time.Unix(0, e.Claim.StartBy); p.Outcome != ApprovalAllowed && time.Now().After(startBy) {
 		err = fmt.Errorf("approval request %d had to start by %s; check this machine's clock", p.ID, startBy.UTC().Format(time.RFC3339))
 	} else {
 		err = fn(ctx, e)

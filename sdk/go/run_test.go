@@ -2,6 +2,7 @@ package creto
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -58,6 +59,38 @@ func (s *scripted) ClaimApproval(context.Context, *cretov1.ClaimApprovalRequest,
 
 func (*scripted) ReportApproval(context.Context, *cretov1.ReportApprovalRequest, ...grpc.CallOption) (*cretov1.ReportApprovalResponse, error) {
 	return new(cretov1.ReportApprovalResponse), nil
+}
+
+// level3 allows every action that a node before feature level 4 can parse.
+type level3 struct {
+	cretov1.ApprovalServiceClient
+	got []string
+}
+
+func (s *level3) RequestApproval(_ context.Context, req *cretov1.RequestApprovalRequest, _ ...grpc.CallOption) (*cretov1.RequestApprovalResponse, error) {
+	text := req.GetAction().GetParameters()
+	s.got = append(s.got, text)
+	parameters, err := kind.CanonicalParameters([]byte(text))
+	if err == nil {
+		_, err = (&kind.Action{Operation: "pay", Resource: "r", Parameters: parameters, Agent: [16]byte{1}}).Check()
+	}
+	if err != nil || !req.GetAction().GetErasable() {
+		return nil, status.Error(codes.InvalidArgument, "invalid")
+	}
+	return &cretov1.RequestApprovalResponse{Allowed: true}, nil
+}
+
+func TestRunOnOlderNode(t *testing.T) {
+	server, ran := new(level3), ""
+	a := &Approvals{rpc: server}
+	err := a.Run(t.Context(), Request{Parameters: json.RawMessage(`{"purpose_":"<a>", "n":5.0}`)}, nil, func(_ context.Context, e *Execution) error {
+		ran = string(e.Parameters)
+		return nil
+	})
+	const plain = `{"n":5,"purpose_":"<a>"}`
+	if got, want := strings.Join(server.got, " "), `{"n":5.0,"purpose":"<a>"} `+plain; err != nil || ran != plain || got != want {
+		t.Errorf("got %v, a run with %s and the requests %s; want a run with %s and the requests %s", err, ran, got, plain, want)
+	}
 }
 
 func TestRunAcrossRestore(t *testing.T) {

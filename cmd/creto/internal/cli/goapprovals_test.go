@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"slices"
@@ -89,6 +90,36 @@ func TestGoApprovals(t *testing.T) {
 	if err := api.Run(ctx, pay("edit", 900), nil, tool); creto.ApprovalReason(err) != kind.ReasonAlreadyClaimed {
 		t.Errorf("replay of an edit: got %v, want %s", err, kind.ReasonAlreadyClaimed)
 	}
+
+	// An allowed action runs once unless it failed, and asking about it changes nothing.
+	allowed, runs := pay("allowed", 5), 0
+	allowed.Parameters = map[string]any{"amount": 5, "a b": []any{nil, 0.5}, "text": strings.Repeat("x", 1_000_000)}
+	flaky := func(context.Context, *creto.Execution) error {
+		if runs++; runs == 1 {
+			return os.ErrClosed
+		}
+		return nil
+	}
+	if first, retry := api.Run(ctx, allowed, nil, flaky), api.Run(ctx, allowed, nil, flaky); !errors.Is(first, os.ErrClosed) || retry != nil {
+		t.Errorf("an allowed action and its retry: got %v and %v, want the tool's error and nil", first, retry)
+	}
+	wantOutcome(api.Run(ctx, allowed, nil, flaky), creto.ApprovalExecuted)
+	if p, err := api.Request(ctx, allowed); err != nil || p.Outcome != creto.ApprovalAllowed || p.ID != 0 || runs != 2 {
+		t.Errorf("Request = %+v, %v after %d runs; want allowed after 2", p, err, runs)
+	}
+
+	// The CLI finds its own repeat and the token's, and follows an edit with the approver's numbers.
+	const request = "approval request pay invoice:7 --agent bot -q --idempotency-key cli --params"
+	const params, edit = `{"amount":900,"purpose":null,"rate":0.50}`, `{"amount":800,"purpose_":"x","purpose":1.50}`
+	first := cli(request, params)
+	if other, again := cli(request, `{"amount":901}`), cli(request, params); other == first || again != first {
+		t.Errorf("got request %s for other parameters and %s for a repeat of request %s", other, again, first)
+	}
+	if got := open(creto.Request{Operation: "pay", Resource: "invoice:7", Parameters: json.RawMessage(params), Key: "cli"}); got != first {
+		t.Errorf("the token's repeat is request %s, want %s", got, first)
+	}
+	cli("approval edit --as ada.key --yes --params", edit, first)
+	cli(request, edit, "--supersedes", first)
 
 	cli("approval deny --as ada.key --yes", open(pay("deny", 900)))
 	wantOutcome(api.Run(ctx, pay("deny", 900), nil, tool), creto.ApprovalDenied)

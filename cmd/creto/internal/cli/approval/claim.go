@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -60,9 +61,7 @@ Without --action-digest, the claim is for the action in the signed request.`,
 					return errActionDigest
 				}
 				a := p.Detail.GetAction()
-				r, err := api.Claim(ctx, id, creto.Request{
-					Operation: a.GetOperation(), Resource: a.GetResource(), Run: a.GetRun(), Parameters: json.RawMessage(a.GetParameters()),
-				})
+				r, err := api.Claim(ctx, id, creto.Request{Operation: a.GetOperation(), Resource: a.GetResource(), Run: a.GetRun(), Parameters: claimParams(a)})
 				if err != nil {
 					return err
 				}
@@ -72,6 +71,21 @@ Without --action-digest, the claim is for the action in the signed request.`,
 	}
 	c.Flags().StringVar(&digest, "action-digest", "", "digest of the action to perform")
 	return c
+}
+
+// claimParams returns an action's parameters under the names that policies read. Erased ones are
+// empty, and the node then refuses the claim with that reason.
+func claimParams(a *cretov1.ApprovalAction) map[string]json.RawMessage {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal([]byte(a.GetParameters()), &members)
+	params := make(map[string]json.RawMessage, len(members))
+	for name, value := range members {
+		if a.GetErasable() {
+			name = kind.ContextName(name)
+		}
+		params[name] = value
+	}
+	return params
 }
 
 type reportedView struct {

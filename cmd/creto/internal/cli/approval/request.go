@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/nhi"
@@ -34,6 +36,9 @@ account:NAME is resolved to account:ID before the request is signed.
 The tenant's policy sets the approvers and the deadline. If the policy allows the action without
 approval, no request is created and the exit code is 7.
 
+The parameters can be any JSON object up to 1 MiB. The log keeps only their salted digest, so they
+can be erased. Below feature level 4, they are logged and limited to 16 KiB.
+
 --wait waits for the decision indefinitely unless you pass --timeout. After a timeout the exit
 code is 6 and the request stays open.`,
 		Example: `  creto approval request pay account:bot --agent bot --params '{"amount":120000}' --reason 'invoice 7'
@@ -46,11 +51,11 @@ code is 6 and the request stays open.`,
 			}
 			req := creto.Request{Operation: args[0], Resource: resource, Run: o.run, Reasoning: o.reason, TTL: o.ttl}
 			req.Key, req.Memory, req.Supersedes = o.key, o.memory, o.supersedes
-			params, err := jsonParams(env, o.params)
+			params, err := requestParams(env, o.params)
 			if err != nil {
 				return err
 			}
-			req.Parameters = params
+			req.Parameters, req.Erasable = params, true
 			q, err := cmdenv.ParseQuantities(o.reserve)
 			if err != nil {
 				return err
@@ -72,6 +77,11 @@ code is 6 and the request stays open.`,
 			}
 			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
 				r, err := w.RequestApproval(ctx, req)
+				if _, notPlain := w.Action(req); notPlain == nil && cannotRead(err) {
+					env.Infof("warning: these credentials cannot read the agent's requests, so the parameters are logged and cannot be erased")
+					req.Erasable = false
+					r, err = w.RequestApproval(ctx, req)
+				}
 				if err != nil {
 					return err
 				}
@@ -93,7 +103,7 @@ code is 6 and the request stays open.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE; fractions and null are not allowed")
+	f.StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE")
 	f.StringVar(&o.reason, "reason", "", "reason, shown to approvers as unverified; stored outside the log so that it can be erased")
 	f.StringVar(&o.run, "run", "", "label for the agent's current run")
 	f.StringArrayVar(&o.reserve, "reserve", nil, "quota to reserve when the approval is claimed, as METER=N (repeatable)")
@@ -103,6 +113,31 @@ code is 6 and the request stays open.`,
 	f.Uint64Var(&o.supersedes, "supersedes", 0, "number of the edited request whose suggested parameters these are")
 	f.BoolVar(&o.wait, "wait", false, "wait for the decision")
 	return c
+}
+
+// cannotRead reports whether a node refused a call because of the caller's role.
+func cannotRead(err error) bool {
+	code := status.Code(err)
+	return (code == codes.PermissionDenied || code == codes.NotFound) && creto.ApprovalReason(err) != kind.ReasonTooMany
+}
+
+// requestParams reads the parameters of a request, which can be any JSON object.
+func requestParams(env *cmdenv.Env, text string) (json.RawMessage, error) {
+	raw := []byte(text)
+	if name, ok := strings.CutPrefix(text, "@"); ok {
+		var err error
+		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
+			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
+		}
+	}
+	if len(raw) == 0 {
+		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object: they are empty"))
+	}
+	params, err := kind.CanonicalArguments(raw)
+	if invalid, ok := errors.AsType[*kind.InvalidError](err); ok {
+		return nil, cmdenv.UsageError(errors.New("parameters " + invalid.Reason))
+	}
+	return params, err
 }
 
 // jsonParams reads a JSON object with whole numbers kept exact.
