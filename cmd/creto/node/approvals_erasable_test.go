@@ -66,7 +66,7 @@ func TestErasableActionsWithToken(t *testing.T) {
 	if err != nil || len(list.GetApprovals()) != 4 {
 		t.Errorf("got %d allowed actions, %v, want 4", len(list.GetApprovals()), err)
 	}
-	a.want(bot, "POST /approvals", erasablePayment(5000, key, "b", ""), 403, "kind=denied", "detail=forbidden by rule max: split nothing")
+	a.want(bot, "POST /approvals", erasablePayment(5000, key, "b", ""), 403, "kind=denied", "detail=forbidden by policies max: split nothing")
 
 	a.relay(0, &kind.StandingBody{
 		Agent: a.bot.id, Operation: "pay", Resource: "*", AtMost: []byte(`{"amount":200}`), Uses: 9, Duration: int64(time.Hour), By: a.by(0),
