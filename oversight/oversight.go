@@ -110,7 +110,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 	publish := ledger.AdminRight()
 	publish.Permit = true
 	return withArguments(append([]ledger.Kind{
-		{Name: kind.Publish, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: checkLevel},
+		{Name: kind.Publish, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: holdPublish},
 		forTokens(ledger.Kind{
 			Name: kind.Request, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open,
 			Check: checkRequest, Hold: checkLevel, Pruned: forgetAllowed,
@@ -223,13 +223,13 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 	case kind.Publish:
 		return decidePublish(v, ev, at)
 	case kind.Request:
-		return o.decideRequest(v, ev, at)
+		return o.countAction(v, ev, at.Time, o.decideRequest(v, ev, at))
 	case kind.Vote:
 		return o.decideVote(v, ev, at)
 	case kind.Withdraw:
 		return o.decideWithdraw(v, ev, at)
 	case kind.Claim:
-		return o.decideClaim(v, ev, at)
+		return o.countAction(v, ev, at.Time, o.decideClaim(v, ev, at))
 	case kind.Report:
 		return o.decideReport(v, ev, at)
 	case kind.Cancel:
@@ -266,6 +266,9 @@ func (o *Oversight) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledge
 	}
 	if t.Name == timerStanding {
 		return ledger.Decision{Writes: []ledger.Write{{Table: TableStandingByAgent, Key: t.Ref, Delete: true}}}
+	}
+	if t.Name == timerTotal {
+		return expireTotal(v, t.Ref, at.Time)
 	}
 	if t.Name == timerReopen {
 		return o.reopenFrom(v, t.Ref, at.Time)

@@ -37,7 +37,7 @@ const (
 func Tables() []ledger.Table {
 	return append([]ledger.Table{
 		TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending,
-		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview,
+		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview, TableTotal,
 	}, approver.Tables()...)
 }
 

@@ -72,6 +72,7 @@ func (s *service) GetPolicy(ctx context.Context, req *cretov1.GetPolicyRequest) 
 		p := CurrentPolicy(v)
 		res = &cretov1.GetPolicyResponse{
 			Epoch: p.Epoch, Hard: string(p.Bundle.Hard), Soft: string(p.Bundle.Soft), PublishedIndex: p.Index, Digest: p.Digest[:], Read: info,
+			Totals: p.Bundle.Totals,
 		}
 		for i := range p.Chains {
 			res.Chains = append(res.Chains, protoChain(&p.Chains[i]))

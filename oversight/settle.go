@@ -250,6 +250,7 @@ func (r *request) hasVoted(human nhi.ID) bool {
 // accept returns the decision that stores all changes of a request and queues its notices. detail
 // may be nil.
 func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledger.Decision {
+	r.writes = append(r.writes, r.refundTotals(v)...)
 	now, was := canon.MustMarshal(r.status), canon.MustMarshal(r.was)
 	if string(now) != string(was) {
 		r.writes = append(r.writes, ledger.Write{Table: TableStatus, Key: requestKey(r.id), Value: now})
