@@ -276,7 +276,7 @@ func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *is
 	if err := m.keepToken(ctx, authority, p, token); err != nil {
 		return err
 	}
-	p.Link = id
+	p.Link, p.Supervised = id, isSupervised(scopes) || from.profile.Supervised
 	return m.Store.save(p)
 }
 

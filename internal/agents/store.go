@@ -55,6 +55,8 @@ type Profile struct {
 	DataClass string `json:"data_class,omitempty"` // of the stored token; empty means restricted
 	Handover  bool   `json:"handover,omitempty"`   // a change of owner has not finished
 	NoToken   bool   `json:"no_token,omitempty"`   // its workloads exchange tokens, so renewals store none
+	// Supervised is true if the stored delegation is. If it is false, the cluster still decides.
+	Supervised bool `json:"supervised,omitempty"`
 
 	remote  bool     // the store lacks the agent's key
 	actions []string // of its next token, if not the default ones

@@ -56,9 +56,12 @@ func (o *runOptions) supervise(ctx context.Context, env *cmdenv.Env, command *la
 	return nil
 }
 
-// isSupervised asks the gateway, which may be all that this machine can reach, and then the cluster.
-// Released gateways do not answer the question, and released clusters have no supervised agents.
+// isSupervised consults the stored profile, the gateway, which may be all that this machine can reach,
+// and then the cluster. Released gateways do not say, and released clusters have no supervised agents.
 func isSupervised(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervised, known bool) {
+	if env.AgentIsSupervised() {
+		return true, true
+	}
 	header, reached := askGateway(ctx, env, gateway)
 	if header != "" {
 		return header == "true", true

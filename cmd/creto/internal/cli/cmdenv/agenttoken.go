@@ -45,6 +45,9 @@ func (env *Env) AgentToken() (string, nhi.ID, error) {
 	return token, tenant, nil
 }
 
+// AgentIsSupervised reports whether the stored profile of --agent says that it is supervised.
+func (env *Env) AgentIsSupervised() bool { return env.agent != nil && env.agent.Supervised }
+
 // DialAsAgent connects with only an agent's token, which is that of [Env.Session] or else of
 // [Env.AgentToken], and returns the token's tenant. It sends no request to the cluster's API.
 func (env *Env) DialAsAgent(ctx context.Context) (*creto.Client, nhi.ID, error) {
