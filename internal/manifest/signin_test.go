@@ -79,6 +79,14 @@ func rulesOf(t *testing.T, signIn string) *access.RulesBody {
 	return b
 }
 
+func TestSupervisedSignInRule(t *testing.T) {
+	got := rulesOf(t, `{rules: [{group: a, account: eng, supervised: true}]}`).Rules[0].Actions
+	want := []string{"approval.cancel", "approval.claim", "approval.comment", "approval.report", "approval.request", "inference.*", "tool.*", "tool.supervised"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("scope (-want +got):\n%s", diff)
+	}
+}
+
 func TestSignInDiffNamesEachChange(t *testing.T) {
 	rules := func(text string) *SignIn {
 		return signInOf(rulesOf(t, "{rules: ["+text+"]}"), func(nhi.ID) string { return "eng" })

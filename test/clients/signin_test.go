@@ -35,7 +35,7 @@ type laptop struct {
 }
 
 // newLaptop starts a cluster whose engineers get 5 USD a day. It needs its own network namespace.
-func newLaptop(t *testing.T, s *session) *laptop {
+func newLaptop(t *testing.T, s *session, ruleFields ...string) *laptop {
 	t.Helper()
 	g := startGateway(t, s.upstream.URL, providerKey, provider.CodingPriceList(), "--port", strconv.Itoa(20000+100*int(clusters.Add(1))))
 	p := idp.Start(t)
@@ -55,8 +55,8 @@ func newLaptop(t *testing.T, s *session) *laptop {
 	rules := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(rules, "access.yaml"), fmt.Appendf(nil, `accounts: {engineering: {type: team}}
 quotas: [{account: engineering, budget: 100USD/day}]
-sign_in: {inference_url: %q, rules: [{group: engineering, account: engineering, budgets: [5USD/day]}]}
-`, g.url), 0o600))
+sign_in: {inference_url: %q, rules: [{group: engineering, account: engineering, budgets: [5USD/day], %s}]}
+`, g.url, strings.Join(ruleFields, ", ")), 0o600))
 	output(t, g.command("apply", "-f", rules, "--yes"))
 	return l
 }

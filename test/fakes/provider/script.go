@@ -18,6 +18,7 @@ type Script struct {
 	Text      string // the response's text
 	Arguments string // the tool's arguments, as JSON
 	Code      string // the input of a custom tool call (Responses only)
+	Namespace string // of the function that Tool names (Responses only)
 
 	Input      int64 // input: all input tokens, including those of the cache
 	CacheRead  int64 // cache_read: input tokens read from the cache

@@ -39,10 +39,14 @@ func (x *exchange) functionCallItem(status, arguments string) object {
 			"call_id": x.id("call_"), "name": x.script.Tool, "input": arguments,
 		}
 	}
-	return object{
+	item := object{
 		"id": x.id("fc_"), "type": "function_call", "status": status,
 		"call_id": x.id("call_"), "name": x.script.Tool, "arguments": arguments,
 	}
+	if x.script.Namespace != "" {
+		item["namespace"] = x.script.Namespace
+	}
+	return item
 }
 
 // toolUseBlock returns a Messages content block that calls the tool.

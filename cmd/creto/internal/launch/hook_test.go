@@ -1,0 +1,139 @@
+//go:build unix
+
+package launch
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/creto-systems/creto/internal/oversight/hook"
+)
+
+var testHook = Hook{Program: "'/opt/my tools/creto'"}
+
+func TestClaudeHook(t *testing.T) {
+	const (
+		hooks   = `"hooks": {"PreToolUse": [{"hooks": [{"type": "command", "command": "/usr/bin/creto hook claude"}]}]}`
+		managed = "etc/managed-settings.json"
+		user    = ".claude/settings.json"
+		local   = "project/.claude/settings.local.json"
+	)
+	type files = map[string]string
+	for _, c := range []struct {
+		args, env string
+		files     files
+		want      string // the arguments, with S for the settings, or part of an error
+	}{
+		{args: "claude mcp list", want: "claude --settings S mcp list"},
+		{args: "npx -- @anthropic-ai/claude-code -p -- --bare", want: "npx -- @anthropic-ai/claude-code -p --settings S -- --bare"},
+		{args: "claude -p --safe-mode", want: "--safe-mode turns hooks off"},
+		{args: "claude --settings=x.json", want: "--settings would replace"},
+		{args: "claude --bg", want: "--bg runs the session in another process"},
+		{env: "CLAUDE_CODE_SIMPLE=true", want: "CLAUDE_CODE_SIMPLE turns hooks off"},
+		{env: "CLAUDE_CODE_SIMPLE=0", want: "claude --settings S"},
+		{files: files{user: `{"disableAllHooks": true}`}, want: "settings.json turns hooks off"},
+		{files: files{user: `{"disableAllHooks": true}`, local: `{"disableAllHooks": false}`}, want: "claude --settings S"},
+		{files: files{user: `{"env": {"CLAUDE_CODE_SAFE_MODE": 1}}`}, want: "CLAUDE_CODE_SAFE_MODE in"},
+		{files: files{user: `{"hooks": {"Stop": [{"hooks": [{"timeout": 1.5}]}]}}`, local: ""}, want: "claude --settings S"},
+		{files: files{local: `{`}, want: "settings.local.json is not valid JSON"},
+		{files: files{local: "{" + hooks + "}"}, want: "checked twice"},
+		{files: files{"etc/managed-settings.d/a.json": `{"allowManagedHooksOnly": true}`}, want: "a.json allows only managed hooks"},
+		{files: files{managed: `{"disableAllHooks": true, ` + hooks + "}"}, want: "turns hooks off; ask your administrator"},
+		{files: files{managed: `{"allowManagedHooksOnly": true, ` + hooks + "}", user: `{"disableAllHooks": true}`}, want: "claude"},
+	} {
+		home := t.TempDir()
+		for name, text := range c.files {
+			writeFile(t, filepath.Join(home, name), text)
+		}
+		if c.args == "" {
+			c.args = "claude"
+		}
+		command := prepare(t, "claude", strings.Fields(c.args), "HOME="+home, c.env)
+		if err := command.installClaudeHook(testHook.handler(hook.Claude), filepath.Join(home, "etc"), filepath.Join(home, "project")); err != nil {
+			if strings.HasPrefix(c.want, "claude") || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%+v: got the error %q", c, err)
+			}
+			continue
+		}
+		if i := slices.Index(command.Args, "--settings"); i >= 0 {
+			for _, want := range []string{
+				`"disableAllHooks":false`, `"CLAUDE_CODE_SIMPLE":"0"`, `"PostToolUseFailure"`,
+				`"PreToolUse":[{"hooks":[{"type":"command","command":"'/opt/my tools/creto' hook claude --wait 2m0s || exit 2","timeout":240,"onFailure":"block"}]}]`,
+			} {
+				if !strings.Contains(command.Args[i+1], want) {
+					t.Errorf("got the settings %s, want %s in them", command.Args[i+1], want)
+				}
+			}
+			command.Args[i+1] = "S"
+		}
+		if got := strings.Join(command.Args, " "); got != c.want {
+			t.Errorf("%+v: got the arguments %q", c, got)
+		}
+	}
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestCodexHook(t *testing.T) {
+	const command = `'/opt/my tools/creto' hook codex --wait 25s || exit 2`
+	ours := func(trust string) string {
+		entry := `{"key":"KEY","command":"` + command + `","enabled":true,"currentHash":"sha256:1","trustStatus":"` + trust + `"}`
+		return strings.Replace(entry, "KEY", "pre", 1) + "," + strings.Replace(entry, "KEY", "post", 1)
+	}
+	const other = `{"eventName":"preToolUse","command":"creto hook codex","enabled":true,"sourcePath":"hooks.json",`
+	handler := `=[{hooks=[{type="command",command="` + command + `",timeout=145,onFailure="block"}]}]`
+	installed := []string{
+		"-c", "hooks.PreToolUse" + handler, "-c", "hooks.PostToolUse" + handler, "-c", "features.hooks=true",
+		"-c", `hooks.state={"pre"={enabled=true,trusted_hash="sha256:1"},"post"={enabled=true,trusted_hash="sha256:1"}}`,
+	}
+	for _, c := range []struct {
+		args, before, after string // the hooks that Codex lists before and after it is given the hashes
+		added               []string
+		err                 string
+	}{
+		{before: ours("untrusted"), after: ours("trusted"), added: installed},
+		{before: other + `"isManaged":true}`},
+		{before: ours("untrusted"), after: ours("modified"), err: "does not trust the hook"},
+		{before: ours("untrusted") + "," + other + `"trustStatus":"trusted"}`, err: "hooks.json already runs"},
+		{err: "does not load the hook"},
+		{before: "}", err: "did not list its hooks"},
+		{args: "--disable=hooks", err: "turns hooks off"},
+		{args: "-chooks.state={}", err: "conflicts"},
+		{args: "--remote unix://", err: "another process"},
+	} {
+		codex := filepath.Join(t.TempDir(), "codex")
+		writeFile(t, codex, `case $* in *trusted_hash*) hooks=$AFTER ;; *) hooks=$BEFORE ;; esac
+echo '{"id":1,"result":{}} {"method":"configWarning"} {"id":2,"result":{"data":[{"hooks":['"$hooks"']}]}}'`)
+		args := append([]string{"/bin/sh", codex, "exec"}, strings.Fields(c.args)...)
+		got := &Command{Args: append(slices.Clone(args), "--", "task"), Env: map[string]string{"BEFORE": c.before, "AFTER": c.after}}
+		if err := got.InstallHook(t.Context(), "codex", testHook); (err != nil) != (c.err != "") || err != nil && !strings.Contains(err.Error(), c.err) {
+			t.Errorf("got the error %v, want %q", err, c.err)
+		}
+		if diff := cmp.Diff(slices.Concat(args, c.added, []string{"--", "task"}), got.Args); diff != "" {
+			t.Errorf("arguments (-want +got):\n%s", diff)
+		}
+	}
+}
+
+func FuzzReadCodexHooks(f *testing.F) {
+	f.Add(`{"id":1,"result":{}}{"id":2,"result":{"data":[{"hooks":[{"key":"k"}],"errors":[]}]}}`)
+	f.Add(`{"id":2,"error":{"message":"unknown method"}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if hooks, err := readCodexHooks(strings.NewReader(text)); err != nil && hooks != nil {
+			t.Errorf("got the hooks %v with the error %v", hooks, err)
+		}
+	})
+}
