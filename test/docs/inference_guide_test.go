@@ -16,9 +16,10 @@ import (
 const (
 	inferenceGuide    = "docs/guides/inference.md"
 	codingAgentsGuide = "docs/guides/coding-agents.md"
+	supervisedGuide   = "docs/guides/supervised-agents.md"
 )
 
-// TestInferenceGuide runs both guides and the README's example with the official OpenAI client. A
+// TestInferenceGuide runs three guides and the README's example with the official OpenAI client. A
 // script takes the place of Claude Code, which test/clients runs.
 func TestInferenceGuide(t *testing.T) {
 	lane.System(t)
@@ -44,11 +45,12 @@ func TestInferenceGuide(t *testing.T) {
 	for _, c := range []struct {
 		name, script string
 		calls        int
-		cost         string // pattern for the row of the first cost query
+		output       string // pattern, such as for the row of the first cost query
 	}{
 		{"guide", guide, 6, firstCall},
 		{"README", files[0] + files[1] + FencedScript(read(t, "README.md"), "sh inference"), 1, firstCall},
 		{"coding agents", files[0] + files[1] + FencedScript(read(t, codingAgentsGuide), "sh"), 2, ` 0\.000020\n`},
+		{"supervised agents", files[0] + files[1] + FencedScript(read(t, supervisedGuide), "sh"), 1, `parameters +\{"command":"git push --force"\}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			upstream, err := provider.Start(provider.Options{Key: "provider-key"})
@@ -62,8 +64,8 @@ func TestInferenceGuide(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
-			if !regexp.MustCompile(c.cost).MatchString(out) {
-				t.Errorf("the output lacks the cost:\n%s", out)
+			if !regexp.MustCompile(c.output).MatchString(out) {
+				t.Errorf("the output lacks %s:\n%s", c.output, out)
 			}
 			if got := len(upstream.Bill().Calls); got != c.calls {
 				t.Errorf("the provider got %d calls, want %d", got, c.calls)
