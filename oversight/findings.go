@@ -95,8 +95,11 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if v.Active() < level.ToolControl {
 		return q.Decide(&q.Request), "", nil
 	}
-	var f findings
-	d := q.Decide(&q.Request)
+	d, totals, err := o.judgeTotals(v, q)
+	if err != nil {
+		return authz.Decision{}, "", err
+	}
+	f := findings{Totals: totals}
 	d.Policies = DecidingRules(q.Action, &d)
 	if erasable != nil && ev.Kind == kind.Request && d.Outcome == authz.NeedsOversight {
 		f.Grants = matchingGrants(v, q.Action, erasable)

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -90,7 +91,7 @@ func authority(resp *cretov1.GetAuthorityResponse, v ledger.View, id nhi.ID, lin
 	}
 	resp.IdentityType = who.Type.String()
 	p := domains.Policy(v)
-	resp.Hard, resp.Soft = string(p.Hard), string(p.Soft)
+	resp.Hard, resp.Soft = string(p.Hard)+oversight.ForbidCounted(v), string(p.Soft)
 	if who.Status != registry.Active {
 		resp.Reason = who.Status.String()
 		return nil

@@ -50,7 +50,7 @@ type Domains struct {
 // New makes the rooms and wires them.
 func New() *Domains {
 	m := meter.New()
-	o := oversight.New(oversight.Config{Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{}})
+	o := oversight.New(oversight.Config{PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{}})
 	return &Domains{
 		Meter:     m,
 		Catalog:   catalog.New(),
