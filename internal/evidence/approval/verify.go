@@ -152,7 +152,7 @@ func (v *verifier) checkProofs() (string, error) {
 		if i > 0 && r.Index <= v.records[i-1].Index {
 			return "", fmt.Errorf("%s is repeated or out of order", r)
 		}
-		r.linked = r.Kind == kind.Request && r.Index != v.file.Request
+		r.linked = r.Kind == kind.Request && r.Index != v.file.Request && r.lacksArguments()
 		v.records = append(v.records, r)
 	}
 	tenant := v.options.Expect.Tenant
