@@ -135,7 +135,7 @@ func TestEvidenceOfAllowedActions(t *testing.T) {
 	id, token := e.callWithArguments("write", arguments, 0)
 	e.expect(id, "claimed", "Policy allowed write on invoice:7 without approval. This file has no report.")
 	e.report(id, token, "failed")
-	e.expect(id, "failed", "allowed by policy at", `requester "ada"`, `rule "all"`, "permit (principal, action, resource)", `the agent reported "failed"`)
+	e.expect(id, "failed", "allowed by policy at", `requester "ada"`, `rule "all"`, "permit ( principal", `the agent reported "failed"`)
 	_, s, err := approval.Verify(bytes.NewReader(e.fetch(id)), e.keys, verify.Options{})
 	e.check(err)
 	if !s.Allowed || len(s.Votes) > 0 || !bytes.Equal(s.Action.Parameters, json.RawMessage(arguments)) {

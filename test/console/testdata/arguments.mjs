@@ -13,7 +13,7 @@ async function request(operation, parameters) {
 
 const content = "a line of a large file\n".repeat(43_000) + "THE END";
 const large = await request("export", JSON.stringify({ content, path: "/srv/customers.csv" }));
-const small = await request("export", '{"a: 1, b":null,"rate":0.123450}');
+const small = await request("export", `{"a: 1, b":null,"rate":0.123450,"text":"${"line\\n".repeat(50)}"}`);
 const erased = await request("export", '{"customer":"MARKER"}');
 const allowed = await request("refund", '{"amount_cents":100}');
 creto("erase", "leaf", erased, "--as", process.env.CRETO_AUTHORITY);
@@ -22,7 +22,7 @@ await browse(async (newPage) => {
   const page = await enroll(await newPage(), "dev-approver");
   await page.goto(url("approvals"));
   await page.locator(`#request-${erased}`).getByText("The arguments were erased.").waitFor();
-  assert.match(await page.innerText(`#request-${small}`), /"a: 1, b": null, rate: 0\.123450/);
+  assert.match(await page.textContent(`#request-${small}`), /"a: 1, b": null, rate: 0\.123450/);
   assert.match(await page.innerText(`#request-${large}`), /The arguments have 10\d{5} bytes\. Open the request/);
   assert.equal(await page.locator(`#select-${large}, #select-${erased}, #request-${allowed}`).count(), 0);
 
@@ -37,6 +37,7 @@ await browse(async (newPage) => {
   assert.match(await page.innerText("#decision"), /Policy allowed this action without approval/);
 
   await page.goto(url(`approvals/${small}`));
+  await checkPage(page, "long-arguments"); // axe takes minutes on the large request
   await page.getByText("Suggest a change").click();
   await page.getByRole("button", { name: "Send suggestion" }).click();
   await page.getByText("The suggested parameters equal the request's").waitFor();
@@ -46,7 +47,6 @@ await browse(async (newPage) => {
   await page.goto(url(`approvals/${large}`));
   assert.equal(await page.textContent("#action .long"), content);
   assert.match(await page.innerText("#action dt"), /989007 bytes; scroll to read all/);
-  await checkPage(page, "large-arguments");
   await page.getByText("Suggest a change").click();
   const field = page.locator("textarea[name=parameters]");
   await field.evaluate((area) => (area.value = area.value.replace("/srv/", "/tmp/")));
