@@ -63,6 +63,7 @@ func (p *Plan) planPolicy(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	var parts []string
 	for _, f := range []struct{ name, have, want string }{
 		{policy.HardFile, have.Hard, want.Hard}, {policy.SoftFile, have.Soft, want.Soft}, {policy.ChainsFile, string(have.Chains), string(want.Chains)},
+		{policy.TotalsFile, string(have.Totals), string(want.Totals)},
 	} {
 		if f.have != f.want {
 			parts = append(parts, f.name)
