@@ -423,6 +423,14 @@ groups:
           summary: "{{ $labels.cluster }}: gateway {{ $labels.instance }} could not reload its configuration"
           runbook_url: docs/runbooks/gateway.md
 
+      - alert: CretoGatewayUncheckedToolCall
+        expr: increase(creto_inference_unchecked_tool_calls_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: a supervised agent ran a tool without its hook; the log of gateway {{ $labels.instance }} names it"
+          runbook_url: docs/runbooks/gateway.md
+
       # Every gateway of a tenant reports the same calls.
       - alert: CretoGatewayUnresolvedCalls
         expr: max by (cluster) (creto_inference_unresolved_calls) > 0

@@ -668,7 +668,17 @@ tests:
         values: '1x10 0x10'
       - series: 'creto_inference_unresolved_calls{job="creto-gateway", cluster="c", instance="g1"}'
         values: '0x10 7x10'
+      - series: 'creto_inference_unchecked_tool_calls_total{job="creto-gateway", cluster="c", instance="g1"}'
+        values: '0x10 1x10'
     alert_rule_test:
+      - {alertname: CretoGatewayUncheckedToolCall, eval_time: 10m}
+      - alertname: CretoGatewayUncheckedToolCall
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: creto-gateway, cluster: c, instance: g1}
+            exp_annotations:
+              summary: "c: a supervised agent ran a tool without its hook; the log of gateway g1 names it"
+              runbook_url: docs/runbooks/gateway.md
       - {alertname: CretoGatewayDown, eval_time: 12m}
       - alertname: CretoGatewayDown
         eval_time: 18m

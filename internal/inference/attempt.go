@@ -262,6 +262,7 @@ func (a *attempt) announceSettlement() {
 func (a *attempt) settleResult(ctx context.Context, result wire.Result) {
 	a.observed.Result = result
 	a.settlement.RequestID = cmp.Or(a.settlement.RequestID, result.ID)
+	a.recordProposals(result)
 	switch {
 	case a.api.Counts():
 		a.settleUnknown(false, "token count")

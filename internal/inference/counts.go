@@ -39,12 +39,21 @@ func (g *Gateway) readState(ctx context.Context, x *exchange, h *wire.History, k
 	c := x.caller
 	ctx, cancel := context.WithTimeout(ctx, max(time.Until(x.deadline), 2*maxSettlementWait))
 	defer cancel()
-	c.awaitSettlements(ctx)
 	req := &cretov1.GetTokenRequest{Tenant: g.ledger.tenant[:], Id: c.token[:], Currency: currency}
 	for i := range keys {
 		req.CountKeys = append(req.CountKeys, keys[i][:])
 	}
-	var r *cretov1.GetTokenResponse
+	r, err := g.getToken(ctx, c, req)
+	if err != nil {
+		return nil, err
+	}
+	h.SetCounts(keys, r.GetCounts())
+	return r.Remaining, nil
+}
+
+// getToken reads a caller's state once the ledger has the caller's earlier settlements.
+func (g *Gateway) getToken(ctx context.Context, c *caller, req *cretov1.GetTokenRequest) (r *cretov1.GetTokenResponse, _ error) {
+	c.awaitSettlements(ctx)
 	if err := retry(ctx, func() (err error) {
 		r, err = cretov1.NewInferenceServiceClient(g.ledger.client).GetToken(ctx, req)
 		return err
@@ -53,8 +62,7 @@ func (g *Gateway) readState(ctx context.Context, x *exchange, h *wire.History, k
 	}
 	g.featureLevel.Store(r.GetFeatureLevel())
 	g.levelRead.Store(time.Now().Unix())
-	h.SetCounts(keys, r.GetCounts())
-	return r.Remaining, nil
+	return r, nil
 }
 
 // countPrompt asks the provider how many tokens a request has, and adds a margin. It returns 0 if

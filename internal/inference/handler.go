@@ -141,6 +141,9 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: e}
 	}
 	x.deadline = time.Now().Add(g.config.Wait)
+	if e = g.checkToolResults(x); e != nil {
+		return &failure{Error: e}
+	}
 	rand.Read(x.salt[:]) // never fails
 	return g.route(x)
 }

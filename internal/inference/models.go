@@ -10,8 +10,12 @@ import (
 
 // serveModels lists the models, or describes one if name is not empty.
 func (g *Gateway) serveModels(x *exchange, name string) *failure {
-	if _, e := g.authenticate(x.r, true); e != nil {
+	c, e := g.authenticate(x.r, true)
+	if e != nil {
 		return &failure{Error: e}
+	}
+	if c.supervised.Load() {
+		x.w.Header().Set("Creto-Supervised", "true")
 	}
 	_ = g.refreshBook(x.r.Context(), time.Now().Add(-time.Second)) // the cached book will do
 	routes, b := g.router.Load(), g.books.current.Load()

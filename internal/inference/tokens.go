@@ -6,10 +6,12 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -54,6 +56,7 @@ type caller struct {
 	attribution
 	class kind.DataClass
 	*turns
+	supervised atomic.Bool // set once the cluster records actions
 
 	mu       sync.Mutex
 	refusals time.Time            // when the whole refusal burst is available again
@@ -214,12 +217,12 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, g.config.Wait)
 	defer cancel()
-	var t *cretov1.Token
-	err := retry(ctx, func() error {
-		r, err := cretov1.NewInferenceServiceClient(g.ledger.client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: g.ledger.tenant[:], Id: id[:]})
-		t = r.GetToken()
+	var r *cretov1.GetTokenResponse
+	err := retry(ctx, func() (err error) {
+		r, err = cretov1.NewInferenceServiceClient(g.ledger.client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: g.ledger.tenant[:], Id: id[:]})
 		return err
 	})
+	t := r.GetToken()
 	switch {
 	case err != nil:
 		return nil, g.unavailable(err)
@@ -239,6 +242,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	}
 	c := &caller{attribution: attributionOf(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
 	c = g.callers.add(c)
+	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
 	c.noteValid()
 	return c, nil
 }

@@ -153,7 +153,7 @@ func (h Calls) settle(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Ca
 	if !call.settledBy(ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the gateway that reserved a call can settle it, for the same token")
 	}
-	counts := countWrites(call.Agent, b.Counts)
+	counts := countWrites(call.Agent, append(proposals(b), b.Counts...))
 	if b.Unresolved {
 		if !call.Unresolved { // the first reason is the more specific one
 			call.Unresolved, call.Reason, call.RequestID = true, b.Reason, b.RequestID

@@ -43,7 +43,7 @@ func TestLevel3RefusesNewFieldsAsUnknown(t *testing.T) {
 		keys []int
 	}{
 		kind.CallReserve: {w.reservation(0), []int{15, 16, 17}},
-		kind.CallSettle:  {kind.CallSettleBody{Call: call, Unresolved: true}, []int{10, 11, 12, 13}},
+		kind.CallSettle:  {kind.CallSettleBody{Call: call, Unresolved: true}, []int{10, 11, 12, 13, 15, 16}},
 		kind.CallResolve: {kind.CallSettleBody{Call: call}, []int{10, 11, 12, 13}},
 	} {
 		for _, key := range c.keys {

@@ -148,7 +148,14 @@ type CallSettleBody struct {
 	// Reserved is the commit time of the reservation, or zero. After a restore or a recovery, Call
 	// alone can name another call.
 	Reserved int64 `cbor:"14,keyasint,omitempty"`
+	// ToolCalls has the digests of the IDs of the tool calls in the response, as approval requests
+	// name them. Conversation is set for a client whose requests cannot name those IDs.
+	ToolCalls    []nhi.Digest `cbor:"15,keyasint,omitempty"`
+	Conversation nhi.Digest   `cbor:"16,keyasint,omitzero"`
 }
+
+// MaxToolCalls is the most ToolCalls of a CallSettleBody.
+const MaxToolCalls = 128
 
 // TokenCount is a provider's count of the tokens in part of a conversation.
 type TokenCount struct {
@@ -193,6 +200,8 @@ func (b *CallSettleBody) Check() error {
 		return invalid("cost", "requires quantities")
 	case len(b.Counts) > MaxTokenCounts:
 		return invalid("token counts", "are more than 32")
+	case len(b.ToolCalls) > MaxToolCalls:
+		return invalid("tool calls", "are more than 128")
 	case b.OutputLimit > MaxAmount || slices.ContainsFunc(b.Counts, func(c TokenCount) bool { return c.Tokens > MaxAmount }):
 		return invalid("output limit or token count", "is out of range")
 	case !b.Unresolved && (b.HoldCost > 0 || len(b.HoldBounds) > 0):

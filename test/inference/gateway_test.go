@@ -70,6 +70,9 @@ var parallelCases = []testCase{
 	{"ProviderCountIsAnEstimate", providerCountIsAnEstimate, 0},
 	{"UnknownFieldIsAnEstimate", unknownFieldIsAnEstimate, 0},
 
+	{"UncheckedToolCallIsRefused", uncheckedToolCallIsRefused, 0},
+	{"CodexIsMatchedByThread", codexIsMatchedByThread, 0},
+
 	{"ProviderErrorsCostNothing", providerErrorsCostNothing, 1},
 	{"OutagePausesDeployment", outagePausesDeployment, 3},
 	{"BrokenStreamShrinksHold", brokenStreamShrinksHold, 1},

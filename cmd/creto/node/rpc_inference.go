@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -100,6 +101,16 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 		resp.Token, resp.Counts = tokenMessage(token, validity), make([]uint64, len(req.GetCountKeys()))
 		for i, key := range req.GetCountKeys() {
 			resp.Counts[i] = inference.LookupCount(v, token.Agent, [16]byte(key))
+		}
+		if resp.Supervised, err = authn.Supervised(rows, token, v.NextIndex()); err != nil {
+			return err
+		}
+		for _, call := range req.GetToolCalls() {
+			request, _ := oversight.FindByCall(v, token.Agent, nhi.Digest(call))
+			resp.ToolRequests = append(resp.ToolRequests, request)
+		}
+		if conversation := req.GetConversation(); len(conversation) == len(nhi.Digest{}) {
+			resp.LastActionIndex, _ = oversight.LastInConversation(v, token.Agent, nhi.Digest(conversation))
 		}
 		if req.GetCurrency() == "" {
 			return nil

@@ -31,6 +31,7 @@ type metrics struct {
 	reserve              prometheus.Observer
 	unknown              *prometheus.CounterVec
 	reloads              *prometheus.CounterVec
+	unchecked            prometheus.Counter
 	reloadOK, unresolved prometheus.Gauge
 	held                 *prometheus.GaugeVec
 	models, fields       labelValues
@@ -68,6 +69,7 @@ func newMetrics() *metrics {
 			prometheus.ExponentialBuckets(0.0005, 2, 15)).WithLabelValues(), // to 8 seconds
 		unknown:    counter("unknown_fields_total", "Unknown request fields that were forwarded.", "api", "field"),
 		reloads:    counter("reloads_total", "Configuration reloads.", "result"),
+		unchecked:  counter("unchecked_tool_calls_total", "Requests refused because a supervised agent ran a tool without a decision.").WithLabelValues(),
 		reloadOK:   reloadOK,
 		unresolved: gauge("unresolved_calls", "Unresolved calls of the tenant, on all gateways.").WithLabelValues(),
 		held:       gauge("unresolved_held", "Amount that the tenant's unresolved calls hold, in whole units of the currency.", "currency"),

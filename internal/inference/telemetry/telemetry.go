@@ -76,6 +76,9 @@ func (t *Telemetry) Observe(c *Call) {
 	}
 }
 
+// UncheckedToolCall records that a supervised agent ran a tool without a decision.
+func (t *Telemetry) UncheckedToolCall() { t.metrics.unchecked.Inc() }
+
 // Reloaded records a configuration reload.
 func (t *Telemetry) Reloaded(ok bool) {
 	result, value := "failure", 0.0

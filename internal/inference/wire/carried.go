@@ -35,7 +35,11 @@ func (o *observer) item(v value, done bool) {
 	if !done {
 		return
 	}
-	switch v.get("type").text() {
+	itemType := v.get("type").text()
+	if clientCalls[itemType] {
+		o.propose(v.get("call_id"))
+	}
+	switch itemType {
 	case "reasoning":
 		keepDistinct(&o.carried.Reasoning, v.get("encrypted_content").text())
 	case "compaction", "compaction_summary":
@@ -49,6 +53,8 @@ func (o *observer) startBlock(v value) {
 	o.endBlock()
 	o.output = true
 	switch v.get("type").text() {
+	case "tool_use":
+		o.propose(v.get("id"))
 	case "thinking":
 		o.extendSignature(v)
 	case "redacted_thinking":

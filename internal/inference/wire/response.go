@@ -25,6 +25,8 @@ type Result struct {
 	Failed, Stopped, Rejected bool
 	// Partial is the usage that the provider reported before the call failed or the stream broke.
 	Partial *genai.Call
+	// ToolCalls has the IDs of the calls that the response asks the client to run.
+	ToolCalls []string
 	Carried
 }
 
@@ -87,6 +89,7 @@ type observer struct {
 	searches        []string // web_search_call items
 	slotTokens      string   // llama.cpp's timings.predicted_n
 	carried         Carried
+	toolCalls       []string
 	signature       []byte // of the current thinking block
 
 	output   bool   // the model has started to answer
@@ -167,6 +170,13 @@ func (o *observer) chat(v value) (onlyUsage bool) {
 		}
 	}
 	for choice := range choices.elements() {
+		reply := choice.get("delta")
+		if reply.null() {
+			reply = choice.get("message")
+		}
+		for call := range reply.get("tool_calls").elements() {
+			o.propose(call.get("id"))
+		}
 		if reason := choice.get("finish_reason"); !reason.empty() {
 			o.finish(reason)
 			o.finished |= 1 << choice.count("index")
@@ -357,7 +367,7 @@ func (o *observer) messageEvent(v value) {
 }
 
 func (o *observer) result() Result {
-	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed, Carried: o.carried}
+	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed, ToolCalls: o.toolCalls, Carried: o.carried}
 	// Only the Responses API reports the final usage of a call that failed.
 	billedFailure := o.request.API.Family() == Responses && o.ended && o.usage != nil
 	switch {

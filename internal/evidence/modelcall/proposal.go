@@ -1,0 +1,129 @@
+package modelcall
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/evidence/container"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// How many of the agent's settlements are searched for a proposal. A tool can start before its
+// model call is settled, so some follow the action.
+const (
+	searchAfter  = 100
+	searchBefore = 2000
+)
+
+// Action identifies an agent's action for the search of the model call that proposed it.
+type Action struct {
+	Tenant, Agent      nhi.ID
+	Index              uint64 // of the approval request
+	Call, Conversation nhi.Digest
+}
+
+// Proposal is a model call whose response had a tool call.
+type Proposal struct {
+	Call       uint64 `json:"call"`
+	Settlement uint64 `json:"settlement"`
+	Provider   string `json:"provider,omitempty"`
+	Model      string `json:"model,omitempty"`
+	RequestID  string `json:"request_id,omitempty"`
+	// Exact means that the action names the tool call's ID. Otherwise the model call only precedes
+	// the action in the same conversation.
+	Exact bool `json:"exact"`
+}
+
+func (p *Proposal) String() string {
+	text := fmt.Sprintf("model call %d", p.Call)
+	if p.Model != "" {
+		text += fmt.Sprintf(" (%q of %q)", p.Model, p.Provider)
+	}
+	if p.Exact {
+		return text + ", matched by the tool call's ID"
+	}
+	return text + ", matched only by conversation and order"
+}
+
+// proposedBy reports whether a settlement's response can have proposed the action.
+func (a Action) proposedBy(b *kind.CallSettleBody) (matches, exact bool) {
+	if b.Call >= a.Index || len(b.ToolCalls) == 0 {
+		return false, false
+	}
+	exact = a.Call != nhi.Digest{} && slices.Contains(b.ToolCalls, a.Call)
+	return exact || a.Conversation != nhi.Digest{} && a.Conversation == b.Conversation, exact
+}
+
+// FetchProposal returns the event proof of the settlement of the model call that proposed an action.
+// It returns nil if no gateway recorded one, or if the caller may not read it.
+func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action, witnessed bool) ([]byte, error) {
+	if a.Call == (nhi.Digest{}) && a.Conversation == (nhi.Digest{}) {
+		return nil, nil
+	}
+	after := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], FromIndex: a.Index}
+	index, err := a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: after}, searchAfter)
+	if index == 0 && err == nil {
+		before := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], ToIndex: a.Index}
+		index, err = a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: before, NewestFirst: true}, searchBefore)
+	}
+	var proof *cretov1.GetProofResponse
+	if index != 0 {
+		proof, err = cretov1.NewLedgerServiceClient(conn).GetProof(ctx, &cretov1.GetProofRequest{Tenant: a.Tenant[:], Index: index, Wait: true, Witnessed: witnessed})
+	}
+	if code := status.Code(err); code == codes.PermissionDenied || code == codes.NotFound {
+		return nil, nil
+	}
+	return proof.GetFile(), err
+}
+
+// search returns the index of the first settlement that matches, or 0.
+func (a Action) search(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.ListEventsRequest, limit int) (uint64, error) {
+	for e, err := range acceptedEvents(ctx, conn, req) {
+		if limit--; err != nil || limit < 0 {
+			return 0, err
+		}
+		if len(e.payload) == 0 { // pruned
+			continue
+		}
+		body, err := kind.ReadCallUsage(e.leaf, e.payload)
+		if err != nil {
+			return 0, err
+		}
+		if matches, _ := a.proposedBy(body); matches {
+			return e.leaf.Index, nil
+		}
+	}
+	return 0, nil
+}
+
+// VerifyProposal verifies the result of FetchProposal offline. The report has the keys that it relied on.
+func VerifyProposal(proof []byte, t *verify.Trust, o verify.Options, a Action) (*Proposal, *verify.Report, error) {
+	v := &verifier{trust: t, report: container.NewReport(Kind)}
+	o.Expect, o.MaxAge = verify.Expect{Tenant: &a.Tenant}, 0
+	p, err := v.prove(proof, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	if p.Kind != kind.CallSettle || p.gateway == "" || p.proof.Payload == nil || p.Agent != a.Agent {
+		return nil, nil, fmt.Errorf("leaf %d is not a gateway's settlement of this agent's model call", p.Index)
+	}
+	body, err := kind.ReadCallUsage(p.Leaf, p.proof.Payload)
+	if err != nil {
+		return nil, nil, format.Malformed(err)
+	}
+	matches, exact := a.proposedBy(body)
+	if !matches {
+		return nil, nil, fmt.Errorf("model call %d did not propose this action", body.Call)
+	}
+	return &Proposal{
+		Call: body.Call, Settlement: p.Index, Provider: body.Dims[kind.DimProvider], Model: body.Dims[kind.DimModel], RequestID: body.RequestID, Exact: exact,
+	}, v.report, nil
+}

@@ -1,0 +1,114 @@
+package inference
+
+import (
+	"context"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+	calls "github.com/creto-systems/creto/meter/inference"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	approval "github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// maxToolResults is the most new tool results in a supervised agent's request. GetToken has the same limit.
+const maxToolResults = 1024
+
+// thread returns the digest of a Codex thread, or zero for another client. Codex gives its hooks
+// IDs of its own, so its calls are matched by thread and order.
+func (x *exchange) thread() nhi.Digest {
+	if x.api.Family() != wire.Responses {
+		return nhi.Digest{}
+	}
+	return approval.CallDigest(firstLabel(x.r.Header, "Thread-Id"))
+}
+
+// recordProposals adds the tool calls of a response to its settlement.
+func (a *attempt) recordProposals(result wire.Result) {
+	if len(result.ToolCalls) == 0 || !a.g.levelFour() {
+		return
+	}
+	a.settlement.Conversation = a.thread()
+	for _, id := range result.ToolCalls {
+		a.settlement.ToolCalls = append(a.settlement.ToolCalls, approval.CallDigest(id))
+	}
+}
+
+// checkToolResults refuses a supervised agent's request if it returns the result of a tool call
+// that the ledger did not allow.
+func (g *Gateway) checkToolResults(x *exchange) *wire.Error {
+	if !x.caller.supervised.Load() || x.api.Counts() {
+		return nil
+	}
+	thread := x.thread()
+	byThread := thread != nhi.Digest{}
+	results := slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool { return !needsDecision(r, byThread) })
+	if len(results) == 0 {
+		return nil
+	}
+	if len(results) > maxToolResults {
+		return permanent(http.StatusBadRequest, "invalid_request", "The request has %d new tool results; the limit for a supervised agent is %d.", len(results), maxToolResults)
+	}
+	req := &cretov1.GetTokenRequest{Tenant: g.ledger.tenant[:], Id: x.caller.token[:]}
+	for _, r := range results {
+		call := approval.CallDigest(r.CallID)
+		req.ToolCalls = append(req.ToolCalls, call[:])
+		if key := calls.ProposalKey(call); byThread {
+			req.Conversation, req.CountKeys = thread[:], append(req.CountKeys, key[:])
+		}
+	}
+	ctx, cancel := context.WithTimeout(x.r.Context(), max(time.Until(x.deadline), 2*maxSettlementWait))
+	defer cancel()
+	state, err := g.getToken(ctx, x.caller, req)
+	if err != nil {
+		return g.unavailable(err)
+	}
+	for i, r := range results {
+		// If the ledger has forgotten the proposal, any action in the thread will do.
+		if element(state.GetToolRequests(), i) != 0 || byThread && state.GetLastActionIndex() > element(state.GetCounts(), i) {
+			continue
+		}
+		session, _ := x.labels()
+		g.log.Warn("a supervised agent ran a tool without a decision", "agent", x.caller.agent, "session", session, "tool_call", r.CallID[:min(len(r.CallID), kind.MaxDimSize)])
+		g.telemetry.UncheckedToolCall()
+		return permanent(http.StatusForbidden, "tool_call_unchecked",
+			"This agent is supervised, but the ledger has no decision on tool call %.128q, so its hook did not run. Start a new session with `creto run`.", r.CallID)
+	}
+	return nil
+}
+
+func element(list []uint64, i int) uint64 {
+	if i < len(list) {
+		return list[i]
+	}
+	return 0
+}
+
+// needsDecision reports whether a result shows that a tool ran which a hook would have seen.
+// The ledger has no decision on a call that was blocked or that the client itself rejected.
+func needsDecision(r wire.ToolResult, codex bool) bool {
+	switch {
+	case r.IsError: // Claude Code reports a failed command in the same way as a blocked one
+		return strings.HasPrefix(r.Start, "Exit code ")
+	case notRun.MatchString(r.Start):
+		return false
+	case codex && r.Name == "exec":
+		return hookedInScript.MatchString(r.Input)
+	case codex && r.Name != "":
+		return hookedByCodex.MatchString(r.Name)
+	}
+	return true
+}
+
+const codexHookedTools = `(shell|shell_command|exec_command|apply_patch|mcp__\w+)`
+
+var (
+	notRun         = regexp.MustCompile(`blocked by PreToolUse hook|Creto (did|has) not run this call|^This call was not run|^aborted`)
+	hookedByCodex  = regexp.MustCompile(`^` + codexHookedTools + `$`)
+	hookedInScript = regexp.MustCompile(`\btools\.` + codexHookedTools + `\s*\(`)
+)
