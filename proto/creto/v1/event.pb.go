@@ -141,9 +141,11 @@ func (Result_State) EnumDescriptor() ([]byte, []int) {
 // Addendum is personal or large data that is opaque to the ledger. The signed event contains its
 // salted digest. The node encrypts the data before replicating it.
 type Addendum struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Salt          []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
-	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Salt  []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
+	// At most 128 KiB for all addenda of an event together. From feature level 4, the arguments of an
+	// approval request or decision can have another 1 MiB.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1207,7 +1209,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x14creto/v1/event.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"F\n" +
 	"\bAddendum\x12\x1b\n" +
 	"\x04salt\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x04salt\x12\x1d\n" +
-	"\x04data\x18\x02 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\bR\x04data\"=\n" +
+	"\x04data\x18\x02 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80@R\x04data\"=\n" +
 	"\aAddenda\x122\n" +
 	"\x05items\x18\x01 \x03(\v2\x12.creto.v1.AddendumB\b\xbaH\x05\x92\x01\x02\x10\bR\x05items\"\xc9\x01\n" +
 	"\bEnvelope\x12'\n" +
