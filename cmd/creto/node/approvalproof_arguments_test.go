@@ -143,6 +143,7 @@ func TestEvidenceOfAllowedActions(t *testing.T) {
 	}
 	e.expectFailure(id, approval.StepRequest, func(ev *approval.Evidence) { ev.Policies = []string{"another"} })
 	e.expectFailure(id, approval.StepRequest, withoutKind(kind.Publish))
+	e.expectFailure(id, approval.StepProposal, func(ev *approval.Evidence) { ev.Proposal = ev.Entries[0].Proof })
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: id})
 	e.expectErased(id, "failed")
 

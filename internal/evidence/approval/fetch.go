@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -36,6 +37,9 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	}
 	a := d.GetApproval()
 	e := &Evidence{Request: request, Chains: []Chain{}, Policies: a.GetPolicies()}
+	if e.Proposal, err = modelcall.FetchProposal(ctx, conn, f.records[request].toolCall(tenant), o.Witnessed); err != nil {
+		return nil, fmt.Errorf("find the model call that proposed the action: %w", err)
+	}
 	for _, c := range a.GetChainStatus() {
 		chain := Chain{Name: c.GetChain().GetName()}
 		for _, step := range c.GetChain().GetSteps() {

@@ -37,6 +37,8 @@ type Evidence struct {
 	Chains   []Chain  `cbor:"2,keyasint"`
 	Policies []string `cbor:"3,keyasint,omitempty"`
 	Entries  []Entry  `cbor:"4,keyasint"` // ascending by index
+	// Proposal is the event proof of the settlement of the model call that proposed the action.
+	Proposal []byte `cbor:"5,keyasint,omitempty"`
 }
 
 // Chain lists whom a chain of the policy asks in each step, as fixed when the request opened.

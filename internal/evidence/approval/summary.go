@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -23,6 +24,8 @@ type Summary struct {
 	Decided    string `json:"decided,omitempty"` // when it was allowed, approved, denied or expired
 	BreakGlass bool   `json:"break_glass,omitempty"`
 	Allowed    bool   `json:"allowed,omitempty"` // by policy, so that nobody was asked
+
+	Proposal *modelcall.Proposal `json:"proposed_by,omitempty"`
 
 	Action     Action       `json:"action"`
 	Rendered   string       `json:"rendered_digest,omitempty"` // if the agent named a rendering of the action

@@ -154,6 +154,9 @@ func (s *Summary) Lines() []string {
 	if s.Memory != nil {
 		l.add("references", "(unverified) %s", s.Memory)
 	}
+	if s.Proposal != nil {
+		l.add("proposed by", "%s", s.Proposal)
+	}
 	if s.Policy.Default {
 		l.add("policy", "the default, because the tenant had published none")
 	} else {

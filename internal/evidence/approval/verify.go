@@ -27,6 +27,7 @@ const (
 	StepTexts       = "texts"
 	StepRequest     = "request"
 	StepArguments   = "arguments" // only for an erasable action
+	StepProposal    = "proposal"  // only if the file has a model call
 	StepPasskeys    = "passkeys"
 	StepVotes       = "votes"
 	StepEligibility = "eligibility"
@@ -65,6 +66,9 @@ func (v *verifier) remainingSteps() (steps []container.Step) {
 	}
 	if v.action.Erasable() {
 		add(StepArguments, v.checkArguments)
+	}
+	if len(v.file.Proposal) > 0 {
+		add(StepProposal, v.checkProposal)
 	}
 	add(StepPasskeys, v.checkPasskeys)
 	if v.summary.Allowed {
@@ -319,6 +323,11 @@ func (v *verifier) conclude() {
 		if slices.ContainsFunc(v.votes, func(one *vote) bool { return one.standing != nil }) {
 			doesNotProve("that the arguments met a standing grant's conditions: only the signers of the checkpoints vouch for that")
 		}
+	}
+	if p := s.Proposal; p != nil && p.Exact {
+		doesNotProve("that the model proposed these arguments: the gateway recorded the tool call's ID, and the agent cited it")
+	} else if p != nil {
+		doesNotProve("that this model call proposed the action: it only proposed some tool call earlier in the same conversation")
 	}
 	if s.WithToken {
 		doesNotProve("that the agent itself signed: it presented a token, and only the node that signed for it vouches for that")
