@@ -2,15 +2,19 @@
 //
 // The gate relays JSON-RPC messages instead of running an MCP session with each side. The client
 // and the server therefore negotiate versions and capabilities with each other, and methods that
-// the gate does not know keep working. Only tools/call and its cancellation are intercepted.
+// the gate does not know keep working. Only tools/call and its cancellation are intercepted,
+// and the tasks that calls start are observed.
 package mcpgate
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -19,11 +23,26 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// maxCalls limits the tool calls in progress, and separately those that wait for the client's input.
+// maxCalls limits the tool calls in progress, and separately the suspended ones and the known tasks.
 const maxCalls = 256
+
+// A server's name has no dot, so that it cannot be confused with the start of a tool's name.
+var serverName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,23}$`)
+
+// CheckName returns an error unless name can identify a server in policies and scopes.
+func CheckName(name string) error {
+	if !serverName.MatchString(name) {
+		return fmt.Errorf("server name %q must start with a letter and have up to 24 characters of a-z, 0-9, _ and -", name)
+	}
+	return nil
+}
+
+// Operation returns the policy action of a server's tool.
+func Operation(server, tool string) string { return toolcheck.Operation("mcp."+server+".", tool) }
 
 // Config describes a gate.
 type Config struct {
@@ -38,27 +57,36 @@ type Config struct {
 	Wait time.Duration
 	// Timeout limits one RPC, including retries.
 	Timeout time.Duration
-	Logf    func(format string, args ...any)
+	// Drain is how long running calls can continue after the client's input ends. 0 means Timeout.
+	Drain time.Duration
+	Logf  func(format string, args ...any)
 }
 
 type gate struct {
 	Config
 	client, server mcp.Connection
-	keys           keyStore
+	checker        *toolcheck.Checker
+	setAgent       sync.Once
 	// closing is done once the client has disconnected or the gate is stopping.
-	closing context.Context
-	running sync.WaitGroup
+	closing              context.Context
+	running, taskReports sync.WaitGroup
 
-	mu        sync.Mutex
-	account   string // of the token; empty until the first call
-	calls     map[jsonrpc.ID]*call
-	suspended map[string]*execution // by the requestState that the client was given
+	mu                  sync.Mutex
+	calls               map[jsonrpc.ID]*call
+	awaitsInput         map[string]*execution // by the requestState that the client was given
+	awaitsAuthorization map[string]*execution // by call.identity
+	tasks               map[string]*task
+	taskQueries         map[jsonrpc.ID]taskQuery
 }
 
 // Run relays messages until either side disconnects or ctx ends. It closes both connections.
 func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err error) {
-	g := &gate{Config: cfg, calls: make(map[jsonrpc.ID]*call), suspended: make(map[string]*execution)}
-	if g.keys, err = openKeyStore(cfg.StateDir); err != nil {
+	g := &gate{
+		Config: cfg, checker: &toolcheck.Checker{Cluster: cfg.Cluster, Tenant: cfg.Tenant, StateDir: cfg.StateDir, Timeout: cfg.Timeout, Logf: cfg.Logf},
+		calls: map[jsonrpc.ID]*call{}, awaitsInput: map[string]*execution{}, awaitsAuthorization: map[string]*execution{},
+		tasks: map[string]*task{}, taskQueries: map[jsonrpc.ID]taskQuery{},
+	}
+	if err := toolcheck.PrepareStateDir(cfg.StateDir); err != nil {
 		return fmt.Errorf("open the state directory: %w", err)
 	}
 	if g.client, err = client.Connect(ctx); err != nil {
@@ -72,6 +100,9 @@ func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err err
 	defer stop()
 	closing, startClosing := context.WithCancel(relay)
 	g.closing = closing
+	// Closing the connection ends a write to a server that has stopped reading.
+	closeServer := sync.OnceValue(g.server.Close)
+	defer context.AfterFunc(relay, func() { _ = closeServer() })()
 
 	serverErr := make(chan error, 1)
 	go func() {
@@ -83,13 +114,17 @@ func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err err
 
 	// Let running calls finish, so that their results are reported.
 	startClosing()
-	defer time.AfterFunc(g.Timeout, stop).Stop()
+	defer time.AfterFunc(cmp.Or(g.Drain, g.Timeout), stop).Stop()
 	g.running.Wait()
-	exitErr := g.server.Close()
+	g.abandonSuspended(ctx)
+	exitErr := closeServer()
 	readErr := <-serverErr
+	g.endCompletedTasks(ctx)
+	g.running.Wait()
+	g.taskReports.Wait()
 	switch {
 	case serverFailed && !errors.Is(readErr, io.EOF):
-		return fmt.Errorf("relay the MCP server's output, which must contain only JSON-RPC messages: %w", readErr)
+		return fmt.Errorf("relay the MCP server's output: %w", readErr)
 	case serverFailed && exitErr != nil:
 		return fmt.Errorf("the MCP server failed: %w", exitErr)
 	case serverFailed:
@@ -122,14 +157,40 @@ func (g *gate) readServer(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if resp, ok := msg.(*jsonrpc.Response); ok {
-			if c := g.lookup(resp.ID); c != nil && c.awaitsResponse.CompareAndSwap(true, false) {
-				c.response <- resp
+		switch msg := msg.(type) {
+		case *jsonrpc.Response:
+			if g.deliver(ctx, msg) {
 				continue
+			}
+			g.observeTaskResponse(ctx, msg)
+		case *jsonrpc.Request:
+			switch msg.Method {
+			case "notifications/progress":
+				g.raiseProgress(msg)
+			case "notifications/tasks", "notifications/tasks/status":
+				g.observeTaskNotification(ctx, msg)
 			}
 		}
 		g.send(ctx, msg)
 	}
+}
+
+// deliver passes a response to the call that waits for it, and reports whether there was one.
+func (g *gate) deliver(ctx context.Context, resp *jsonrpc.Response) bool {
+	c := g.lookup(resp.ID)
+	if c == nil {
+		return false
+	}
+	e := c.running.Swap(nil)
+	if e == nil {
+		return false
+	}
+	result := ParseObject(resp.Result)
+	if id := TaskID(result); id != "" && g.startTask(ctx, id, e, result) {
+		resp.Result = Marshal(result)
+	}
+	c.response <- reply{resp, result}
+	return true
 }
 
 // intercept handles a request that must not go straight to the server, and reports whether it did.
@@ -138,11 +199,14 @@ func (g *gate) intercept(ctx context.Context, req *jsonrpc.Request) bool {
 	case req.IsCall() && g.lookup(req.ID) != nil:
 		g.reject(ctx, req.ID, jsonrpc.CodeInvalidRequest, "a tool call with this request ID is in progress")
 	case req.Method == "notifications/cancelled":
-		c := g.lookup(cancelledID(req.Params))
+		c := g.lookup(CancelledID(req.Params))
 		if c == nil {
 			return false
 		}
 		c.cancel(cancellation{req})
+	case req.IsCall() && strings.HasPrefix(req.Method, "tasks/"):
+		g.noteTaskQuery(req)
+		return false
 	case !strings.EqualFold(req.Method, "tools/call"):
 		return false
 	case !req.IsCall():
@@ -153,9 +217,12 @@ func (g *gate) intercept(ctx context.Context, req *jsonrpc.Request) bool {
 	return true
 }
 
-func cancelledID(params json.RawMessage) jsonrpc.ID {
+// CancelledID returns the request that the parameters of notifications/cancelled name.
+func CancelledID(params json.RawMessage) jsonrpc.ID {
 	var p map[string]any
-	if decode(params, &p) != nil {
+	d := json.NewDecoder(bytes.NewReader(params))
+	d.UseNumber()
+	if d.Decode(&p) != nil {
 		return jsonrpc.ID{}
 	}
 	id, _ := jsonrpc.MakeID(p["requestId"]) // an invalid ID matches no call
@@ -178,7 +245,7 @@ func (g *gate) start(ctx context.Context, req *jsonrpc.Request) {
 	g.mu.Unlock()
 	if full {
 		cancel(nil)
-		g.send(ctx, toolError(req.ID, notRun("%d tool calls are already in progress. Try again later.", maxCalls)))
+		g.send(ctx, toolError(c, toolcheck.NotRun("%d tool calls are already in progress. Try again later.", maxCalls)))
 		return
 	}
 	g.running.Go(func() {
@@ -199,7 +266,7 @@ func (g *gate) finish(ctx context.Context, c *call, resp *jsonrpc.Response) {
 	delete(g.calls, c.request.ID)
 	g.mu.Unlock()
 	if resp != nil {
-		g.send(ctx, resp)
+		g.send(context.WithoutCancel(ctx), resp) // also if the server has exited since
 	}
 }
 

@@ -90,7 +90,7 @@ func (a *attempt) releasedDigest(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", nil
 	}
-	account, err := a.tokenAccount(ctx)
+	account, err := a.Account(ctx)
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", account, a.Operation, parameters))), err
 }
 

@@ -31,12 +31,12 @@ func (a *attempt) plainAction(ctx context.Context, arguments []byte) (*cretov1.A
 			"%d bytes per string, %d values and %d levels of nesting. Change the arguments, or tell the user.",
 			err, kind.MaxParameters, kind.MaxParameterString, kind.MaxParameterValues, kind.MaxParameterDepth)
 	}
-	account, err := a.tokenAccount(ctx)
+	account, err := a.Account(ctx)
 	return &cretov1.ApprovalAction{Operation: a.Operation, Resource: "account:" + account, Parameters: string(parameters)}, err
 }
 
-// tokenAccount returns the account that the token charges.
-func (c *Checker) tokenAccount(ctx context.Context) (string, error) {
+// Account returns the account that the token charges.
+func (c *Checker) Account(ctx context.Context) (string, error) {
 	c.mu.Lock()
 	account := c.account
 	c.mu.Unlock()

@@ -18,9 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 
-// maxMessage is above the SDK's default, because results can contain whole media files.
-const maxMessage = 128 << 20
-
 // NewMCPCmd returns the mcp command.
 func NewMCPCmd(env *cmdenv.Env) *cobra.Command {
 	var cfg mcpgate.Config
@@ -31,7 +28,8 @@ the server's in an MCP client's configuration.
 
 Each tool call is checked as the action mcp.NAME.TOOL, with its arguments as the context. It runs
 if policy allows it or once people approve it, and counts on the meter tool_calls. If the cluster
-is unreachable, no tool runs. All other messages pass through.
+is unreachable, no tool runs. All other messages pass through. The log keeps a salted digest of
+the arguments, which can be erased.
 
 The command acts with the token of --agent, or with CRETO_TOKEN. The agent's scope must include
 mcp.NAME.* and usage. The server does not inherit Creto's variables or tokens, and creto commands
@@ -74,8 +72,8 @@ func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []str
 	server := exec.Command(command[0], command[1:]...)
 	server.Env, server.Stderr = cmdenv.AgentEnviron(env.Environ()), env.Err
 	err = mcpgate.Run(ctx, cfg,
-		&mcp.IOTransport{Reader: io.NopCloser(env.In), Writer: nopCloser{env.Out}, MaxLineLength: maxMessage},
-		&mcp.CommandTransport{Command: server, MaxLineLength: maxMessage})
+		&mcp.IOTransport{Reader: io.NopCloser(env.In), Writer: nopCloser{env.Out}, MaxLineLength: mcpgate.MaxMessage},
+		&mcpgate.Process{Command: server, Logf: cfg.Logf})
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
