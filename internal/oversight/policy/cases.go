@@ -22,6 +22,8 @@ type testCase struct {
 	Parameters map[string]any `json:"parameters"`
 	Ancestors  []nhi.ID       `json:"ancestors"`
 
+	Totals map[string]int64 `json:"totals"` // before the action
+
 	Principal  nhi.ID `json:"principal"`
 	Type       string `json:"type"`
 	RootHuman  nhi.ID `json:"root_human"`
@@ -87,7 +89,7 @@ func (p *Policy) run(c testCase, errorAt func(field, problem string) error) (Tes
 	default:
 		return TestResult{}, errorAt(".type", "use agent, human or service")
 	}
-	a := Action{Operation: c.Operation, Resource: c.Resource, Ancestors: c.Ancestors}
+	a := Action{Operation: c.Operation, Resource: c.Resource, Ancestors: c.Ancestors, Totals: c.Totals}
 	if c.Parameters != nil {
 		a.Parameters = c.Parameters
 	}

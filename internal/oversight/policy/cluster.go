@@ -33,7 +33,12 @@ func (c Cluster) Published(ctx context.Context) (*Source, uint64, error) {
 		return nil, 0, err
 	}
 	chains, err := FormatChains(r.GetChains())
-	return &Source{Hard: r.GetHard(), Soft: r.GetSoft(), Chains: chains, ChainsName: "of the published policy"}, r.GetEpoch(), err
+	if err != nil {
+		return nil, 0, err
+	}
+	totals, err := FormatTotals(r.GetTotals())
+	const name = "of the published policy"
+	return &Source{Hard: r.GetHard(), Soft: r.GetSoft(), Chains: chains, Totals: totals, ChainsName: name, TotalsName: name}, r.GetEpoch(), err
 }
 
 func (c Cluster) tenant(ctx context.Context) (*cretov1.GetTenantResponse, error) {

@@ -39,6 +39,8 @@ type Action struct {
 	Operation, Resource string
 	Parameters          any      // anything that encodes as a JSON object
 	Ancestors           []nhi.ID // of the resource, if it is an account
+
+	Totals map[string]int64 // running totals before the action; 0 if absent
 }
 
 // Result is a decision with its reasons.
@@ -48,12 +50,14 @@ type Result struct {
 	Chains   []string // that must approve, sorted
 	Invalid  string   // why the request could not be evaluated
 	Rules    []authz.Rule
+	Totals   []TotalValue
 }
 
 // Policy is a compiled policy.
 type Policy struct {
 	engine *authz.Engine
 	chains []kind.Chain
+	totals []kind.Total
 }
 
 // Compile compiles a policy.
@@ -62,8 +66,12 @@ func Compile(b *kind.PublishBody) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
+	totals, err := kind.DecodeTotals(b.Totals)
+	if err != nil {
+		return nil, err
+	}
 	chains, err := kind.DecodeChains(b.Chains)
-	return &Policy{engine, chains}, err
+	return &Policy{engine, chains, totals}, err
 }
 
 // Evaluate decides an action as the server decides an approval request, or as a sandbox node decides
@@ -86,8 +94,12 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	totals, denied, err := addTotals(&req, p.totals, a.Totals)
+	if denied != nil || err != nil {
+		return denied, err
+	}
 	d := p.engine.Decide(&req, nil, who.Guards, authz.Epochs{})
-	r := &Result{Outcome: Deny, Deciding: d.Policies, Chains: d.Chains, Invalid: d.Invalid, Rules: p.engine.Explain(&req, who.Guards)}
+	r := &Result{Outcome: Deny, Deciding: d.Policies, Chains: d.Chains, Invalid: d.Invalid, Rules: p.engine.Explain(&req, who.Guards), Totals: totals}
 	switch {
 	case d.Outcome == authz.Allow:
 		r.Outcome = Allow

@@ -45,7 +45,7 @@ func (s *Source) Lint() (warnings []string) {
 			}
 		}
 	}
-	return warnings
+	return append(warnings, s.lintTotals()...)
 }
 
 // lintRule returns the result of each check of a rule, which is empty if the check passed.

@@ -29,6 +29,13 @@ type explanationView struct {
 	Obstacles []string     `json:"obstacles,omitempty"`
 	Rules     []ruleResult `json:"rules"`
 	Steps     []askedView  `json:"steps,omitempty"`
+	Totals    []totalView  `json:"totals,omitempty"`
+}
+
+type totalView struct {
+	Name    string       `json:"name"`
+	Value   cmdenv.Count `json:"value"`
+	Earlier cmdenv.Count `json:"earlier"` // assumed
 }
 
 func (v explanationView) QuietID() string { return v.Decision }
@@ -55,6 +62,7 @@ type askedView struct {
 type explainOptions struct {
 	files         policyFiles
 	agent, params string
+	totals        map[string]int64
 }
 
 func newExplainCmd(env *cmdenv.Env) *cobra.Command {
@@ -63,7 +71,8 @@ func newExplainCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "explain OPERATION RESOURCE", Short: "Explain how policy decides an action",
 		Long: `Show how an approval request for an action would be decided, without making one: the decision,
 each rule whose scope covers the action, whether the agent's delegation covers it, and who would
-be asked. Standing grants and quotas are not considered.
+be asked. Standing grants and quotas are not considered. A running total is assumed to be 0 before
+the action, unless you set it with --total.
 
 The decision is allow, approval, deny, error (denied because a rule failed to evaluate), or
 refused (by something other than policy). The exit code is 0 for all of them.
@@ -79,11 +88,12 @@ no rule names. With files and without --agent, the command needs no cluster.`,
 	o.files.add(c)
 	c.Flags().StringVar(&o.agent, "agent", "", "identity that acts (name or ID); --link and --account override an agent's own")
 	c.Flags().StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE")
+	c.Flags().StringToInt64Var(&o.totals, "total", nil, "a running total before the action, as `NAME=VALUE` (repeatable)")
 	return c
 }
 
 func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, resource string) (err error) {
-	action := policy.Action{Operation: operation, Resource: resource}
+	action := policy.Action{Operation: operation, Resource: resource, Totals: o.totals}
 	if action.Parameters, err = jsonParams(env, o.params); err != nil {
 		return err
 	}
@@ -210,6 +220,9 @@ func viewExplanation(e *policy.Explanation, name func(nhi.ID) string) explanatio
 		}
 		v.Rules = append(v.Rules, result)
 	}
+	for _, t := range e.Totals {
+		v.Totals = append(v.Totals, totalView{t.Name, cmdenv.Count(t.Earlier + t.Amount), cmdenv.Count(t.Earlier)})
+	}
 	for _, s := range e.Steps {
 		asked := askedView{s.Chain, s.Number, s.Approve, time.Duration(s.Timeout).String(), cmdenv.Map(s.Eligible, name), s.Groups, map[string]string{}}
 		for id, why := range s.Excluded {
@@ -237,6 +250,9 @@ func printExplanation(env *cmdenv.Env, v explanationView) error {
 	}
 	for _, o := range v.Obstacles {
 		line("obstacle", "%s", o)
+	}
+	for _, t := range v.Totals {
+		line("total", "%s is %s, assuming %s before this action (see --total)", t.Name, t.Value, t.Earlier)
 	}
 	for _, r := range v.Rules {
 		line("rule", "%s (%s %s): %s", r.ID, r.Set, r.Effect, cmp.Or(r.Error, r.Result))

@@ -18,15 +18,16 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-type policyFiles struct{ hard, soft, chains, dir string }
+type policyFiles struct{ hard, soft, chains, totals, dir string }
 
 func (p *policyFiles) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&p.hard, "hard", "", "Cedar file with the hard policies: permit and forbid (default: those of a new tenant)")
 	f.StringVar(&p.soft, "soft", "", "Cedar file with the soft policies: forbid with @oversight(\"chain\")")
 	f.StringVar(&p.chains, "chains", "", "YAML file with the approval chains")
-	f.StringVar(&p.dir, "dir", "", "directory with hard.cedar, soft.cedar and chains.yaml")
-	for _, name := range []string{"hard", "soft", "chains"} {
+	f.StringVar(&p.totals, "totals", "", "YAML file with the running totals")
+	f.StringVar(&p.dir, "dir", "", "directory with hard.cedar, soft.cedar, chains.yaml and, optionally, totals.yaml")
+	for _, name := range []string{"hard", "soft", "chains", "totals"} {
 		c.MarkFlagsMutuallyExclusive("dir", name)
 	}
 }
@@ -53,7 +54,8 @@ Approval chains are written in YAML:
         timeout: 1h            # after this, the next step's approvers can also vote
         remind: 30m            # time between reminders
 
-See docs/guides/policies.md for actions, context fields and examples.`
+See docs/guides/policies.md for actions, context fields and examples, and docs/guides/totals.md
+for limits on sums, such as payments per day.`
 
 // source reads the files.
 func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
@@ -61,12 +63,15 @@ func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 		s, err := policy.ReadDir(p.dir)
 		return s, cmdenv.LocalOr(err)
 	}
-	s := &policy.Source{Hard: authz.DefaultHard, HardName: p.hard, SoftName: p.soft, ChainsName: p.chains}
+	s := &policy.Source{Hard: authz.DefaultHard, HardName: p.hard, SoftName: p.soft, ChainsName: p.chains, TotalsName: p.totals}
 	for _, f := range []struct {
 		what, path string
 		limit      int64
 		to         *string
-	}{{"policy", p.hard, kind.MaxPolicyBytes, &s.Hard}, {"policy", p.soft, kind.MaxPolicyBytes, &s.Soft}, {"chains", p.chains, kind.MaxChainsBytes, &s.Chains}} {
+	}{
+		{"policy", p.hard, kind.MaxPolicyBytes, &s.Hard}, {"policy", p.soft, kind.MaxPolicyBytes, &s.Soft},
+		{"chains", p.chains, kind.MaxChainsBytes, &s.Chains}, {"totals", p.totals, kind.MaxPolicyBytes, &s.Totals},
+	} {
 		if f.path == "" {
 			continue
 		}
@@ -128,6 +133,7 @@ type policyView struct {
 	Hard   string           `json:"hard"`
 	Soft   string           `json:"soft"`
 	Chains []oversightChain `json:"chains" table:"-"`
+	Totals []policy.Total   `json:"totals,omitempty" table:"-"`
 	Read   *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 
@@ -256,12 +262,21 @@ Without flags, this checks the files in ./policy.
 				for _, p := range r.GetChains() {
 					v.Chains = append(v.Chains, chainView(policy.ChainOf(p)))
 				}
-				if err := env.PrintObject(v); err != nil || len(v.Chains) == 0 || env.Settings.Quiet || env.Settings.Output != "table" {
+				if v.Totals, err = policy.DecodeTotals(r.GetTotals()); err != nil {
+					return err
+				}
+				if err := env.PrintObject(v); err != nil || env.Settings.Quiet || env.Settings.Output != "table" {
 					return err
 				}
 				text, err := policy.FormatChains(r.GetChains())
-				if err == nil {
+				if err == nil && len(v.Chains) > 0 {
 					_, err = fmt.Fprintf(env.Stdout(), "chains\n%s", env.Label(names.Identity, text))
+				}
+				if err != nil || len(v.Totals) == 0 {
+					return err
+				}
+				if text, err = policy.FormatTotals(r.GetTotals()); err == nil {
+					_, err = fmt.Fprintf(env.Stdout(), "totals\n%s", text)
 				}
 				return err
 			})

@@ -35,6 +35,7 @@ beside it. The exit code is 2 if a test fails.
       operation: pay
       resource: invoice:7
       parameters: {amount: 600000, currency: EUR}
+      totals: {paid: 90000}    # optional: running totals before the action
       expect: approval         # allow, approval, deny, or error (a rule fails to evaluate)
       chains: [finance]        # optional: exactly these chains are asked
       rules: [over-5000-euros] # optional: exactly these rules decide
