@@ -1,7 +1,6 @@
 package oversight
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -38,20 +37,26 @@ func DenialReason(v ledger.View, policies []string) string {
 	return denialReason(authz.PolicyReasons(CurrentPolicy(v).Bundle.Hard), policies)
 }
 
+// denialReason starts with the words of a plain action's denial, which released clients match.
 func denialReason(reasons map[string]string, policies []string) string {
-	const maxRules = 4
-	var parts []string
-	for _, id := range policies[:min(len(policies), maxRules)] {
+	const maxDetails = 4
+	var names, details []string
+	for _, id := range policies {
 		if id, failed := strings.CutPrefix(id, failedRulePrefix); failed {
-			parts = append(parts, fmt.Sprintf("rule %s reads an argument that is missing, has another type, is too large or has no exact value", id))
-		} else if reason := reasons[id]; reason != "" {
-			parts = append(parts, fmt.Sprintf("forbidden by rule %s: %.500s", id, reason))
-		} else {
-			parts = append(parts, "forbidden by rule "+id)
+			details = append(details, fmt.Sprintf("rule %s reads an argument that is missing, has another type, is too large or has no exact value", id))
+			continue
+		}
+		names = append(names, id)
+		if reason := reasons[id]; reason != "" {
+			details = append(details, fmt.Sprintf("%.500s", reason))
 		}
 	}
-	if n := len(policies) - maxRules; n > 0 {
-		parts = append(parts, fmt.Sprintf("and %d more", n))
+	text := "no policy permits this action"
+	if len(names) > 0 {
+		text = "forbidden by policies " + strings.Join(names, ", ")
 	}
-	return cmp.Or(strings.Join(parts, "; "), "no rule permits this action")
+	if len(details) > 0 {
+		text += ": " + strings.Join(details[:min(len(details), maxDetails)], "; ")
+	}
+	return text
 }
