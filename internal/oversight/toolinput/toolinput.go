@@ -1,0 +1,162 @@
+// Package toolinput describes the input of a coding agent's tool to policies, as context.parsed: the
+// programs that a shell command runs, their options, and the files that a call writes.
+//
+// Cedar cannot iterate, so each fact is a set that a rule compares with a list. The package reads only
+// the input. It cannot see what a script, an alias, a symbolic link or a configuration file does.
+package toolinput
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/nhi/authz"
+)
+
+// maxEntries limits each set.
+const maxEntries = 4096
+
+type set map[string]bool
+
+// facts are what is known about one call.
+type facts struct {
+	opaque     bool // the call can do more than the sets say
+	unreadable bool // the input has a syntax error or exceeds a limit, so the sets mean nothing
+
+	programs, commands, flags set
+	names, writes, writeNames set
+}
+
+func newFacts() *facts {
+	return &facts{programs: set{}, commands: set{}, flags: set{}, names: set{}, writes: set{}, writeNames: set{}}
+}
+
+// A Description is the content of context.parsed.
+type Description struct {
+	// Understood is true if the sets list everything that the input itself does.
+	Understood bool
+	// Sets has the sorted entries of each of [SetNames]. It is nil if the input has a syntax error or
+	// exceeds a limit. A policy then cannot read the sets.
+	Sets map[string][]string
+}
+
+// SetNames returns the members of context.parsed other than understood.
+func SetNames() []string { return slices.Sorted(maps.Keys(newFacts().sets())) }
+
+func (f *facts) sets() map[string]set {
+	return map[string]set{"programs": f.programs, "commands": f.commands, "flags": f.flags, "names": f.names, "writes": f.writes, "write_names": f.writeNames}
+}
+
+// Describe describes the input of a tool.* action.
+func Describe(req *authz.Request) Description {
+	f := describe(strings.TrimPrefix(req.Action, "tool."), func(name string) (string, bool) {
+		v, _ := req.Lookup(name)
+		s, ok := v.(string)
+		return s, ok
+	})
+	if f.unreadable {
+		return Description{}
+	}
+	d := Description{Understood: !f.opaque, Sets: make(map[string][]string)}
+	for name, s := range f.sets() {
+		d.Sets[name] = slices.AppendSeq(make([]string, 0, len(s)), maps.Keys(s))
+		slices.Sort(d.Sets[name])
+	}
+	return d
+}
+
+// Parse returns context.parsed for a tool.* action. It has the type of oversight.Config.ParseTool.
+func Parse(req *authz.Request) (authz.Value, bool) {
+	d := Describe(req)
+	members := map[string]authz.Value{"understood": authz.Bool(d.Understood)}
+	for _, name := range SetNames() {
+		members[name] = authz.Unreadable()
+	}
+	for name, entries := range d.Sets {
+		values := make([]authz.Value, len(entries))
+		for i, entry := range entries {
+			values[i] = authz.String(entry)
+		}
+		members[name] = authz.Set(values...)
+	}
+	return authz.Record(members), true
+}
+
+func describe(tool string, argument func(name string) (string, bool)) *facts {
+	f := newFacts()
+	switch tool {
+	case "Edit", "MultiEdit", "Write", "NotebookEdit":
+		f.paths(f.write, argument, "file_path", "notebook_path")
+		f.opaque = len(f.writes) == 0
+	case "Read", "Glob", "Grep", "LS", "view_image":
+		f.paths(f.mention, argument, "file_path", "path", "glob")
+	case "apply_patch":
+		patch, _ := argument("command")
+		f.patch(patch)
+	default:
+		command, ok := argument("command")
+		if f.opaque = !ok || tool == "PowerShell"; ok {
+			f.script(command, 0)
+		}
+	}
+	return f
+}
+
+func (f *facts) paths(record func(string), argument func(string) (string, bool), names ...string) {
+	for _, name := range names {
+		if p, ok := argument(name); ok {
+			record(p)
+		}
+	}
+}
+
+// patch records the files of a patch in the format of Codex's apply_patch.
+func (f *facts) patch(text string) {
+	for line := range strings.Lines(text) {
+		for _, header := range []string{"*** Add File:", "*** Update File:", "*** Delete File:", "*** Move to:"} {
+			if name, ok := strings.CutPrefix(strings.TrimSpace(line), header); ok {
+				f.write(strings.TrimSpace(name))
+			}
+		}
+	}
+	f.opaque = len(f.writes) == 0
+}
+
+func (f *facts) add(s set, entry string) {
+	if len(s) == maxEntries && !s[entry] {
+		f.unreadable = true
+		return
+	}
+	s[entry] = true
+}
+
+// mention records text that may be a path.
+func (f *facts) mention(p string) { f.addNames(f.names, p) }
+
+// enter records a change of directory. Later writes are relative to it, also those of later calls.
+func (f *facts) enter(dir string) {
+	f.mention(dir)
+	f.addNames(f.writeNames, dir)
+}
+
+func (f *facts) write(p string) {
+	f.add(f.writes, path.Clean(p))
+	f.enter(p)
+}
+
+// addNames adds the elements of a path, in lower case because some file systems ignore case. A
+// directory that is, or may be, directly below the root is also added with its slash, as "/etc".
+func (f *facts) addNames(s set, p string) {
+	p = path.Clean(strings.ToLower(strings.ReplaceAll(p, `\`, "/")))
+	previous := "."
+	for name := range strings.SplitSeq(p, "/") {
+		if name != "" {
+			f.add(s, name)
+		}
+		if name != ".." && (previous == "" || previous == "..") {
+			f.add(s, "/"+name)
+		}
+		previous = name
+	}
+}
