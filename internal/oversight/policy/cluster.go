@@ -109,6 +109,11 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 		return nil, err
 	}
 	a.Ancestors = pathOf(auth, target)[1:]
+	t, err := c.tenant(ctx)
+	if optional(err) != nil {
+		return nil, err
+	}
+	a.plain = err == nil && t.GetActiveLevel() < level.ToolControl
 	who := AnyAgent()
 	if !by.ID.IsZero() {
 		if who, err = principalOf(by.ID, auth); err != nil {

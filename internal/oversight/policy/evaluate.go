@@ -1,8 +1,11 @@
 package policy
 
 import (
+	"encoding/json"
 	"fmt"
+	"strings"
 
+	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -41,6 +44,8 @@ type Action struct {
 	Ancestors           []nhi.ID // of the resource, if it is an account
 
 	Totals map[string]int64 // running totals before the action; 0 if absent
+
+	plain bool // the cluster has no erasable actions yet
 }
 
 // Result is a decision with its reasons.
@@ -51,13 +56,16 @@ type Result struct {
 	Invalid  string   // why the request could not be evaluated
 	Rules    []authz.Rule
 	Totals   []TotalValue
+	Reasons  []string               // the @reason of each rule that forbids the action
+	Parsed   *toolinput.Description // context.parsed, if the action has it
 }
 
 // Policy is a compiled policy.
 type Policy struct {
-	engine *authz.Engine
-	chains []kind.Chain
-	totals []kind.Total
+	engine  *authz.Engine
+	chains  []kind.Chain
+	totals  []kind.Total
+	reasons map[string]string // by rule
 }
 
 // Compile compiles a policy.
@@ -71,7 +79,7 @@ func Compile(b *kind.PublishBody) (*Policy, error) {
 		return nil, err
 	}
 	chains, err := kind.DecodeChains(b.Chains)
-	return &Policy{engine, chains, totals}, err
+	return &Policy{engine, chains, totals, authz.PolicyReasons([]byte(b.Hard))}, err
 }
 
 // Evaluate decides an action as the server decides an approval request, or as a sandbox node decides
@@ -86,11 +94,7 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	action, err := kind.NewAction(who.ID, a.Operation, a.Resource, "", a.Parameters)
-	if err != nil {
-		return nil, err
-	}
-	req, err := oversight.ActionRequest(who.ID, who.Type, action, who.Chain, func(nhi.ID) []nhi.ID { return a.Ancestors })
+	req, err := request(who, a)
 	if err != nil {
 		return nil, err
 	}
@@ -107,8 +111,44 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 		r.Outcome = Approval
 	case len(d.Errors) > 0 || d.Invalid != "":
 		r.Outcome, r.Deciding = Error, d.Errors
+	default:
+		for _, id := range d.Policies {
+			if reason := p.reasons[id]; reason != "" {
+				r.Reasons = append(r.Reasons, reason)
+			}
+		}
+	}
+	if req.Arguments != nil && req.Arguments.Derived[oversight.KeyParsed] != nil {
+		r.Parsed = new(toolinput.Describe(&req))
 	}
 	return r, nil
+}
+
+// request returns what the server asks the policy about an erasable action.
+func request(who Principal, a Action) (authz.Request, error) {
+	var text []byte
+	var err error
+	if a.Parameters != nil {
+		text, err = json.Marshal(a.Parameters)
+	}
+	if err == nil {
+		text, err = kind.CanonicalArguments(text)
+	}
+	if err != nil {
+		return authz.Request{}, err
+	}
+	action := &kind.Action{Operation: a.Operation, Resource: a.Resource, Parameters: []byte("{}"), Agent: who.ID}
+	ancestors := func(nhi.ID) []nhi.ID { return a.Ancestors }
+	if a.plain {
+		if action.Parameters, err = kind.PlainParameters(text); err != nil {
+			return authz.Request{}, err
+		}
+		return oversight.ActionRequest(who.ID, who.Type, action, who.Chain, ancestors)
+	}
+	action.Arguments = nhi.Digest{1} // no policy can read it
+	req, err := oversight.ArgumentsRequest(who.ID, who.Type, action, text, who.Chain, ancestors)
+	oversight.AddParsed(&req, toolinput.Parse)
+	return req, err
 }
 
 // Why explains the outcome in one line.
@@ -125,5 +165,9 @@ func (r *Result) Why() string {
 		return "no rule permits the action"
 	}
 	verb := map[Outcome]string{Allow: "permitted", Approval: "required", Deny: "forbidden"}[r.Outcome]
-	return verb + " by " + join(r.Deciding)
+	why := verb + " by " + join(r.Deciding)
+	if len(r.Reasons) > 0 {
+		why += ": " + strings.Join(r.Reasons, "; ")
+	}
+	return why
 }

@@ -31,13 +31,13 @@ var (
 	commonKeys  = []string{authz.KeySandbox, "template", "isolation", authz.KeyChainDepth, authz.KeyPurpose, authz.KeyRootHuman}
 )
 
-// Lint returns the likely mistakes in the rules for sandboxes and messages. The source must have passed Body.
+// Lint returns the likely mistakes in the rules. The source must have passed Body.
 func (s *Source) Lint() (warnings []string) {
 	for _, file := range []struct{ name, text string }{{cmp.Or(s.HardName, HardFile), s.Hard}, {cmp.Or(s.SoftName, SoftFile), s.Soft}} {
 		list, _ := cedar.NewPolicyListFromBytes("", []byte(file.text)) // Body reports errors
 		for _, p := range list {
 			rule := (*ast.Policy)(p.AST())
-			for _, problem := range append(lintRule(rule), lintMessageRule(rule)...) {
+			for _, problem := range slices.Concat(lintRule(rule), lintMessageRule(rule), lintArguments(rule)) {
 				warning := fmt.Sprintf("%s:%d: policy %q: %s", file.name, p.Position().Line, string(p.Annotations()["id"]), problem)
 				if problem != "" && !slices.Contains(warnings, warning) {
 					warnings = append(warnings, warning)

@@ -44,7 +44,7 @@ func starter(t testing.TB, name string) (*Policy, []byte) {
 }
 
 func TestStarters(t *testing.T) {
-	if d := cmp.Diff([]string{"mcp", "payments", "production"}, Starters()); d != "" {
+	if d := cmp.Diff([]string{"coding-agents", "mcp", "payments", "production"}, Starters()); d != "" {
 		t.Errorf("starters (-want +got):\n%s", d)
 	}
 	for _, name := range Starters() {
@@ -69,7 +69,7 @@ func TestFailuresNameTheirLine(t *testing.T) {
 		"  parameters: {currency: EUR}\n  expect: deny":                                  "does not have the attribute `amount`",
 		"  parameters: {amount: 20000, currency: EUR}\n  expect: approval\n  chains: []": "line 6: tests[0].chains: got [manager], want []",
 		"  parameters: {amount: 0, currency: EUR}\n  expect: deny\n  rules: [x]":         "line 6: tests[0].rules: got [positive-amounts]",
-		"  parameters: {amount: 1.5}\n  expect: deny":                                    "line 2: tests[0]: ",
+		"  parameters: {amount: 1.5}\n  expect: deny":                                    "expected comparable value",
 		"  expect: denied":               "line 4: ",
 		"  expects: deny":                "line 4: ",
 		"  expect: deny\n  principal: x": "line 5: ",

@@ -3,6 +3,7 @@ package approval
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	message "github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -29,6 +31,7 @@ type explanationView struct {
 	Obstacles []string     `json:"obstacles,omitempty"`
 	Rules     []ruleResult `json:"rules"`
 	Steps     []askedView  `json:"steps,omitempty"`
+	Parsed    *parsedView  `json:"parsed,omitempty"`
 	Totals    []totalView  `json:"totals,omitempty"`
 }
 
@@ -39,6 +42,12 @@ type totalView struct {
 }
 
 func (v explanationView) QuietID() string { return v.Decision }
+
+// parsedView is context.parsed. It has no sets if policies cannot read them.
+type parsedView struct {
+	Understood bool                `json:"understood"`
+	Sets       map[string][]string `json:"sets,omitempty"`
+}
 
 type ruleResult struct {
 	ID     string `json:"id"`
@@ -94,7 +103,7 @@ no rule names. With files and without --agent, the command needs no cluster.`,
 
 func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, resource string) (err error) {
 	action := policy.Action{Operation: operation, Resource: resource, Totals: o.totals}
-	if action.Parameters, err = jsonParams(env, o.params); err != nil {
+	if action.Parameters, err = readArguments(env, o.params); err != nil {
 		return err
 	}
 	local := o.files != policyFiles{}
@@ -120,6 +129,20 @@ func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, re
 		}
 		return printExplanation(env, viewExplanation(e, nhi.ID.String))
 	})
+}
+
+// readArguments reads a JSON object, or @FILE, within the limits of an erasable action.
+func readArguments(env *cmdenv.Env, text string) (_ json.RawMessage, err error) {
+	raw := []byte(text)
+	if name, ok := strings.CutPrefix(text, "@"); ok {
+		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
+			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
+		}
+	}
+	if raw, err = kind.CanonicalArguments(raw); err != nil {
+		return nil, cmdenv.UsageError(err)
+	}
+	return raw, nil
 }
 
 // resolveTarget replaces the name of an account, or of a message's recipient, with its ID.
@@ -208,6 +231,9 @@ func viewExplanation(e *policy.Explanation, name func(nhi.ID) string) explanatio
 	if len(e.Obstacles) > 0 && (e.Outcome == policy.Allow || e.Outcome == policy.Approval) {
 		v.Decision = "refused"
 	}
+	if e.Parsed != nil {
+		v.Parsed = &parsedView{e.Parsed.Understood, e.Parsed.Sets}
+	}
 	for _, r := range e.Rules {
 		result := ruleResult{ID: r.ID, Set: r.Set, Effect: "permit", Chain: r.Chain, Result: "no match", Error: r.Error}
 		if r.Forbid {
@@ -253,6 +279,17 @@ func printExplanation(env *cmdenv.Env, v explanationView) error {
 	}
 	for _, t := range v.Totals {
 		line("total", "%s is %s, assuming %s before this action (see --total)", t.Name, t.Value, t.Earlier)
+	}
+	if p := v.Parsed; p != nil {
+		line("parsed", "understood: %t", p.Understood)
+		if p.Sets == nil {
+			line("", "the command has a syntax error or is too large, so a rule that reads a set fails")
+		}
+		for _, name := range cmdenv.SortedKeys(p.Sets) {
+			if len(p.Sets[name]) > 0 {
+				line("", "%s: %q", name, p.Sets[name])
+			}
+		}
 	}
 	for _, r := range v.Rules {
 		line("rule", "%s (%s %s): %s", r.ID, r.Set, r.Effect, cmp.Or(r.Error, r.Result))

@@ -9,9 +9,10 @@ import (
 
 // starterAgents are the commands that create an agent for each starter policy in "creto dev".
 var starterAgents = map[string][]string{
-	"payments":   {"agent create bot --scope pay,ask"},
-	"mcp":        {"agent create bot --scope 'mcp.*,usage'"},
-	"production": {"identity create --type service --name ci --out ci.key --plain", "agent create bot --scope 'change.*' --as ci.key"},
+	"coding-agents": {"agent create coder --supervised"},
+	"payments":      {"agent create bot --scope pay,ask"},
+	"mcp":           {"agent create bot --scope 'mcp.*,usage'"},
+	"production":    {"identity create --type service --name ci --out ci.key --plain", "agent create bot --scope 'change.*' --as ci.key"},
 }
 
 func newInitCmd(env *cmdenv.Env) *cobra.Command {
@@ -20,9 +21,10 @@ func newInitCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "init NAME", Short: "Write a starter policy with chains and tests",
 		Long: `Write a starter policy to a new directory. Each works in "creto dev" without changes.
 
-  payments     small payments are allowed; larger ones need a manager or finance
-  mcp          tool calls through "creto mcp" need approval, except for listed read-only tools
-  production   production changes need two people, with break-glass for emergencies`,
+  coding-agents   Claude Code and Codex can read, edit, build and commit; the rest needs approval
+  payments        small payments are allowed; larger ones need a manager or finance
+  mcp             tool calls through "creto mcp" need approval, except for listed read-only tools
+  production      production changes need two people, with break-glass for emergencies`,
 		Example:     "  creto policy init payments\n  creto policy init mcp --dir config/policy",
 		Args:        cmdenv.ExactArgs("NAME"),
 		ValidArgs:   policy.Starters(),
