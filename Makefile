@@ -177,6 +177,7 @@ $(GATE_TARGETS): export CRETO_KUBERNETES = $(KUBERNETES_DIR)/bin
 $(GATE_TARGETS) clients: export CRETO_LIBRARIES = $(CURDIR)/bin/libraries
 $(GATE_TARGETS): export CRETO_LITELLM = $(CURDIR)/bin/clients/litellm
 $(GATE_TARGETS): export CRETO_LLAMA := $(CRETO_LLAMA)
+$(GATE_TARGETS): export CRETO_MCP_PACKAGES = $(CURDIR)/bin/mcp
 $(GATE_TARGETS): export CRETO_MESSAGE_PEER = $(CURDIR)/bin/clients/messagepeer
 $(GATE_TARGETS): export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
 $(GATE_TARGETS) clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
@@ -196,7 +197,7 @@ system-deps: build wasm sandbox-controller python-env system-tools
 
 # Nothing here depends on Creto's code, so .ci/run installs it while the other lanes run.
 system-tools: tools usage-clients model-clients message-peer python-frameworks browser-env typescript-env \
-	host-packages mailpit kubernetes helm idp
+	host-packages mailpit kubernetes helm idp mcp-packages
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 
 long-deps: build tools model-clients coding-agents host-packages kubernetes llama vault vde
@@ -205,7 +206,7 @@ long-deps: build tools model-clients coding-agents host-packages kubernetes llam
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 
 .PHONY: python-env python-frameworks browser-env typescript-env usage-clients model-clients message-peer \
-	coding-agents host-packages mailpit kubernetes helm llama idp vault vde
+	coding-agents host-packages mailpit kubernetes helm llama idp mcp-packages vault vde
 
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
@@ -224,6 +225,10 @@ typescript-env: ## install the TypeScript SDK's pinned packages in bin/typescrip
 
 idp: ## install the tests' OpenID Connect provider in bin/idp
 	-@tools/pinned.sh npm bin/idp test/internal/idp/testdata --ignore-scripts
+
+mcp-packages: ## install the official MCP clients and servers in bin/mcp
+	-@tools/pinned.sh npm bin/mcp test/mcp/testdata --ignore-scripts
+	-@tools/pinned.sh pip bin/mcp/python test/mcp/testdata/requirements.txt
 
 # The clients of OpenMeter and Lago, and Schemathesis.
 usage-clients:
@@ -289,8 +294,8 @@ soak: ## run clusters and the simulator under faults for SOAKTIME (30m)
 drills: ## trigger alerts and follow their runbooks; DRILLS selects alerts
 	CRETO_LANE=long CRETO_DRILLS="$(DRILLS)" $(GO) test -count=1 -timeout 0 -v -run '^TestAlertDrills$$' ./test/ops
 
-clients: build usage-clients coding-agents ## coding agents (Linux) and other third-party clients, with a long Schemathesis run
-	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(CodingAgents|Libraries)$$' ./test/clients
+clients: build usage-clients coding-agents idp ## coding agents (Linux) and other third-party clients, with a long Schemathesis run
+	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(CodingAgents|Libraries|SupervisedAgents|SupervisedSignIn)$$' ./test/clients
 	CRETO_REQUIRE_ALL=1 CRETO_SCHEMATHESIS_LONG=1 \
 		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|PythonClients|Schemathesis)$$' ./cmd/creto/node
 
@@ -323,6 +328,10 @@ bench-messages: build ## measure the rate, latency and node memory of encrypted 
 .PHONY: bench-oversight
 bench-oversight: build ## measure approvals with 10,000 pending requests
 	$(GO) run ./test/bench -only oversight
+
+.PHONY: bench-tools
+bench-tools: build ## compare allowed tool calls, through the MCP gate and the hook, with usage events
+	$(GO) run ./test/bench -only tools
 
 .PHONY: bench-inference
 bench-inference: build ## compare the inference gateway with LiteLLM's proxy

@@ -3,6 +3,7 @@ package inference
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -14,9 +15,7 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 	if e != nil {
 		return &failure{Error: e}
 	}
-	if c.supervised.Load() {
-		x.w.Header().Set("Creto-Supervised", "true")
-	}
+	x.w.Header().Set("Creto-Supervised", strconv.FormatBool(c.supervised.Load()))
 	_ = g.refreshBook(x.r.Context(), time.Now().Add(-time.Second)) // the cached book will do
 	routes, b := g.router.Load(), g.books.current.Load()
 	if name == "" {

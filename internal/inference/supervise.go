@@ -98,7 +98,9 @@ func needsDecision(r wire.ToolResult, codex bool) bool {
 	case notRun.MatchString(r.Start):
 		return false
 	case codex && r.Name == "exec":
-		return hookedInScript.MatchString(r.Input)
+		// A script that still runs can be waiting for its hook, and one that failed may have called nothing.
+		unfinished := strings.HasPrefix(r.Start, "Script running") || strings.HasPrefix(r.Start, "Script failed")
+		return !unfinished && hookedInScript.MatchString(r.Input)
 	case codex && r.Name != "":
 		return hookedByCodex.MatchString(r.Name)
 	}

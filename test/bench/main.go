@@ -73,6 +73,8 @@ func main() {
 		err = queryMonth(ctx, os.Getenv(monthEnv))
 	case os.Getenv(quietEnv) != "":
 		err = serveQuiet(ctx)
+	case os.Getenv(toolServerEnv) != "":
+		err = serveTools()
 	default:
 		err = run(ctx)
 	}
@@ -93,7 +95,7 @@ func run(ctx context.Context) (err error) {
 	flag.StringVar(&b.chart, "chart", "", "write a chart of the ratios to this SVG file")
 	flag.StringVar(&b.bin, "bin", "", "creto binary (default: bin/creto, else one that is built now)")
 	flag.StringVar(&b.only, "only", "rows", "comma-separated parts: rows ("+partNames(b.rows())+") and details ("+partNames(b.details())+
-		"); or one of sizing, large, invoices, inference, messages, oversight and sandbox")
+		"); or one of sizing, large, invoices, inference, messages, oversight, tools and sandbox")
 	flag.IntVar(&b.lone, "envelopes", 16, "lone envelopes of one request")
 	flag.IntVar(&b.flight, "flight", 32, "requests under way")
 	profile := flag.String("cpuprofile", "", "write a profile of this process to a file")
@@ -175,6 +177,15 @@ func run(ctx context.Context) (err error) {
 		}
 		if err != nil {
 			return fmt.Errorf("sandbox: %w", err)
+		}
+		return b.finish(*out)
+	}
+	if b.only == "tools" { // starts its own cluster
+		if b.bin, err = filepath.Abs(b.bin); err == nil {
+			err = b.tools(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("tools: %w", err)
 		}
 		return b.finish(*out)
 	}

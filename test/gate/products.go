@@ -60,7 +60,7 @@ var products = map[string]product{
 		code: []string{"oversight", "internal/oversight", "internal/evidence/approval", cli + "{approval,approver,channel,hook,mcp}"},
 		tests: []string{
 			scripts + "{agent,approval,approvalnames,approver,budget,channel,decisions,inputfiles,message,raise,starters,strict,supervised}.txt",
-			guides + "{approvals,audit,channels,configuration,console,mcp,policies,sandbox-egress,verify}.md",
+			guides + "{approvals,audit,channels,configuration,console,mcp,policies,sandbox-egress,totals,verify}.md",
 			serverPackage + "/{act,approval*,channels*,enforcer,sandboxapprove,signin*}_test.go", cli + "goapprovals_test.go",
 			"test/{cluster/approval,cluster/backlog,docs/frameworks_guide,invariants/quota,python/approvals}_test.go",
 			"test/clients/{supervised,written}_test.go", "test/docs/inference_guide_test.go",

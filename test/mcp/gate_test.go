@@ -28,6 +28,8 @@ func TestGate(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *dev){
 			"policy": testPolicy, "approval": testApproval, "retry": testRetry, "outcomes": testOutcomes, "edit": testEdit,
 			"limits": testLimits, "cancellation": testCancellation, "crash": testCrash, "server exit": testServerExit,
+			"arguments": testArguments, "greeting": testGreeting,
+			"gateway stdio": testGatewayStdio, "gateway http": testGatewayHTTP, "gateway refusals": testGatewayRefusals,
 			"latest protocol": func(t *testing.T, d *dev) { testPassThrough(t, d, "") },
 			"2025 protocol":   func(t *testing.T, d *dev) { testPassThrough(t, d, "2025-11-25") },
 		} {
@@ -57,7 +59,6 @@ func testPolicy(t *testing.T, d *dev) {
 	s.want(t, pay, `{"purpose":"tea","amount":5.0,"rate":0.5,"memo":null}`, "^paid$")
 	s.want(t, pay, `{"amount":5000}`, "^error: .*max-payment")
 	s.want(t, pay, `{"amount":5.5}`, "^error: .*did not run")
-	s.want(t, pay, `{"amount":1,"memo":"`+strings.Repeat("x", 5000)+`"}`, "^error: .*arguments.memo has 5000 bytes")
 	s.want(t, pay, `{"amount":5000,"amount":1}`, "^failed: .*ambiguous")
 	if got := s.want(t, "environ", `{}`, "OTHER=kept"); strings.Count(got, "CRETO_") != 1 ||
 		!strings.Contains(got, "CRETO_DISCOVERY=off") || strings.Contains(got, "OPENAI_API_KEY") {
@@ -68,6 +69,40 @@ func testPolicy(t *testing.T, d *dev) {
 	usage := d.creto(t, "meter", "query", "tool_calls", "--account", a.name, "--group-by", "server", "--group-by", "tool")
 	match(t, usage, `server=bank tool=Send-Payment +1 `)
 	match(t, usage, `server=bank tool=environ +1 `)
+}
+
+func testArguments(t *testing.T, d *dev) {
+	a := d.newAgent(t, "arguments")
+	state := t.TempDir()
+	s := a.connect(t, "--wait", "0", "--state-dir", state)
+	long := `{"amount":1,"content":"` + strings.Repeat("x", 5000) + `"}`
+	const deep = `{"amount":1,"children":[{"paragraph":{"rich text":[{"text":{"content":"Hello.","é":[null,0.10]}}]}}]}`
+	s.want(t, pay, long, "^paid$")
+	s.want(t, pay, deep, "^paid$")
+	s.want(t, pay, `{"amount":1,"content":"`+strings.Repeat("x", 1<<20)+`"}`, "^error: .*the limit is 1048576")
+
+	// An approval covers a long value to its last byte.
+	approved := `{"amount":500,"content":"` + strings.Repeat("x", 1_000_000) + `"}`
+	d.vote(t, "approve", s.pending(t, pay, approved))
+	changed := strings.Replace(approved, `x"`, `y"`, 1)
+	d.vote(t, "deny", s.pending(t, pay, changed))
+	s.want(t, pay, changed, "^error: .*denied")
+	s.want(t, pay, approved, "^paid$")
+	a.wantRuns(t, pay+" "+long, pay+" "+deep, pay+" "+approved)
+	if files, err := os.ReadDir(state); err != nil || len(files) > 0 {
+		t.Errorf("got the state files %v, %v, want none after final results", files, err)
+	}
+}
+
+// The answer must also arrive if the client's input ends right after the request.
+func testGreeting(t *testing.T, d *dev) {
+	const answer = `{"jsonrpc":"2.0","id":1,"result":{}}`
+	var stderr strings.Builder
+	gate := exec.CommandContext(t.Context(), d.bin, "mcp", "--", "/bin/sh", "-c", "echo Server 1.2 is ready; cat >/dev/null; echo '"+answer+"'")
+	gate.Env, gate.Stdin, gate.Stderr = d.newAgent(t, "greeting").gateEnv, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping"}`+"\n"), &stderr
+	if out, err := gate.Output(); err != nil || string(out) != answer+"\n" || !strings.Contains(stderr.String(), "Server 1.2 is ready") {
+		t.Errorf("got %q, %v and the log %q, want the answer, and the greeting in the log", out, err, &stderr)
+	}
 }
 
 func testApproval(t *testing.T, d *dev) {
@@ -86,7 +121,7 @@ func testRetry(t *testing.T, d *dev) {
 	request := s.pending(t, pay, large)
 	check(t, s.Close())
 	s = a.connect(t, "--wait", "0")
-	if got := s.pending(t, pay, `{"amount": 500.0}`); got != request {
+	if got := s.pending(t, pay, `{"amount": 500}`); got != request {
 		t.Fatalf("after a restart: got request %s, want %s", got, request)
 	}
 	d.vote(t, "approve", request)
@@ -122,7 +157,7 @@ func testEdit(t *testing.T, d *dev) {
 	a := d.newAgent(t, "edit")
 	s := a.connect(t, "--wait", "0")
 	const asked = `{"amount":900,"purpose":"tea","rate":0.5}`
-	d.vote(t, "edit", s.pending(t, pay, asked), "--params", `{"amount":200,"purpose_":"tea","rate":"0.25"}`)
+	d.vote(t, "edit", s.pending(t, pay, asked), "--params", `{"amount":200,"purpose":"tea","rate":0.25}`)
 	d.vote(t, "approve", s.pending(t, pay, asked))
 	s.want(t, pay, asked, `^An approver replaced the arguments.*"amount":200.*\npaid$`)
 

@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package mcp tests "creto mcp" between the official SDK's client and server, on a development cluster.
+// Package mcp tests "creto mcp" and "creto mcp-gateway" between the official SDKs' clients and servers,
+// on a development cluster.
 package mcp
 
 import (
@@ -50,11 +51,21 @@ func startDev(t *testing.T) *dev {
 	process := devtest.Run(t, devtest.Config{Bin: bin, Dir: d.dir})
 	d.stop = func() { check(t, process.Stop()) }
 	d.env = append(d.env, d.variables(t, "env", "--ready", process.ReadyFile)...)
-	for name, text := range policyFiles {
+	d.publish(t, policyFiles["hard.cedar"], policyFiles["soft.cedar"])
+	return d
+}
+
+func (d *dev) publish(t *testing.T, hard, soft string) {
+	t.Helper()
+	for name, text := range map[string]string{"hard.cedar": hard, "soft.cedar": soft, "chains.yaml": policyFiles["chains.yaml"]} {
 		check(t, os.WriteFile(filepath.Join(d.dir, name), []byte(text), 0o600))
 	}
 	d.creto(t, "policy", "publish", "--hard", "hard.cedar", "--soft", "soft.cedar", "--chains", "chains.yaml")
-	return d
+}
+
+func (d *dev) token(t *testing.T, agent string) string {
+	t.Helper()
+	return strings.TrimSpace(d.creto(t, "agent", "env", agent, "--api", "-q"))
 }
 
 func (d *dev) creto(t *testing.T, args ...string) string {
@@ -135,9 +146,16 @@ func (a *agent) connect(t *testing.T, flags ...string) *session {
 	t.Helper()
 	self, err := os.Executable()
 	check(t, err)
+	gate := exec.Command(a.bin, slices.Concat([]string{"mcp", "--name", "bank"}, flags, []string{"--", self})...)
+	gate.Env, gate.Stderr = a.gateEnv, t.Output()
+	s := connect(t, &mcp.CommandTransport{Command: gate}, a.protocol)
+	s.gate = gate
+	return s
+}
+
+func connect(t *testing.T, transport mcp.Transport, protocol string) *session {
+	t.Helper()
 	s := &session{messages: make(chan string, 100)}
-	s.gate = exec.Command(a.bin, slices.Concat([]string{"mcp", "--name", "bank"}, flags, []string{"--", self})...)
-	s.gate.Env, s.gate.Stderr = a.gateEnv, t.Output()
 	client := mcp.NewClient(&mcp.Implementation{Name: "test"}, &mcp.ClientOptions{
 		ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) { s.messages <- r.Params.Message },
 		ToolListChangedHandler:      func(context.Context, *mcp.ToolListChangedRequest) { s.messages <- "tools changed" },
@@ -145,7 +163,8 @@ func (a *agent) connect(t *testing.T, flags ...string) *session {
 			return &mcp.ElicitResult{Action: "accept", Content: map[string]any{}}, nil
 		},
 	})
-	s.ClientSession, err = client.Connect(t.Context(), &mcp.CommandTransport{Command: s.gate}, &mcp.ClientSessionOptions{ProtocolVersion: a.protocol})
+	var err error
+	s.ClientSession, err = client.Connect(t.Context(), transport, &mcp.ClientSessionOptions{ProtocolVersion: protocol})
 	check(t, err)
 	t.Cleanup(func() { _ = s.Close() }) // fails if the test killed the gate
 	return s

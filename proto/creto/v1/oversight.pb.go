@@ -969,7 +969,7 @@ type ListApprovalsRequest struct {
 	Agent []byte `protobuf:"bytes,6,opt,name=agent,proto3" json:"agent,omitempty"`
 	// Return only requests that ask this human, or whose delegation chain includes them.
 	Involving []byte `protobuf:"bytes,7,opt,name=involving,proto3" json:"involving,omitempty"`
-	// Also return the recorded actions that needed no approval. Requires agent.
+	// Also return the recorded actions that needed no approval.
 	IncludeAllowed bool `protobuf:"varint,8,opt,name=include_allowed,json=includeAllowed,proto3" json:"include_allowed,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

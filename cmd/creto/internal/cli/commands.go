@@ -52,7 +52,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 	add("Approvals and sandboxes",
 		approval.NewPolicyCmd(env), approval.NewApprovalCmd(env), approval.NewKillSwitchCmd(env),
 		approver.NewApproverCmd(env),
-		hook.NewHookCmd(env), mcp.NewMCPCmd(env),
+		hook.NewHookCmd(env), mcp.NewMCPCmd(env), mcp.NewGatewayCmd(env),
 		channel.NewChannelCmd(env), sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/notify"
+	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -50,7 +51,10 @@ type Domains struct {
 // New makes the rooms and wires them.
 func New() *Domains {
 	m := meter.New()
-	o := oversight.New(oversight.Config{PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{}})
+	o := oversight.New(oversight.Config{
+		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
+		ParseTool: toolinput.Parse,
+	})
 	return &Domains{
 		Meter:     m,
 		Catalog:   catalog.New(),
