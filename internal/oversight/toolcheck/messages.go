@@ -112,7 +112,7 @@ func Explain(operation string, err error) error {
 		return NotRun("the cluster is unavailable, so policy cannot be checked. Try again later. (%s)", st.Message())
 	case reason == kind.ReasonAlreadyClaimed:
 		return NotRun("an identical call already used its approval. %s", checkEffect)
-	case reason == "" && (st.Code() == codes.NotFound || st.Code() == codes.Unauthenticated):
+	case st.Code() == codes.Unauthenticated, st.Code() == codes.NotFound && (reason == "" || reason == "not_found"):
 		return NotRun("the agent's token is invalid, expired or revoked. Ask the user to run `creto agent renew` and restart the agent.")
 	case reason == kind.ReasonScope:
 		scope := "tool.*"
