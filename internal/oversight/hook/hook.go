@@ -81,7 +81,7 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 		return h.authorize(ctx, calls, e, out)
 	}
 	if err := h.report(ctx, calls, e); err != nil {
-		return fmt.Errorf("Creto could not record the outcome of this call: %w. The call was allowed and may have run; check its effect before you repeat it", err)
+		return fmt.Errorf("the hook could not record the outcome of this call: %w. The call was allowed and may have run; check its effect before you repeat it", err)
 	}
 	return nil
 }

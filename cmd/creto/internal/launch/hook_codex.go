@@ -60,7 +60,7 @@ func (c *Command) installCodexHook(ctx context.Context, h handler) error {
 		}
 	}
 	if len(states) == 0 {
-		return errors.New("Codex does not load the hook; remove features.hooks = false from its configuration, " +
+		return errors.New("this installation of Codex does not load the hook; remove features.hooks = false from its configuration, " +
 			"or ask your administrator to add `creto hook codex` to requirements.toml if that allows only managed hooks")
 	}
 	// The feature is on, and this keeps a profile from turning it off.
