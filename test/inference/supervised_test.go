@@ -93,7 +93,7 @@ func uncheckedToolCallIsRefused(t *testing.T, s *scenario) {
 		s.checkProposal(action, call, true)
 	}
 	second.fail(a, returning(request{api: messages}, "toolu_failed", "Exit code 1", true), http.StatusForbidden, "tool_call_unchecked")
-	equal(t, "the alert's metric is 4", second.hasMetric("creto_inference_unchecked_tool_calls_total 4"), true)
+	equal(t, "the alert's metric is 4", second.hasMetric("unchecked_tool_calls_total 4"), true)
 }
 
 func codexIsMatchedByThread(t *testing.T, s *scenario) {
