@@ -35,7 +35,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 		var chain *registry.Chain
 		if !token.Link.IsZero() {
 			if chain, err = registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex()); err != nil {
-				return status.Errorf(codes.PermissionDenied, "the token's delegation is not valid: %v", err)
+				return status.Errorf(codes.Unauthenticated, "the token's delegation is not valid: %v", err)
 			}
 		}
 		if resp.Supervised, err = authn.Supervised(ledger.RegistryView(v), token, v.NextIndex()); err != nil {
