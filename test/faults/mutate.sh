@@ -65,7 +65,7 @@ mutation() {
 
 # --- rules of the transaction
 mutation refusal-writes ./ledger TestWhatARefusalReturnsIsNotApplied ledger/events.go \
-	$'	if accepted {\n		if err := a.perform(' $'	if true {\n		if err := a.perform('
+	$'	if accepted || d.KeepWrites {\n		if err := a.perform(' $'	if true {\n		if err := a.perform('
 mutation apply-reads-a-clock ./ledger 'TestReplayGivesTheSameStateHoweverCommandsAreBatched|TestStampsRiseWhateverIsProposed' ledger/apply.go \
 	$'	a.next = proposed\n' $'	a.next = max(proposed, time.Now().UnixNano())\n' time
 mutation handler-reads-a-clock ./meter 'TestLeaseOnTheLedger|TestOnTheLedger' meter/lease.go \
@@ -223,7 +223,7 @@ mutation pruned-events-are-taken-again ./ledger 'TestRetentionPrunesAPrefix' led
 mutation erased-keys-come-back ./ledger 'TestKEKIsRotated' ledger/kekrotate.go \
 	'		if !ok || sha256.Sum256(old) != w.Old {' '		if ok && sha256.Sum256(old) != w.Old {'
 mutation late-keys-are-forgotten ./ledger 'TestKEKIsRotated' ledger/addenda.go \
-	$'		a.oldKEK(rewrapPosition(ts.Slot, index, n), s.WrappedKey)\n' ''
+	$'	a.oldKEK(rewrapPosition(slot, index, ordinal), s.WrappedKey)\n' ''
 mutation erased-tenants-go-on ./ledger 'TestTenantIsErased' ledger/events.go \
 	'	if closed(v) {' '	if closed(v) && ev == nil {'
 
