@@ -89,6 +89,13 @@ func (s *tokenStore) issue(t *testing.T, name string, token fakeToken) {
 	}
 }
 
+// token returns a copy of a token, because renewals change it concurrently.
+func (s *tokenStore) token(name string) fakeToken {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return *s.tokens[name]
+}
+
 func (s *tokenStore) seal(sealed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,16 +181,17 @@ func TestSharedTokenKeepsItsTTL(t *testing.T) {
 			go func() { _ = other.Run(t.Context(), slog.New(slog.NewTextHandler(s, nil))) }()
 		}
 		s.after(day)
-		token := s.tokens["s.first"]
-		s.mu.Lock()
 		extended := time.Now().Add(10 * time.Hour)
-		token.expires = extended // by its owner
+		s.mu.Lock()
+		s.tokens["s.first"].expires = extended // by its owner
 		s.mu.Unlock()
-		if s.after(8 * time.Hour); !token.expires.Equal(extended) {
-			t.Errorf("got the expiry %v, want the owner's %v", token.expires, extended)
+		s.after(8 * time.Hour)
+		if got := s.token("s.first").expires; !got.Equal(extended) {
+			t.Errorf("got the expiry %v, want the owner's %v", got, extended)
 		}
-		if status, log := s.after(day); token.longest != time.Hour || status.Error != "" || log != "" {
-			t.Errorf("got an increment of %v, %+v and the log %q, want renewals for an hour", token.longest, status, log)
+		status, log := s.after(day)
+		if longest := s.token("s.first").longest; longest != time.Hour || status.Error != "" || log != "" {
+			t.Errorf("got an increment of %v, %+v and the log %q, want renewals for an hour", longest, status, log)
 		}
 	})
 }
