@@ -9,8 +9,12 @@ import (
 )
 
 // Run replaces this process with the program, which so keeps its process ID, terminal and signals.
-// It returns only if the program cannot start.
+// It returns only if the program cannot start. If a temporary file must be removed afterward,
+// it calls [Command.Supervise] instead.
 func (c *Command) Run() (exitCode int, err error) {
+	if c.tempFile != "" {
+		return c.Supervise(func() {})
+	}
 	path, err := exec.LookPath(c.Args[0])
 	if err != nil {
 		return 0, err

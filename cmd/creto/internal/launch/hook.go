@@ -44,28 +44,25 @@ func (h Hook) handler(client hook.Client) handler {
 // isCretoHook reports whether a shell command runs `creto hook`.
 var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex)\b`).MatchString
 
-// SupportsHook reports whether [Command.InstallHook] knows a program. client is as in [Prepare].
-func SupportsHook(client, program string) bool {
-	name := hook.Client(cmp.Or(client, detect(program)))
-	return name == hook.Claude || name == hook.Codex
-}
-
 // InstallHook makes the client check every tool call with the hook, unless its managed settings do
 // that already. It returns an error if the client would skip the hook. client is as in [Prepare].
 func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error {
-	switch {
-	case !SupportsHook(client, c.Args[0]):
+	switch name := hook.Client(cmp.Or(client, detect(c.Args[0]))); {
+	case name != hook.Claude && name != hook.Codex:
 		return fmt.Errorf("only Claude Code and Codex can run Creto's hook; if %s starts one of them, pass --client claude or --client codex", c.Args[0])
 	case runtime.GOOS == "windows":
 		return errors.New("the hook cannot be installed on Windows; use WSL")
-	case hook.Client(cmp.Or(client, detect(c.Args[0]))) == hook.Codex:
+	case name == hook.Codex:
 		return c.installCodexHook(ctx, h.handler(hook.Codex))
 	}
 	dir, err := os.Getwd()
 	if err != nil {
 		return err
 	}
-	return c.installClaudeHook(h.handler(hook.Claude), claudeManagedDir(), dir)
+	if err = c.installClaudeHook(ctx, h.handler(hook.Claude), claudeManagedDir(), dir); err != nil {
+		c.removeTempFile()
+	}
+	return err
 }
 
 // refuseFlags returns an error if the client's options have one of the flags, which map to the reason.

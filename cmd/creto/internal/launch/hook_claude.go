@@ -2,6 +2,7 @@ package launch
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,11 +16,10 @@ import (
 	"github.com/creto-systems/creto/internal/textfile"
 )
 
-// Claude Code uses only the last --settings, and ignores all of it if one value is invalid, so the
-// hook cannot safely be merged into the user's.
+const maxClaudeSettings = 16 << 20
+
 var claudeRefusedFlags = map[string]string{
 	"--bare": turnsHooksOff, "--safe-mode": turnsHooksOff,
-	"--settings":         "would replace the settings that install the hook; move them to .claude/settings.local.json",
 	"--managed-settings": "can turn hooks off; remove it",
 	"--cloud":            runsElsewhere, "--remote": runsElsewhere, "--environment": runsElsewhere, "--desktop": runsElsewhere,
 	"--bg": runsElsewhere, "--background": runsElsewhere,
@@ -50,7 +50,7 @@ func claudeManagedDir() string {
 	return "/etc/claude-code"
 }
 
-func (c *Command) installClaudeHook(h handler, managedDir, projectDir string) error {
+func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, projectDir string) error {
 	if err := c.refuseFlags("claude", claudeRefusedFlags); err != nil {
 		return err
 	}
@@ -64,25 +64,30 @@ func (c *Command) installClaudeHook(h handler, managedDir, projectDir string) er
 	if err != nil {
 		return err
 	}
+	if needed, err := needsClaudeHook(managed); !needed {
+		return err
+	}
 	own, err := readClaudeSettings(
 		filepath.Join(cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude")), "settings.json"),
 		filepath.Join(projectDir, ".claude", "settings.json"), filepath.Join(projectDir, ".claude", "settings.local.json"))
 	if err != nil {
 		return err
 	}
-	if needed, err := needsClaudeHook(managed, own); !needed {
+	user, err := c.takeFlagSettings()
+	if err != nil {
 		return err
 	}
-
-	// These outrank the user's and the project's files, so an edit during the session has no effect.
-	settings := claudeSettings{DisableAllHooks: new(bool), Env: map[string]any{}, Hooks: map[string][]hookGroup{}}
-	for _, name := range claudeHooklessModes {
-		settings.Env[name] = "0"
+	if user != nil {
+		own = append(own, user.claudeSettings)
 	}
-	for _, event := range hook.Claude.Events() {
-		settings.Hooks[event] = []hookGroup{{Hooks: []handler{h}}}
+	if err := checkClaudeSettings(managed, own); err != nil {
+		return err
 	}
-	text, err := json.Marshal(settings)
+	text, err := json.Marshal(claudeHookSettings(h))
+	arg := string(text)
+	if user != nil {
+		arg, err = c.mergedSettingsArg(ctx, user, h)
+	}
 	if err != nil {
 		return err
 	}
@@ -90,14 +95,27 @@ func (c *Command) installClaudeHook(h handler, managedDir, projectDir string) er
 	if detect(c.Args[0]) != "claude" {
 		_, at = c.options("claude")
 	}
-	c.Args = slices.Insert(c.Args, at, "--settings", string(text))
+	c.Args = slices.Insert(c.Args, at, settingsFlag, arg)
 	return nil
 }
 
-// needsClaudeHook returns false if managed settings install the hook, and an error if settings keep
-// it from running. Each list is in ascending order of precedence.
-func needsClaudeHook(managed, own []claudeSettings) (bool, error) {
-	disablesHooks := func(s claudeSettings) *bool { return s.DisableAllHooks }
+// claudeHookSettings returns the settings that install the hook. As --settings they outrank the
+// user's and the project's files, so an edit of those during the session has no effect.
+func claudeHookSettings(h handler) claudeSettings {
+	settings := claudeSettings{DisableAllHooks: new(bool), Env: map[string]any{}, Hooks: map[string][]hookGroup{}}
+	for _, name := range claudeHooklessModes {
+		settings.Env[name] = "0"
+	}
+	for _, event := range hook.Claude.Events() {
+		settings.Hooks[event] = []hookGroup{{Hooks: []handler{h}}}
+	}
+	return settings
+}
+
+func disablesHooks(s claudeSettings) *bool { return s.DisableAllHooks }
+
+// needsClaudeHook returns false if managed settings install the hook, and an error if they forbid it.
+func needsClaudeHook(managed []claudeSettings) (bool, error) {
 	if path := setBy(managed, disablesHooks); path != "" {
 		return false, fmt.Errorf("disableAllHooks in %s turns hooks off; ask your administrator", path)
 	}
@@ -107,21 +125,27 @@ func needsClaudeHook(managed, own []claudeSettings) (bool, error) {
 	if path := setBy(managed, func(s claudeSettings) *bool { return s.AllowManagedHooksOnly }); path != "" {
 		return false, fmt.Errorf("%s allows only managed hooks; ask your administrator to add `creto hook claude` there for all tools", path)
 	}
+	return true, nil
+}
+
+// checkClaudeSettings returns an error if settings conflict with the hook. Each list is in ascending
+// order of precedence.
+func checkClaudeSettings(managed, own []claudeSettings) error {
 	// Overriding these would also turn on hooks that the user does not want.
 	if path := setBy(own, disablesHooks); path != "" {
-		return false, fmt.Errorf("disableAllHooks in %s %s", path, turnsHooksOff)
+		return fmt.Errorf("disableAllHooks in %s %s", path, turnsHooksOff)
 	}
 	for _, s := range slices.Concat(managed, own) {
 		for _, name := range claudeHooklessModes {
 			if value, ok := s.Env[name]; ok && isOn(fmt.Sprint(value)) {
-				return false, fmt.Errorf("%s in %s %s", name, s.path, turnsHooksOff)
+				return fmt.Errorf("%s in %s %s", name, s.path, turnsHooksOff)
 			}
 		}
 		if s.runsHook() {
-			return false, fmt.Errorf("%s %s", s.path, checksTwice)
+			return fmt.Errorf("%s %s", s.path, checksTwice)
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // setBy returns the file that makes a setting true, or "" if the setting is not true.
@@ -137,9 +161,11 @@ func setBy(files []claudeSettings, setting func(claudeSettings) *bool) string {
 }
 
 // runsHook reports whether the settings run `creto hook` before every tool.
-func (s claudeSettings) runsHook() bool {
+func (s claudeSettings) runsHook() bool { return s.runsBeforeAllTools(isCretoHook) }
+
+func (s claudeSettings) runsBeforeAllTools(matches func(command string) bool) bool {
 	return slices.ContainsFunc(s.Hooks["PreToolUse"], func(g hookGroup) bool {
-		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return isCretoHook(h.Command) })
+		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return matches(h.Command) })
 	})
 }
 
@@ -152,19 +178,27 @@ func isOn(value string) bool {
 // readClaudeSettings reads those of the files that exist.
 func readClaudeSettings(paths ...string) (files []claudeSettings, _ error) {
 	for _, path := range paths {
-		data, err := textfile.Read(path, 16<<20)
+		data, err := textfile.Read(path, maxClaudeSettings)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && strings.TrimSpace(string(data)) == "" {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read Claude Code's settings: %w", err)
 		}
-		s := claudeSettings{path: path}
-		// A value of another type is left out. Claude Code accepts more than this struct does.
-		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &s)); ok {
-			return nil, fmt.Errorf("%s is not valid JSON (%w), so its effect on hooks is unknown; fix it", path, syntax)
+		s, err := parseClaudeSettings(path, data)
+		if err != nil {
+			return nil, err
 		}
 		files = append(files, s)
 	}
 	return files, nil
+}
+
+func parseClaudeSettings(path string, data []byte) (claudeSettings, error) {
+	s := claudeSettings{path: path}
+	// A value of another type is left out. Claude Code accepts more than this struct does.
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &s)); ok {
+		return s, fmt.Errorf("%s is not valid JSON (%w), so its effect on hooks is unknown; fix it", path, syntax)
+	}
+	return s, nil
 }

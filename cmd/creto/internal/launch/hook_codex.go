@@ -8,17 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/hook"
 )
-
-// codexListTimeout leaves time for a wrapper such as npx.
-const codexListTimeout = time.Minute
 
 var codexRefusedFlags = map[string]string{"--remote": runsElsewhere, "--cloud": runsElsewhere}
 
@@ -114,44 +109,26 @@ func (c *Command) listCodexHooks(ctx context.Context, overrides []string) ([]cod
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, codexListTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, args[0], append(args[1:], overrides...)...)
-	var stderr bytes.Buffer
-	cmd.Env, cmd.Stderr, cmd.WaitDelay = c.environ(), &stderr, time.Second
-	stdin, inErr := cmd.StdinPipe()
-	stdout, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr); err != nil {
-		return nil, err
-	}
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	// A wrapper's child can keep the pipe open after the wrapper is killed.
-	defer context.AfterFunc(ctx, func() { _ = stdout.Close() })()
-	// If the write fails, the server has ended, and reading says so.
-	_, _ = fmt.Fprintf(stdin, `{"id":1,"method":"initialize","params":{"clientInfo":{"name":"creto","version":"1"}}}
+	request := fmt.Sprintf(`{"id":1,"method":"initialize","params":{"clientInfo":{"name":"creto","version":"1"}}}
 {"method":"initialized"}
 {"id":2,"method":"hooks/list","params":{"cwds":[%s]}}
 `, tomlString(dir))
-	hooks, err := readCodexHooks(stdout)
-	_ = stdin.Close() // ends the server
-	defer time.AfterFunc(2*time.Second, cancel).Stop()
-	_ = cmd.Wait() // only the response matters
-	if errors.Is(err, errNoHookList) && stderr.Len() > 0 {
-		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(stderr.Bytes()[max(0, stderr.Len()-500):]))
-	}
+	var hooks []codexHook
+	err = c.query(ctx, append(args, overrides...), request, func(r io.Reader) (err error) {
+		hooks, err = readCodexHooks(r)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot confirm that Codex will run the hook: %w", err)
 	}
 	return hooks, nil
 }
 
-var errNoHookList = errors.New("`codex app-server` did not list its hooks")
+const errNoHookList = noResponse("`codex app-server` did not list its hooks")
 
 // readCodexHooks reads JSON-RPC messages up to the response with ID 2.
 func readCodexHooks(r io.Reader) ([]codexHook, error) {
-	for decoder := json.NewDecoder(io.LimitReader(r, 16<<20)); ; {
+	for decoder := json.NewDecoder(r); ; {
 		var message struct {
 			ID     json.RawMessage
 			Error  *struct{ Message string }

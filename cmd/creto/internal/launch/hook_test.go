@@ -32,7 +32,14 @@ func TestClaudeHook(t *testing.T) {
 		{args: "claude mcp list", want: "claude --settings S mcp list"},
 		{args: "npx -- @anthropic-ai/claude-code -p -- --bare", want: "npx -- @anthropic-ai/claude-code -p --settings S -- --bare"},
 		{args: "claude -p --safe-mode", want: "--safe-mode turns hooks off"},
-		{args: "claude --settings=x.json", want: "--settings would replace"},
+		{args: "claude --settings=x.json", want: "read --settings"},
+		{args: "claude --settings", want: "--settings needs a file"},
+		{args: `claude --settings {"disableAllHooks":true}`, want: "disableAllHooks in --settings turns hooks off"},
+		{args: `claude --settings {"env":{"CLAUDE_CODE_SIMPLE":"1"}}`, want: "CLAUDE_CODE_SIMPLE in --settings"},
+		{args: `claude --settings {"hooks":[]}`, want: "hooks in --settings must be an object"},
+		{args: `claude --settings {"hooks":{"PreToolUse":1}}`, want: "must be a list"},
+		{args: `claude --settings {}x`, want: "--settings is not valid JSON"},
+		{args: "claude --settings=x.json", files: files{managed: "{" + hooks + "}"}, want: "claude --settings=x.json"},
 		{args: "claude --bg", want: "--bg runs the session in another process"},
 		{env: "CLAUDE_CODE_SIMPLE=true", want: "CLAUDE_CODE_SIMPLE turns hooks off"},
 		{env: "CLAUDE_CODE_SIMPLE=0", want: "claude --settings S"},
@@ -54,7 +61,7 @@ func TestClaudeHook(t *testing.T) {
 			c.args = "claude"
 		}
 		command := prepare(t, "claude", strings.Fields(c.args), "HOME="+home, c.env)
-		if err := command.installClaudeHook(testHook.handler(hook.Claude), filepath.Join(home, "etc"), filepath.Join(home, "project")); err != nil {
+		if err := command.installClaudeHook(t.Context(), testHook.handler(hook.Claude), filepath.Join(home, "etc"), filepath.Join(home, "project")); err != nil {
 			if strings.HasPrefix(c.want, "claude") || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%+v: got the error %q", c, err)
 			}
@@ -75,6 +82,71 @@ func TestClaudeHook(t *testing.T) {
 			t.Errorf("%+v: got the arguments %q", c, got)
 		}
 	}
+}
+
+func TestClaudeSettingsAreMerged(t *testing.T) {
+	const (
+		ours = `{"hooks":[{"type":"command","command":"'/opt/my tools/creto' hook claude --wait 2m0s || exit 2","timeout":240,"onFailure":"block"}]}`
+		user = `{"cleanupPeriodDays":9007199254740993,"env":{"SECRET":"s3cret"},"hooks":{"PreToolUse":[{"matcher":"Bash"}]},
+			"permissions":{"deny":["Read(/keys/**)","Read(//etc/**)","Bash(/bin/rm *)"]},"sandbox":{"filesystem":{"denyRead":["./keys","~/.ssh"]}}}`
+		success = `{"type":"system"} {"type":"control_response","response":{"subtype":"success","response":`
+		loaded  = success + `{"effective":{"hooks":{"PreToolUse":[` + ours + `]}}}}}`
+	)
+	dir := t.TempDir()
+	claude, file := filepath.Join(dir, "claude"), filepath.Join(dir, "mine.json")
+	writeFile(t, claude, `printf %s "$RESPONSE"`)
+	writeFile(t, file, user)
+	install := func(settings, response string) (*Command, error) {
+		c := &Command{
+			Args: []string{"/bin/sh", claude, "--settings=ignored.json", "-p", "--settings", settings, "--", "--settings"},
+			Env:  map[string]string{"HOME": dir, "RESPONSE": response},
+		}
+		t.Cleanup(c.removeTempFile)
+		return c, c.installClaudeHook(t.Context(), testHook.handler(hook.Claude), dir, dir)
+	}
+	for settings, paths := range map[string][2]string{user: {"/keys", "./keys"}, file: {"/" + dir + "/keys", dir + "/keys"}} {
+		c, err := install(settings, loaded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := c.Args[4]
+		if diff := cmp.Diff([]string{"/bin/sh", claude, "-p", "--settings", got, "--", "--settings"}, c.Args); diff != "" {
+			t.Fatalf("arguments (-want +got):\n%s", diff)
+		}
+		if settings == file { // its secret must stay out of the arguments
+			data, err := os.ReadFile(got)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = string(data)
+		}
+		want := `{"cleanupPeriodDays":9007199254740993,"disableAllHooks":false,` +
+			`"env":{"CLAUDE_CODE_SAFE_MODE":"0","CLAUDE_CODE_SIMPLE":"0","SECRET":"s3cret"},` +
+			`"hooks":{"PermissionDenied":[` + ours + `],"PostToolUse":[` + ours + `],"PostToolUseFailure":[` + ours + `],"PreToolUse":[{"matcher":"Bash"},` + ours + `]},` +
+			`"permissions":{"deny":["Read(` + paths[0] + `/**)","Read(//etc/**)","Bash(/bin/rm *)"]},"sandbox":{"filesystem":{"denyRead":["` + paths[1] + `","~/.ssh"]}}}`
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("settings (-want +got):\n%s", diff)
+		}
+	}
+	for response, want := range map[string]string{
+		"": "did not report its settings",
+		`{"type":"control_response","response":{"subtype":"error"}}`:                           "did not report its settings",
+		success + `{"effective":{}}}}`:                                                         "does not load the hook",
+		success + `{"effective":{},"errors":[{"path":"model","message":"Expected string"}]}}}`: "rejects model in " + file + ": Expected string",
+	} {
+		if _, err := install(file, response); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got the error %v, want %q", response, err, want)
+		}
+	}
+}
+
+func FuzzConfirmClaudeHook(f *testing.F) {
+	f.Add(`1 {"type":"control_response","response":{"subtype":"success","response":{"effective":{"hooks":{"PreToolUse":[{"hooks":[{"command":"c"}]}]}}}}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if confirmClaudeHook(strings.NewReader(text), handler{Command: "c"}, "f") == nil && !strings.ContainsAny(text, `c\`) {
+			t.Error("got a confirmation without the hook's command")
+		}
+	})
 }
 
 func writeFile(t *testing.T, path, text string) {

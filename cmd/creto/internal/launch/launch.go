@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,6 +37,14 @@ func (g Gateway) Variables() map[string]string {
 type Command struct {
 	Args []string
 	Env  map[string]string
+
+	tempFile string // removed when the program has ended
+}
+
+func (c *Command) removeTempFile() {
+	if c.tempFile != "" {
+		_ = os.Remove(c.tempFile) // only its owner can read it
+	}
 }
 
 // clients has the programs that need more than the standard variables.
@@ -88,6 +97,15 @@ func detect(program string) string {
 		return name
 	}
 	return "generic"
+}
+
+// StartsCodingAgent reports whether a command line starts Claude Code, Codex or opencode, directly or
+// through a wrapper such as npx. client is as in [Prepare].
+func StartsCodingAgent(client string, args []string) bool {
+	return client != "" && client != "generic" || slices.ContainsFunc(args, func(arg string) bool {
+		name, _, _ := strings.Cut(filepath.Base(arg), "@") // a package's version
+		return detect(name) != "generic" || name == "claude-code" || name == "opencode-ai"
+	})
 }
 
 // bypassProxy keeps calls to a gateway on this machine away from the user's HTTP proxy, which could

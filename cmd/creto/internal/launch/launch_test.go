@@ -30,7 +30,7 @@ func TestEnvironment(t *testing.T) {
 	want := gateway.Variables()
 	want["ANTHROPIC_CUSTOM_HEADERS"], want["ANTHROPIC_MODEL"] = "X-Team: a", "m"
 	want["CLAUDE_CODE_USE_POWERSHELL_TOOL"], want["GITHUB_TOKEN"] = "1", "a=b"
-	if diff := cmp.Diff(&Command{Args: []string{"python3", "app.py"}, Env: want}, c); diff != "" {
+	if diff := cmp.Diff(&Command{Args: []string{"python3", "app.py"}, Env: want}, c, cmp.AllowUnexported(Command{})); diff != "" {
 		t.Errorf("command (-want +got):\n%s", diff)
 	}
 }

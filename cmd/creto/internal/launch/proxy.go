@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
@@ -30,16 +31,27 @@ type Tokens interface {
 	Replace(ctx context.Context, rejected string) (string, error)
 }
 
+// StaticToken is a token that never changes.
+type StaticToken string
+
+// Token implements [Tokens].
+func (t StaticToken) Token(context.Context) (string, error) { return string(t), nil }
+
+// Replace implements [Tokens].
+func (t StaticToken) Replace(context.Context, string) (string, error) { return string(t), nil }
+
 // A Proxy forwards model calls to a gateway with the current token. Its clients use a random key
 // that stays valid for as long as they run.
 type Proxy struct {
 	// Gateway is what clients use in place of the real one.
 	Gateway Gateway
 
-	tokens    Tokens
-	transport *http.Transport
-	forward   httputil.ReverseProxy
-	server    http.Server
+	modelsURL   string
+	unconfirmed atomic.Bool // see RequireUnsupervised
+	tokens      Tokens
+	transport   *http.Transport
+	forward     httputil.ReverseProxy
+	server      http.Server
 }
 
 // StartProxy listens on loopback until Close. gatewayURL ends in /v1.
@@ -54,7 +66,7 @@ func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport
 	}
 	p := &Proxy{
 		Gateway: Gateway{URL: "http://" + listener.Addr().String() + "/v1", Token: "creto-run-" + rand.Text()},
-		tokens:  tokens, transport: transport.Clone(),
+		tokens:  tokens, transport: transport.Clone(), modelsURL: gatewayURL + "/models",
 	}
 	p.transport.DisableCompression, p.transport.MaxIdleConnsPerHost = true, 32
 	// A connection that died while the machine slept must not hold a call for long.
@@ -62,7 +74,7 @@ func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport
 	silent := log.New(io.Discard, "", 0) // the terminal belongs to the program
 	p.forward = httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { rewrite(r, target) },
-		Transport: roundTripper(p.roundTrip), FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
+		Transport: roundTripper(p.checkedRoundTrip), FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
 	}
 	p.server = http.Server{Handler: http.HandlerFunc(p.serve), ReadHeaderTimeout: 30 * time.Second, ErrorLog: silent}
 	go p.server.Serve(listener) //nolint:errcheck // it ends with Close
@@ -151,6 +163,12 @@ func writeFailure(w http.ResponseWriter, r *http.Request, err error) {
 	e := &wire.Error{Status: http.StatusBadGateway, Code: "gateway_unreachable", Message: "Cannot reach the Creto gateway: " + err.Error(), Retry: true}
 	if _, ok := errors.AsType[tokenError](err); ok {
 		e.Status, e.Code, e.Message = http.StatusServiceUnavailable, "token_unavailable", "Cannot get a Creto token now: "+err.Error()
+	}
+	if errors.Is(err, errSupervised) {
+		e = &wire.Error{
+			Status: http.StatusBadRequest, Code: "hook_missing", // after 403, Claude Code asks the user to log in
+			Message: "This agent is supervised, but the program started without its hook because the gateway was unavailable. Start it again with `creto run`.",
+		}
 	}
 	if refusal, ok := errors.AsType[*session.Refusal](err); ok {
 		e = &wire.Error{Status: http.StatusUnauthorized, Code: "invalid_api_key", Message: "Cannot get a Creto token: " + refusal.Error() + "."}

@@ -121,3 +121,35 @@ func TestRelayAPI(t *testing.T) {
 		t.Errorf("got %q, want the request with the caller's own token", body)
 	}
 }
+
+func TestProxyRequiresUnsupervised(t *testing.T) {
+	type step struct {
+		status      int // of the model list
+		header      string
+		want, calls int
+	}
+	for name, steps := range map[string][]step{
+		"supervised":    {{503, "", 503, 0}, {401, "", 401, 0}, {404, "", 404, 0}, {200, "true", 400, 0}, {200, "true", 400, 0}},
+		"unsupervised":  {{429, "", 429, 0}, {200, "false", 200, 1}, {503, "", 200, 2}},
+		"older gateway": {{200, "", 200, 1}},
+	} {
+		var current atomic.Pointer[step]
+		var calls atomic.Int32
+		p := startProxy(t, StaticToken("token"), func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/llm/v1/models" {
+				calls.Add(1)
+				return
+			}
+			w.Header().Set("Creto-Supervised", current.Load().header)
+			w.WriteHeader(current.Load().status)
+		})
+		p.RequireUnsupervised()
+		for _, s := range steps {
+			current.Store(&s)
+			got := post(t, p.Gateway.URL+"/messages", "X-Api-Key", p.Gateway.Token).StatusCode
+			if got != s.want || int(calls.Load()) != s.calls {
+				t.Errorf("%s, %+v: got status %d and %d model calls", name, s, got, calls.Load())
+			}
+		}
+	}
+}

@@ -27,6 +27,7 @@ var relayed = []syscall.Signal{
 // then returns the exit code or dies from the same signal.
 func (c *Command) Supervise(cleanUp func()) (exitCode int, err error) {
 	status, err := c.supervise()
+	c.removeTempFile()
 	cleanUp()
 	if err != nil {
 		return 0, err

@@ -44,7 +44,9 @@ program's parent and refreshes them: model calls go through a proxy on loopback,
 read CRETO_TOKEN_FILE.
 
 For a supervised agent, the command also installs "creto hook", which checks every tool call. It
-refuses to start any program but Claude Code and Codex, or a client that would skip the hook.
+refuses to start any program but Claude Code and Codex, or a client that would skip the hook. If
+neither the gateway nor the cluster answers, a coding agent starts, but its model calls fail until
+the gateway confirms that the agent is not supervised.
 
 The program does not inherit your other Creto settings or your keys for model providers. It can
 still read your files and use the network.`,
@@ -113,13 +115,37 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 			"pass --inference-url, set CRETO_INFERENCE_URL, or start one with `creto dev --upstream URL --prices FILE`")
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
-	command, err := launch.Prepare(gateway, o.client, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
+	environ := cmdenv.AgentEnviron(withoutUpstreamKeys(env))
+	command, err := launch.Prepare(gateway, o.client, args, environ)
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
-	maps.Copy(command.Env, apiVariables(env, token))
-	if err := o.supervise(ctx, env, command, gateway); err != nil {
+	variables := apiVariables(env, token)
+	maps.Copy(command.Env, variables)
+	switch state, err := lookUpSupervision(ctx, env, gateway); {
+	case err != nil:
 		return err
+	case state == supervisionOn:
+		if err := o.installHook(ctx, env, command); err != nil {
+			return err
+		}
+	case state == supervisionOff:
+	case launch.StartsCodingAgent(o.client, args):
+		proxy, err := startCheckingProxy(ctx, env, gateway)
+		if err != nil {
+			return cmdenv.LocalError(err)
+		}
+		defer proxy.Close()
+		if command, err = launch.Prepare(proxy.Gateway, o.client, args, environ); err != nil {
+			return cmdenv.UsageError(err)
+		}
+		maps.Copy(command.Env, variables)
+		code, err := command.Supervise(env.Close)
+		return programResult(args[0], code, err)
+	default:
+		// The program may reach a gateway that this process cannot, as from a container, so it keeps the
+		// real URL. It has no hook in any case, and the gateway refuses its unchecked tool results.
+		env.Infof("warning: cannot ask the gateway or the cluster whether the agent is supervised; %s runs without a hook", args[0])
 	}
 	code, err := command.Run()
 	return programResult(args[0], code, err)
@@ -142,7 +168,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
-	// Once the program runs, an interrupt is for it, and it may go on.
+	// An interrupt cancels the start. After that it is for the program, which may keep running.
 	starting := ctx
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -165,8 +191,15 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 			return cmdenv.LocalError(err)
 		}
 	}
-	// The proxy replaces a token that has ended.
-	if err := o.supervise(starting, env, command, proxy.Gateway); err != nil {
+	// Ask through the proxy, which replaces an expired token.
+	state, err := lookUpSupervision(starting, env, proxy.Gateway)
+	if state == supervisionUnknown {
+		proxy.RequireUnsupervised()
+	}
+	if err == nil && state == supervisionOn {
+		err = o.installHook(starting, env, command)
+	}
+	if err != nil {
 		source.Wait()
 		return err
 	}

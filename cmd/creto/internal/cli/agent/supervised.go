@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,22 +21,21 @@ import (
 
 // Limits on the requests that ask whether an agent is supervised. They delay a program's start.
 const (
-	gatewayPatience = 5 * time.Second
-	clusterPatience = 2 * time.Second
+	gatewayTimeout = 5 * time.Second
+	clusterTimeout = 2 * time.Second
 )
 
-// supervise installs the hook in a command if the token's agent is supervised.
-func (o *runOptions) supervise(ctx context.Context, env *cmdenv.Env, command *launch.Command, gateway launch.Gateway) error {
-	supervised, known := isSupervised(ctx, env, gateway)
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if !known && launch.SupportsHook(o.client, command.Args[0]) {
-		env.Infof("warning: neither the gateway nor the cluster says whether the agent is supervised, so no hook is installed")
-	}
-	if !supervised {
-		return nil
-	}
+// supervision is what "creto run" has learned about an agent.
+type supervision int
+
+const (
+	supervisionUnknown supervision = iota
+	supervisionOff
+	supervisionOn
+)
+
+// installHook makes a supervised agent's program check its tool calls.
+func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) error {
 	if len(env.Settings.Addrs) == 0 || env.Settings.CA == "" {
 		return cmdenv.LocalError(errors.New("the agent is supervised, and its hook needs a connection to the cluster"),
 			"pass --addr HOST:PORT and --ca FILE, or set CRETO_ADDR and CRETO_CA")
@@ -56,44 +56,77 @@ func (o *runOptions) supervise(ctx context.Context, env *cmdenv.Env, command *la
 	return nil
 }
 
-// isSupervised consults the stored profile, the gateway, which may be all that this machine can reach,
-// and then the cluster. Released gateways do not say, and released clusters have no supervised agents.
-func isSupervised(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervised, known bool) {
+// lookUpSupervision consults the stored profile, the gateway, which may be all that this machine can
+// reach, and then the cluster. It fails only if ctx ends.
+func lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervision, error) {
 	if env.AgentIsSupervised() {
-		return true, true
+		return supervisionOn, nil
 	}
-	header, reached := askGateway(ctx, env, gateway)
-	if header != "" {
-		return header == "true", true
+	state, stated := askGateway(ctx, env, gateway)
+	if !stated {
+		state = cmp.Or(askCluster(ctx, env), state)
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterPatience)
-	defer cancel()
-	cluster, tenant, err := env.DialAsAgent(ctx)
-	if err != nil {
-		return false, reached
-	}
-	defer cluster.Close()
-	r, err := cretov1.NewToolServiceClient(cluster).FilterOperations(ctx, &cretov1.FilterOperationsRequest{Tenant: tenant[:]})
-	return r.GetSupervised(), reached || err == nil || status.Code(err) == codes.Unimplemented
+	return state, ctx.Err()
 }
 
-// askGateway returns the Creto-Supervised header of the model list, and whether the gateway works.
-func askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (header string, reached bool) {
-	ctx, cancel := context.WithTimeout(ctx, gatewayPatience)
+// askGateway requests the model list. A gateway that predates supervision counts as supervisionOff,
+// but has not stated it.
+func askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_ supervision, stated bool) {
+	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
 	client, err := session.NewClient(env.Getenv)
 	if err != nil {
-		return "", false
+		return supervisionUnknown, false
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, gateway.URL+"/models", nil)
 	if err != nil {
-		return "", false
+		return supervisionUnknown, false
 	}
 	req.Header.Set("Authorization", "Bearer "+gateway.Token)
 	resp, err := client.Do(req)
 	if err != nil {
-		return "", false
+		return supervisionUnknown, false
 	}
 	defer resp.Body.Close()
-	return resp.Header.Get("Creto-Supervised"), resp.StatusCode < http.StatusInternalServerError
+	if resp.StatusCode != http.StatusOK {
+		return supervisionUnknown, false
+	}
+	supervised, stated := launch.ReadSupervision(resp)
+	if supervised {
+		return supervisionOn, true
+	}
+	return supervisionOff, stated
+}
+
+func askCluster(ctx context.Context, env *cmdenv.Env) supervision {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	cluster, tenant, err := env.DialAsAgent(ctx)
+	if err != nil {
+		return supervisionUnknown
+	}
+	defer cluster.Close()
+	r, err := cretov1.NewToolServiceClient(cluster).FilterOperations(ctx, &cretov1.FilterOperationsRequest{Tenant: tenant[:]})
+	switch {
+	case r.GetSupervised():
+		return supervisionOn
+	case err == nil, status.Code(err) == codes.Unimplemented: // an older cluster has no supervised agents
+		return supervisionOff
+	}
+	return supervisionUnknown
+}
+
+// startCheckingProxy starts a proxy that forwards model calls only for an unsupervised agent. It
+// outlives ctx, because an interrupt is for the program.
+func startCheckingProxy(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (*launch.Proxy, error) {
+	transport, err := session.NewTransport(env.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	proxy, err := launch.StartProxy(context.WithoutCancel(ctx), gateway.URL, launch.StaticToken(gateway.Token), transport)
+	if err != nil {
+		return nil, err
+	}
+	proxy.RequireUnsupervised()
+	return proxy, nil
 }
