@@ -3,7 +3,6 @@ package approval
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	message "github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -129,20 +127,6 @@ func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, re
 		}
 		return printExplanation(env, viewExplanation(e, nhi.ID.String))
 	})
-}
-
-// readArguments reads a JSON object, or @FILE, within the limits of an erasable action.
-func readArguments(env *cmdenv.Env, text string) (_ json.RawMessage, err error) {
-	raw := []byte(text)
-	if name, ok := strings.CutPrefix(text, "@"); ok {
-		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
-		}
-	}
-	if raw, err = kind.CanonicalArguments(raw); err != nil {
-		return nil, cmdenv.UsageError(err)
-	}
-	return raw, nil
 }
 
 // resolveTarget replaces the name of an account, or of a message's recipient, with its ID.

@@ -76,8 +76,8 @@ func (v approvalView) parameterLines(name string, object json.RawMessage) (lines
 	return lines, fmt.Sprintf("%s of request %d:\n%s\n\n", name, v.Request, display.Indent(object))
 }
 
-// readSuggestion reads a JSON object, or @FILE, with its numbers as they are written.
-func readSuggestion(env *cmdenv.Env, text string) (json.RawMessage, error) {
+// readArguments reads a JSON object, or @FILE, as canonical JSON. Numbers stay as they are written.
+func readArguments(env *cmdenv.Env, text string) (json.RawMessage, error) {
 	raw := []byte(text)
 	if name, ok := strings.CutPrefix(text, "@"); ok {
 		var err error
@@ -85,14 +85,14 @@ func readSuggestion(env *cmdenv.Env, text string) (json.RawMessage, error) {
 			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
 		}
 	}
-	if !json.Valid(raw) || !strings.HasPrefix(strings.TrimSpace(string(raw)), "{") {
-		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object"))
+	if len(raw) == 0 {
+		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object: they are empty"))
 	}
-	arguments, err := kind.CanonicalArguments(raw)
-	if err != nil {
-		return nil, cmdenv.UsageError(err)
+	params, err := kind.CanonicalArguments(raw)
+	if invalid, ok := errors.AsType[*kind.InvalidError](err); ok {
+		return nil, cmdenv.UsageError(errors.New("parameters " + invalid.Reason))
 	}
-	return arguments, nil
+	return params, err
 }
 
 // checkDecision refuses, before the confirmation, a decision that the request's parameters rule out.

@@ -51,7 +51,7 @@ code is 6 and the request stays open.`,
 			}
 			req := creto.Request{Operation: args[0], Resource: resource, Run: o.run, Reasoning: o.reason, TTL: o.ttl}
 			req.Key, req.Memory, req.Supersedes = o.key, o.memory, o.supersedes
-			params, err := requestParams(env, o.params)
+			params, err := readArguments(env, o.params)
 			if err != nil {
 				return err
 			}
@@ -119,25 +119,6 @@ code is 6 and the request stays open.`,
 func cannotRead(err error) bool {
 	code := status.Code(err)
 	return (code == codes.PermissionDenied || code == codes.NotFound) && creto.ApprovalReason(err) != kind.ReasonTooMany
-}
-
-// requestParams reads the parameters of a request, which can be any JSON object.
-func requestParams(env *cmdenv.Env, text string) (json.RawMessage, error) {
-	raw := []byte(text)
-	if name, ok := strings.CutPrefix(text, "@"); ok {
-		var err error
-		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
-		}
-	}
-	if len(raw) == 0 {
-		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object: they are empty"))
-	}
-	params, err := kind.CanonicalArguments(raw)
-	if invalid, ok := errors.AsType[*kind.InvalidError](err); ok {
-		return nil, cmdenv.UsageError(errors.New("parameters " + invalid.Reason))
-	}
-	return params, err
 }
 
 // jsonParams reads a JSON object with whole numbers kept exact.

@@ -90,7 +90,7 @@ denial. The agent can then request the suggested action, and policy runs again.`
 			if params == "" {
 				return cmdenv.UsageError(errors.New("--params is required"))
 			}
-			if o.Parameters, err = readSuggestion(env, params); err != nil {
+			if o.Parameters, err = readArguments(env, params); err != nil {
 				return err
 			}
 			return o.run(c.Context(), env, args)
