@@ -696,7 +696,7 @@ func (v *Verdict) decode(r *commandReader) {
 	if left > 0 && r.err == nil && r.Peek(7) {
 		left--
 		if v.Findings = string(r.bytes(MaxFindingsSize)); v.Findings == "" {
-			r.fail(errors.New("empty findings are not written"))
+			r.fail(errors.New("empty findings must be omitted"))
 		}
 	}
 	if r.err == nil && left != 0 {

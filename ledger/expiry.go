@@ -22,7 +22,7 @@ func (a *apply) expireAddenda(ts *tenantState, row *pruneRow, cutoff int64, act 
 			continue
 		}
 		a.dropAddenda(ts.Slot, index)
-		// Raft index 0 means that no purge is due: a compaction for each call would not keep up.
+		// Raft index 0 means that no purge is scheduled. One compaction per call would be too slow.
 		a.x.Set(store.IndexKey(nil, store.TableErasures, ts.Slot, index), store.EncodeErasure(act, 0))
 		expired++
 	}

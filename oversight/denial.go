@@ -37,7 +37,7 @@ func DenialReason(v ledger.View, policies []string) string {
 	return denialReason(authz.PolicyReasons(CurrentPolicy(v).Bundle.Hard), policies)
 }
 
-// denialReason starts with the words of a plain action's denial, which released clients match.
+// denialReason starts with the message of a plain action's denial, which released clients match.
 func denialReason(reasons map[string]string, policies []string) string {
 	const maxDetails = 4
 	var names, details []string

@@ -17,7 +17,7 @@ import (
 // sends it in ledger.Verdict.Findings.
 type findings struct {
 	Grants []uint64 `cbor:"1,keyasint,omitempty"` // standing grants whose bounds match, ascending
-	Totals []byte   `cbor:"2,keyasint,omitempty"` // from judgeTotals
+	Totals []byte   `cbor:"2,keyasint,omitempty"` // from evaluateTotals
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -95,7 +95,7 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if v.Active() < level.ToolControl {
 		return q.Decide(&q.Request), "", nil
 	}
-	d, totals, err := o.judgeTotals(v, q)
+	d, totals, err := o.evaluateTotals(v, q)
 	if err != nil {
 		return authz.Decision{}, "", err
 	}

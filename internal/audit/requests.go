@@ -82,7 +82,7 @@ func (r *requestResult) cells() []string {
 // requests follows the period's approval requests.
 type requests struct {
 	byIndex map[uint64]*request
-	// allowed has the actions that policy allowed, apart from byIndex because they are far more common.
+	// allowed has the actions that policy allowed. They are too many to keep in byIndex.
 	allowed map[uint64]execution
 	now     int64 // the time of the latest entry
 	votes   int
@@ -164,7 +164,7 @@ func (t *requests) add(e *entry) {
 		for _, b := range ballots {
 			t.vote(t.get(b.at(1).uint()), e, e.body().at(2).uint(), len(ballots) > 1 && !e.body().at(5).bool())
 		}
-	case t.endsAllowed(e):
+	case t.recordAllowedResult(e):
 	default:
 		if r := t.get(e.body().at(1).uint()); r != nil {
 			r.mayBeAllowed = false
@@ -173,8 +173,8 @@ func (t *requests) add(e *entry) {
 	}
 }
 
-// endsAllowed records a result without an earlier claim, which only an allowed action can have.
-func (t *requests) endsAllowed(e *entry) bool {
+// recordAllowedResult records a result without an earlier claim, which only an allowed action can have.
+func (t *requests) recordAllowedResult(e *entry) bool {
 	index := e.body().at(1).uint()
 	r, known := t.get(index), t.allowed[index] != 0
 	if !e.is("approval.report", "system.approval.unknown") || !known && (r == nil || !r.mayBeAllowed || r.lost) {
@@ -193,8 +193,8 @@ func (t *requests) endsAllowed(e *entry) bool {
 	return true
 }
 
-// aboutAllowed reports whether an entry is the result of an action that needed no approval.
-func (t *requests) aboutAllowed(e *entry) bool {
+// isAllowedResult reports whether an entry is the result of an action that needed no approval.
+func (t *requests) isAllowedResult(e *entry) bool {
 	return e.is("approval.report", "system.approval.unknown") && t.allowed[e.body().at(1).uint()] != 0
 }
 

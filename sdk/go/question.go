@@ -304,8 +304,8 @@ func sameReserve(got []*cretov1.Reservation, want []kind.Reservation, account nh
 
 // frozenChains reads the chains of a request, which steps that ask nobody may stand in.
 func frozenChains(p *cretov1.Approval) ([]kind.Chain, error) {
-	if p.GetAllowed() != (len(p.GetChainStatus()) == 0) { // only an allowed action asks nobody
-		return nil, fmt.Errorf("there are %d", len(p.GetChainStatus()))
+	if p.GetAllowed() != (len(p.GetChainStatus()) == 0) { // only an allowed action has no approvers
+		return nil, fmt.Errorf("got %d approval chains; an allowed action has none, and any other request has at least one", len(p.GetChainStatus()))
 	}
 	chains := make([]kind.Chain, len(p.GetChainStatus()))
 	for i, status := range p.GetChainStatus() {

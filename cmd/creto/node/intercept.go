@@ -37,7 +37,7 @@ var largeMethods = map[string]bool{
 	cretov1.EventService_Submit_FullMethodName:   true,
 	cretov1.NodeService_Forward_FullMethodName:   true,
 	cretov1.GatewayService_Record_FullMethodName: true,
-	// An action's arguments come with them.
+	// These requests contain an action's arguments.
 	cretov1.ApprovalService_RequestApproval_FullMethodName: true,
 	cretov1.ApprovalService_ClaimApproval_FullMethodName:   true,
 	cretov1.ToolService_PrepareApproval_FullMethodName:     true,

@@ -65,8 +65,8 @@ func expiresArguments(b *ledger.RetentionBody) bool {
 	return slices.ContainsFunc(b.Classes, func(c ledger.ClassDays) bool { return c.Class == ledger.RetainArguments && c.Days != 0 })
 }
 
-// follows reports whether a request uses the arguments that were suggested for another.
-func (r *record) follows(other *record) bool {
+// usesSuggestionOf reports whether a request uses the arguments that were suggested for another.
+func (r *record) usesSuggestionOf(other *record) bool {
 	b, ok := r.body.(*kind.RequestBody)
 	return ok && b.Action.Erasable() && b.Supersedes == other.Index
 }
@@ -86,7 +86,7 @@ func (v *verifier) erasedWithRequest() bool {
 	series, found := []*record{request}, false
 	for i := 0; i < len(series); i++ {
 		for _, r := range v.records {
-			if r.linked && !slices.Contains(series, r) && (r.follows(series[i]) || series[i].follows(r)) {
+			if r.linked && !slices.Contains(series, r) && (r.usesSuggestionOf(series[i]) || series[i].usesSuggestionOf(r)) {
 				series = append(series, r)
 			}
 		}

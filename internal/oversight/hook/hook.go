@@ -46,10 +46,10 @@ func (c Client) Events() []string {
 const (
 	// MaxWait is the longest wait for approval.
 	MaxWait = 24 * time.Hour
-	// requestTime is what the hook's RPCs may take in addition to the wait for approval.
-	requestTime = 45 * time.Second
+	// rpcTimeout is what the hook's RPCs may take in addition to the wait for approval.
+	rpcTimeout = 45 * time.Second
 	// Overhead is how much longer than the wait the client's timeout must be. A claim that is in
-	// flight when requestTime ends can take another minute.
+	// flight when rpcTimeout ends can take another minute.
 	Overhead = 2 * time.Minute
 )
 
@@ -74,7 +74,7 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 	if err != nil {
 		return failure(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.Wait+requestTime)
+	ctx, cancel := context.WithTimeout(ctx, h.Wait+rpcTimeout)
 	defer cancel()
 	calls := runningCalls{filepath.Join(h.StateDir, "running")}
 	if e.Name == preToolUse {

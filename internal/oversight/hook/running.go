@@ -17,8 +17,8 @@ import (
 const (
 	// runningRetention is how long a call's file is kept if the client never says how it ended.
 	runningRetention = 7 * 24 * time.Hour
-	// pruneInterval is the average number of calls between two searches for such files.
-	pruneInterval = 64
+	// callsPerPrune is the average number of calls between two searches for such files.
+	callsPerPrune = 64
 )
 
 // runningCalls has a file for each call that may run and is not yet reported, because another
@@ -33,7 +33,7 @@ func (c runningCalls) prepare() error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return fmt.Errorf("create the state directory: %w", err)
 	}
-	if rand.IntN(pruneInterval) == 0 {
+	if rand.IntN(callsPerPrune) == 0 {
 		c.prune(time.Now())
 	}
 	return nil

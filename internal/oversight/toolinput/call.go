@@ -27,8 +27,8 @@ func (f *facts) call(words []word, depth int) {
 	}
 }
 
-// name reports whether a word is usable as the name of a program or a subcommand.
-func (f *facts) name(w word) bool {
+// checkName reports whether a word is usable as the name of a program or a subcommand.
+func (f *facts) checkName(w word) bool {
 	f.unreadable = f.unreadable || len(w.text) > maxNameBytes
 	// With a space or "=", it could pass for another entry of the commands.
 	ok := !w.dynamic && !w.glob && w.text != "" && !strings.ContainsAny(w.text, " =") && !f.unreadable
@@ -41,7 +41,7 @@ func (f *facts) program(first word, args []word, depth int) (wrapped []word) {
 	for _, w := range args {
 		f.operand(w)
 	}
-	if !f.name(first) {
+	if !f.checkName(first) {
 		return nil
 	}
 	dir, base := path.Split(first.text)
@@ -87,7 +87,7 @@ func (f *facts) writeWord(w word) {
 
 // subcommands extends a command with its subcommands, and returns the arguments after them.
 func (f *facts) subcommands(c *command, args []word) []word {
-	if strings.HasPrefix(c.program, "python") && len(args) > 1 && args[0].text == "-m" && f.name(args[1]) {
+	if strings.HasPrefix(c.program, "python") && len(args) > 1 && args[0].text == "-m" && f.checkName(args[1]) {
 		c.extend("-m " + args[1].text)
 		return args[2:]
 	}
@@ -101,7 +101,7 @@ func (f *facts) subcommands(c *command, args []word) []word {
 		}
 		f.opaque = f.opaque || i > 0 // the word may be an option's value
 		f.options(*c, args[:i])
-		if !f.name(args[i]) {
+		if !f.checkName(args[i]) {
 			return args[i:]
 		}
 		c.extend(args[i].text)
@@ -120,7 +120,7 @@ func (f *facts) gitOptions(c command, args []word) []word {
 		case "-C":
 			if n = 2; len(args) > 1 {
 				f.opaque = f.opaque || args[1].glob
-				f.enter(args[1].text)
+				f.changeDirectory(args[1].text)
 			}
 		case "-c", "--config-env", "--git-dir", "--work-tree", "--namespace", "--attr-source":
 			n, f.opaque = 2, true
@@ -140,7 +140,7 @@ func (f *facts) targets(c command, args []word) (found bool) {
 		case assignment.MatchString(w.text):
 			f.add(f.commands, assignment.FindString(w.text))
 			f.opaque = f.opaque || strings.ContainsAny(w.text, "$`;&|<>\n") // make and its shell expand the value
-		case f.name(w):
+		case f.checkName(w):
 			f.add(f.commands, c.name+" "+w.text)
 			found = true
 		}
@@ -189,9 +189,9 @@ func (f *facts) options(c command, args []word) {
 		f.opaque = f.opaque || sensitive && w.mayBecomeOption()
 		for _, option := range splitOptions(c, w) {
 			f.add(f.flags, c.key+" "+option)
-			f.opaque = f.opaque || spells(option, risky)
+			f.opaque = f.opaque || matchesOption(option, risky)
 			for standard, others := range synonyms[c.key] {
-				if spells(option, append(strings.Fields(others), standard)) {
+				if matchesOption(option, append(strings.Fields(others), standard)) {
 					f.add(f.flags, c.key+" "+standard)
 				}
 			}
@@ -225,8 +225,8 @@ func splitOptions(c command, w word) (options []string) {
 	return options
 }
 
-// spells reports whether an option is in a list, or abbreviates a long option in it.
-func spells(option string, list []string) bool {
+// matchesOption reports whether an option is in a list, or abbreviates a long option in it.
+func matchesOption(option string, list []string) bool {
 	return slices.ContainsFunc(list, func(full string) bool {
 		return option == full || strings.HasPrefix(option, "--") && strings.HasPrefix(full, option)
 	})

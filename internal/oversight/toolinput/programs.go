@@ -83,7 +83,7 @@ func (f *facts) effects(c command, args []word, depth int) (wrapped []word) {
 	case "cd", "pushd":
 		for _, w := range operands {
 			f.opaque = f.opaque || w.glob
-			f.enter(w.text)
+			f.changeDirectory(w.text)
 		}
 	case "chmod", "chown", "cp", "install", "ln", "mkdir", "mv", "rm", "rmdir", "tee", "touch", "truncate":
 		for _, w := range args {

@@ -134,15 +134,15 @@ func (f *facts) add(s set, entry string) {
 // mention records text that may be a path.
 func (f *facts) mention(p string) { f.addNames(f.names, p) }
 
-// enter records a change of directory. Later writes are relative to it, also those of later calls.
-func (f *facts) enter(dir string) {
+// changeDirectory records a change of directory. Later writes are relative to it, also those of later calls.
+func (f *facts) changeDirectory(dir string) {
 	f.mention(dir)
 	f.addNames(f.writeNames, dir)
 }
 
 func (f *facts) write(p string) {
 	f.add(f.writes, path.Clean(p))
-	f.enter(p)
+	f.changeDirectory(p)
 }
 
 // addNames adds the elements of a path, in lower case because some file systems ignore case. A

@@ -31,7 +31,7 @@ const (
 	maxMemo    = 16384 // decisions
 )
 
-// actionEvaluator evaluates the events that are about an action of their own: approval requests and claims.
+// actionEvaluator evaluates policy for the action that an approval request or a claim names.
 type actionEvaluator func(v ledger.View, ev *nhi.Event, chain *registry.Chain, e oversight.Evaluator) (d authz.Decision, findings string, err error)
 
 // authorizer asks the tenant's policy about events: it implements edge.PlaintextAuthorizer. Everything it caches is found by what

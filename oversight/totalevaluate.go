@@ -51,11 +51,11 @@ func argumentText(req *authz.Request, field string) (string, bool) {
 	return "", false
 }
 
-// judgeTotals decides a request or claim with context.totals, and returns the findings for Apply.
+// evaluateTotals decides a request or claim with context.totals, and returns the findings for Apply.
 //
 // A claim sees the values that its request saw, so that later actions cannot void an approval. If
 // the request's amount no longer counts, the claim is counted as a new action.
-func (o *Oversight) judgeTotals(v ledger.View, q *Question) (authz.Decision, []byte, error) {
+func (o *Oversight) evaluateTotals(v ledger.View, q *Question) (authz.Decision, []byte, error) {
 	totals := declaredTotals(v)
 	if len(totals) == 0 {
 		return q.Decide(&q.Request), nil, nil
