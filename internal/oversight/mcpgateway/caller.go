@@ -72,9 +72,9 @@ func (c *caller) filter(ctx context.Context, operations []string) (*cretov1.Filt
 	return nil, &httpError{http.StatusForbidden, status.Convert(err).Message()}
 }
 
-// authenticate checks the token, and returns the account that it charges.
+// authenticate checks that the token can call tools, and returns the account that it charges.
 func (c *caller) authenticate(ctx context.Context) (account string, err error) {
-	resp, err := c.filter(ctx, nil)
+	resp, err := c.filter(ctx, []string{"mcp"}) // any operation will do
 	return strings.TrimPrefix(resp.GetResource(), "account:"), err
 }
 

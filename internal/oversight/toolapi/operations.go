@@ -24,6 +24,10 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 	if err != nil {
 		return nil, err
 	}
+	// Such a token may have no delegation, whose scope would limit it below.
+	if len(req.GetOperations()) > 0 && !token.Covers(kind.Request) {
+		return nil, status.Error(codes.PermissionDenied, "this token cannot call tools; use the token of an agent whose scope names them, such as mcp.NAME.*")
+	}
 	resp := &cretov1.FilterOperationsResponse{Resource: cmp.Or(req.GetResource(), "account:"+cmp.Or(token.Account, tenant).String())}
 	action := kind.Action{Operation: "any", Resource: resp.GetResource(), Parameters: []byte("{}"), Agent: token.Agent}
 	if _, err := action.Check(); err != nil {
