@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -182,6 +183,7 @@ func testGatewayHTTP(t *testing.T, d *dev) {
 			started <- "cancelled"
 		}
 	})
+	var payStatus atomic.Int32
 	handler := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, nil)
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the handler refuses a short one
@@ -193,7 +195,7 @@ func testGatewayHTTP(t *testing.T, d *dev) {
 			t.Errorf("got no protocol version with %s %s", r.Method, body)
 		}
 		if bytes.Contains(body, []byte(pay)) {
-			http.Error(w, "server-key", http.StatusBadGateway)
+			http.Error(w, "server-key", int(payStatus.Load()))
 			return
 		}
 		handler.ServeHTTP(w, r)
@@ -209,8 +211,15 @@ func testGatewayHTTP(t *testing.T, d *dev) {
 		return nil
 	})
 
-	// A lost response is not a failure: the tool may have run.
+	payStatus.Store(http.StatusUnauthorized)
 	request := s.pending(t, pay, large)
+	d.vote(t, "approve", request)
+	s.want(t, pay, large, "^error: Creto did not run this call: the MCP server refused the gateway's key[^-]*$")
+	d.waitForState(t, request, "failed")
+
+	// A lost response is not a failure: the tool may have run.
+	payStatus.Store(http.StatusBadGateway)
+	request = s.pending(t, pay, large)
 	d.vote(t, "approve", request)
 	s.want(t, pay, large, "^error: the MCP server did not answer; a tool may have run[^-]*$")
 	s.want(t, pay, large, "^error: .*already used approval request "+request+", whose state is claimed")
@@ -243,6 +252,12 @@ func testGatewayHTTP(t *testing.T, d *dev) {
 
 func testGatewayRefusals(t *testing.T, d *dev) {
 	a, other := d.newAgent(t, "gateway-owner"), d.newAgent(t, "gateway-other")
+	// No delegation's scope limits this token.
+	usageFile := filepath.Join(t.TempDir(), "token")
+	d.creto(t, "identity", "create", "--type", "service", "--name", "usage-only", "--plain")
+	d.creto(t, "token", "create", "--agent", "usage-only", "--out", usageFile)
+	usageToken, err := os.ReadFile(usageFile)
+	check(t, err)
 	g := d.startGateway(t, "max_request_bytes: 1000\nmax_sessions_per_token: 1\n"+stdioServer(t, a, ""))
 	token := d.token(t, a.name)
 	_, id := g.post(t, "bank", token, initialize)
@@ -257,6 +272,7 @@ func testGatewayRefusals(t *testing.T, d *dev) {
 		{"bank", token, ping, in, `^200 .*"result":\{\}`},
 		{"bank", "", initialize, nil, "^401 .*missing or invalid token"},
 		{"bank", unknown, initialize, nil, "^401 "},
+		{"bank", strings.TrimSpace(string(usageToken)), initialize, nil, "^403 .*cannot call tools"},
 		{"nothing", unknown, initialize, nil, "^401 "},
 		{"nothing", token, initialize, nil, "^404 .*no server named"},
 		{"bank", d.token(t, other.name), ping, in, "^404 .*session not found"},
@@ -278,6 +294,9 @@ func testGatewayRefusals(t *testing.T, d *dev) {
 	s := g.connect(t, "bank", token)
 	got, _ := g.post(t, "bank", token, initialize)
 	match(t, got, "^429 .*max_sessions_per_token")
+	broken := d.startGateway(t, "servers: [{name: bank, command: [/bin/sh, -c, read line]}]")
+	got, _ = broken.post(t, "bank", token, initialize)
+	match(t, got, "the MCP server did not answer; the gateway's log has the cause")
 	d.creto(t, "agent", "revoke", a.name)
 	s.want(t, pay, `{"amount":1}`, "^error: .*token is invalid|^failed: ")
 	got, _ = g.post(t, "bank", token, initialize)

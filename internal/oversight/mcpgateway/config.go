@@ -38,7 +38,7 @@ type Config struct {
 type TLSConfig struct {
 	CertFile string `yaml:"cert_file"`
 	KeyFile  string `yaml:"key_file"`
-	// Disabled allows plain HTTP on an address other than loopback, behind a proxy that ends TLS.
+	// Disabled allows plain HTTP on an address other than loopback, behind a proxy that terminates TLS.
 	Disabled bool `yaml:"disabled"`
 }
 
@@ -134,7 +134,7 @@ func (c *Config) problem() (field, problem string) {
 	case c.MaxRequestBytes < 1 || c.MaxRequestBytes > mcpgate.MaxMessage:
 		return "max_request_bytes", fmt.Sprintf("is not between 1 and %d", mcpgate.MaxMessage)
 	case len(c.Servers) == 0:
-		return "servers", "is empty; add one with a name, and a url or a command"
+		return "servers", "add a server with a name, and a url or a command"
 	}
 	for i, s := range c.Servers {
 		field, problem := s.problem()

@@ -14,7 +14,7 @@ const validServers = "servers:\n- {name: a, url: 'https://example.com/mcp', key_
 
 func TestConfigErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                                          "add one with a name",
+		"":                                                          "add a server with a name",
 		validServers + "listen: ':80'":                              "in clear text",
 		validServers + "tls: {cert_file: c}":                        "both cert_file and key_file",
 		validServers + "max_sessions: 0":                            "at least 1",

@@ -26,7 +26,10 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// Options have what the configuration file does not.
+// abandonedAfter is how long a session must be idle before another caller's can replace it.
+const abandonedAfter = time.Minute
+
+// Options are the settings that are not in the configuration file.
 type Options struct {
 	// Cluster has no token of its own, and retries failed RPCs.
 	Cluster grpc.ClientConnInterface
@@ -120,34 +123,52 @@ func (g *Gateway) Run(ctx context.Context) error {
 	return err
 }
 
-// add registers a session. If its caller has too many, the longest idle one ends.
+// add registers a session. Many clients leave without ending theirs, so at a limit the longest idle
+// session ends: the caller's own, or one that another caller seems to have abandoned.
 func (g *Gateway) add(s *session) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var own int
-	var idlest *session
-	var idlestFor time.Duration
+	var active, own []*session
 	for _, other := range g.sessions {
-		if other.caller.id == s.caller.id && other.ending.Err() == nil {
-			own++
-			if idle := other.idleFor(); idle > idlestFor {
-				idlest, idlestFor = other, idle
-			}
+		if other.ending.Err() != nil {
+			continue
+		}
+		if active = append(active, other); other.caller.id == s.caller.id {
+			own = append(own, other)
 		}
 	}
-	switch full := own >= g.config.MaxSessionsPerToken; {
+	errFull := &httpError{http.StatusServiceUnavailable, fmt.Sprintf("the gateway has %d sessions; try again later, or raise max_sessions", len(g.sessions))}
+	switch {
 	case g.stopping:
 		return &httpError{http.StatusServiceUnavailable, "the gateway is stopping; try again"}
-	case full && idlest == nil:
-		return &httpError{http.StatusTooManyRequests, fmt.Sprintf("this token has %d active sessions; close one, or raise max_sessions_per_token", own)}
-	case len(g.sessions) >= g.config.MaxSessions:
-		return &httpError{http.StatusServiceUnavailable, fmt.Sprintf("the gateway has %d sessions; try again later, or raise max_sessions", len(g.sessions))}
-	case full:
-		idlest.end()
+	case len(g.sessions)-len(active) >= g.config.MaxSessions: // ended, but their servers still run
+		return errFull
+	case len(own) >= g.config.MaxSessionsPerToken:
+		if !endIdlest(own, 0) {
+			return &httpError{http.StatusTooManyRequests, fmt.Sprintf("this token has %d active sessions; close one, or raise max_sessions_per_token", len(own))}
+		}
+	case len(active) >= g.config.MaxSessions:
+		if !endIdlest(active, abandonedAfter) && !endIdlest(own, 0) {
+			return errFull
+		}
 	}
 	g.sessions[s.id] = s
 	g.running.Add(1)
 	return nil
+}
+
+// endIdlest ends the longest idle session, if it has been idle for longer than limit.
+func endIdlest(sessions []*session, limit time.Duration) bool {
+	var idlest *session
+	for _, s := range sessions {
+		if idle := s.idleFor(); idle > limit {
+			idlest, limit = s, idle
+		}
+	}
+	if idlest != nil {
+		idlest.end()
+	}
+	return idlest != nil
 }
 
 func (g *Gateway) remove(s *session) {

@@ -27,8 +27,8 @@ const (
 	recheckInterval = 30 * time.Second
 	// maxOpenRequests limits a session's unanswered requests.
 	maxOpenRequests = 512
-	// streamPatience is how long a server's request waits for the client to open its event stream.
-	streamPatience = 2 * time.Second
+	// streamOpenTimeout is how long a server's request waits for the client to open its event stream.
+	streamOpenTimeout = 2 * time.Second
 )
 
 // session is one client's use of one server. For its gate, it is the connection to the client.
@@ -46,9 +46,15 @@ type session struct {
 	incoming chan jsonrpc.Message
 
 	mu       sync.Mutex
-	open     map[jsonrpc.ID]context.CancelFunc // ends the HTTP request that awaits a response
-	requests int                               // open HTTP requests, including the event stream
+	open     map[jsonrpc.ID]*openRequest
+	requests int // open HTTP requests, including the event stream
 	lastUsed time.Time
+}
+
+// openRequest is a client's request that awaits its response.
+type openRequest struct {
+	method string
+	end    context.CancelFunc // of its HTTP request
 }
 
 // connected is the transport of an open connection.
@@ -60,7 +66,7 @@ func (c connected) Connect(context.Context) (mcp.Connection, error) { return c.C
 func (g *Gateway) startSession(ctx context.Context, c *caller, account string, server *ServerConfig) (*session, error) {
 	s := &session{
 		id: rand.Text(), caller: c, server: server, log: g.Log.With("server", server.Name, "account", account),
-		incoming: make(chan jsonrpc.Message), open: map[jsonrpc.ID]context.CancelFunc{},
+		incoming: make(chan jsonrpc.Message), open: map[jsonrpc.ID]*openRequest{},
 	}
 	s.transport = &mcp.StreamableServerTransport{SessionID: s.id}
 	s.ending, s.end = context.WithCancel(ctx)
@@ -140,7 +146,7 @@ func (s *session) serve(w http.ResponseWriter, r *http.Request, body []byte, req
 		s.mu.Unlock()
 		return &httpError{http.StatusTooManyRequests, fmt.Sprintf("the session has %d unanswered requests", maxOpenRequests)}
 	case isCall:
-		s.open[req.ID] = cancel
+		s.open[req.ID] = &openRequest{req.Method, cancel}
 	}
 	s.requests++
 	s.mu.Unlock()
@@ -195,8 +201,8 @@ func (s *session) receive() {
 				req.Method, req.Params = task.Method, task.Params
 			}
 			if req.Method == "notifications/cancelled" { // no response will end the cancelled request
-				if endRequest := s.take(mcpgate.CancelledID(req.Params)); endRequest != nil {
-					endRequest()
+				if open := s.take(mcpgate.CancelledID(req.Params)); open != nil {
+					open.end()
 				}
 			}
 		}
@@ -211,12 +217,12 @@ func (s *session) deliver(msg jsonrpc.Message) {
 	}
 }
 
-func (s *session) take(id jsonrpc.ID) context.CancelFunc {
+func (s *session) take(id jsonrpc.ID) *openRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	endRequest := s.open[id]
+	open := s.open[id]
 	delete(s.open, id)
-	return endRequest
+	return open
 }
 
 func (s *session) Read(ctx context.Context) (jsonrpc.Message, error) {
@@ -235,14 +241,21 @@ func (s *session) Write(ctx context.Context, msg jsonrpc.Message) error {
 	req, ok := msg.(*jsonrpc.Request)
 	if !ok {
 		resp := msg.(*jsonrpc.Response)
-		awaited := s.take(resp.ID) != nil
-		if err := s.Connection.Write(ctx, resp); awaited {
+		open := s.take(resp.ID)
+		if open != nil && errors.Is(resp.Error, mcpgate.ErrNoResponse) {
+			text := "the MCP server did not answer; the gateway's log has the cause"
+			if open.method == "tools/call" {
+				text = resp.Error.Error()
+			}
+			resp = errorResponse(resp.ID, jsonrpc.CodeInternalError, text)
+		}
+		if err := s.Connection.Write(ctx, resp); open != nil {
 			return err
 		}
 		return nil
 	}
 	// A client need not have an event stream, and opens it only after initializing.
-	for deadline := time.Now().Add(streamPatience); s.Connection.Write(ctx, req) != nil && req.IsCall(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(streamOpenTimeout); s.Connection.Write(ctx, req) != nil && req.IsCall(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) || s.ending.Err() != nil {
 			go s.deliver(errorResponse(req.ID, jsonrpc.CodeInternalError, "the client has no open event stream"))
 			break
@@ -258,7 +271,7 @@ func (s *session) Close() error {
 	open := maps.Clone(s.open)
 	s.mu.Unlock()
 	for id := range open {
-		_ = s.Write(s.ending, errorResponse(id, jsonrpc.CodeInternalError, mcpgate.ErrNoResponse.Error())) // the client may have left
+		_ = s.Write(s.ending, &jsonrpc.Response{ID: id, Error: mcpgate.ErrNoResponse}) // the client may have left
 	}
 	return s.Connection.Close()
 }

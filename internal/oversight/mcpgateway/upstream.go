@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -25,14 +26,16 @@ const (
 	// notificationTimeout limits a POST that carries no request.
 	notificationTimeout = 30 * time.Second
 	reconnectDelay      = 2 * time.Second
+	// maxRefusalText is the longest body of a refusal that is logged.
+	maxRefusalText = 1024
 )
 
-// transport prepares one session's connection to a server. It reads the server's secrets each time,
-// so that they can be replaced while the gateway runs.
+// transport prepares one session's connection to a server. Secrets are read for each process and
+// each HTTP request, so that they can be replaced while the gateway runs.
 func (g *Gateway) transport(s *ServerConfig, logf func(string, ...any)) (mcp.Transport, error) {
 	if s.URL != "" {
-		name, value, err := s.credential()
-		return &remote{url: s.URL, base: g.upstream, keyHeader: name, key: value, logf: logf}, err
+		_, _, err := s.credential()
+		return &remote{server: s, base: g.upstream, logf: logf}, err
 	}
 	program := s.Command[0]
 	if filepath.Base(program) != program {
@@ -53,10 +56,9 @@ func (g *Gateway) transport(s *ServerConfig, logf func(string, ...any)) (mcp.Tra
 // type does both. No header of the caller's reaches it.
 type remote struct {
 	mcp.Connection
-	url            string
-	base           http.RoundTripper
-	keyHeader, key string
-	logf           func(string, ...any)
+	server *ServerConfig
+	base   http.RoundTripper
+	logf   func(string, ...any)
 
 	client   *http.Client
 	version  atomic.Pointer[string] // negotiated
@@ -69,7 +71,7 @@ type remote struct {
 func (r *remote) Connect(ctx context.Context) (_ mcp.Connection, err error) {
 	// A redirect would take the key and the arguments to a URL that is not configured.
 	r.client = &http.Client{Transport: r, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	transport := &mcp.StreamableClientTransport{Endpoint: r.url, HTTPClient: r.client, MaxEventSize: mcpgate.MaxMessage}
+	transport := &mcp.StreamableClientTransport{Endpoint: r.server.URL, HTTPClient: r.client, MaxEventSize: mcpgate.MaxMessage}
 	if r.Connection, err = transport.Connect(ctx); err != nil {
 		return nil, err
 	}
@@ -111,22 +113,85 @@ func (r *remote) lost(err error) error {
 }
 
 func (r *remote) redact(err error) error {
-	text := strings.ReplaceAll(err.Error(), r.url, "URL")
-	if r.key != "" {
-		text = strings.ReplaceAll(text, strings.TrimPrefix(r.key, "Bearer "), "KEY")
+	text := strings.ReplaceAll(err.Error(), r.server.URL, "URL")
+	if _, key, _ := r.server.credential(); key != "" {
+		text = strings.ReplaceAll(text, strings.TrimPrefix(key, "Bearer "), "KEY")
 	}
 	return errors.New(text)
 }
 
+// refusedError is the error of a message that the server certainly did not act on.
+type refusedError struct {
+	reason      string // for the caller, so it has none of the server's text
+	cause       error
+	endsSession bool
+}
+
+func (e *refusedError) Error() string { return fmt.Sprintf("%s: %v", e.reason, e.cause) }
+
+// response returns the answer to the refused request. Clients show only a tool's result to the model.
+func (e *refusedError) response(req *jsonrpc.Request) *jsonrpc.Response {
+	if req.Method != "tools/call" || mcpgate.ParseObject(req.Params).Child("task") != nil {
+		return errorResponse(req.ID, jsonrpc.CodeInternalError, e.reason)
+	}
+	return &jsonrpc.Response{ID: req.ID, Result: mcpgate.Marshal(map[string]any{
+		"isError": true, "content": []map[string]string{{"type": "text", "text": "Creto did not run this call: " + e.reason + "."}},
+	})}
+}
+
 func (r *remote) RoundTrip(req *http.Request) (*http.Response, error) {
-	req = req.Clone(req.Context())
-	if r.key != "" {
-		req.Header.Set(r.keyHeader, r.key)
+	header, key, err := r.server.credential()
+	if err != nil {
+		return nil, &refusedError{reason: "the gateway cannot read the MCP server's key; its log has the cause", cause: err}
+	}
+	var connected atomic.Bool
+	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
+	if key != "" {
+		req.Header.Set(header, key)
 	}
 	if version := r.version.Load(); version != nil {
 		req.Header.Set(versionHeader, *version)
 	}
-	return r.base.RoundTrip(req)
+	resp, err := r.base.RoundTrip(req)
+	switch {
+	case req.Method != http.MethodPost:
+	case err != nil && !connected.Load():
+		return nil, &refusedError{reason: "the gateway cannot connect to the MCP server; try again later", cause: err}
+	case err == nil:
+		if refused := refusal(resp.StatusCode, req.Header.Get(sessionHeader) != ""); refused != nil {
+			defer resp.Body.Close()
+			text, err := io.ReadAll(io.LimitReader(resp.Body, maxRefusalText+1))
+			if err != nil || len(text) > maxRefusalText { // redact would miss a part of the key
+				text = []byte("(body omitted)")
+			}
+			refused.cause = fmt.Errorf("%s", bytes.TrimSpace(text))
+			return nil, refused
+		}
+	}
+	return resp, err
+}
+
+// refusal returns nil unless a POST's status proves that the server did not act on it. A proxy can
+// send other statuses, such as 502, after the tool has run.
+func refusal(status int, inSession bool) *refusedError {
+	var reason string
+	// Many servers answer 400 for a session that they have lost, although MCP specifies 404.
+	lost := inSession && (status == http.StatusNotFound || status == http.StatusBadRequest)
+	switch status {
+	case http.StatusUnauthorized, http.StatusForbidden:
+		reason = "the MCP server refused the gateway's key (HTTP %d); ask the gateway's operator to check it"
+	case http.StatusTooManyRequests:
+		reason = "the MCP server is busy (HTTP %d); try again later"
+	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestEntityTooLarge,
+		http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+		reason = "the MCP server refused the request (HTTP %d); the gateway's log has the cause"
+	default:
+		return nil
+	}
+	if lost {
+		reason = "the MCP server refused the session (HTTP %d); reconnect to start a new one"
+	}
+	return &refusedError{reason: fmt.Sprintf(reason, status), endsSession: lost}
 }
 
 func (r *remote) deliver(msg jsonrpc.Message) {
@@ -151,11 +216,7 @@ func (r *remote) Read(ctx context.Context) (jsonrpc.Message, error) {
 func (r *remote) Write(ctx context.Context, msg jsonrpc.Message) error {
 	req, ok := msg.(*jsonrpc.Request)
 	if ok && req.IsCall() {
-		go func() {
-			if err := r.Connection.Write(r.open, req); err != nil {
-				r.deliver(&jsonrpc.Response{ID: req.ID, Error: r.lost(err)})
-			}
-		}()
+		go r.call(req)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, notificationTimeout)
@@ -167,6 +228,24 @@ func (r *remote) Write(ctx context.Context, msg jsonrpc.Message) error {
 		r.listen.Do(func() { go r.followEvents() })
 	}
 	return nil
+}
+
+// call sends a request, and answers it if the server will not.
+func (r *remote) call(req *jsonrpc.Request) {
+	err := r.Connection.Write(r.open, req)
+	if err == nil {
+		return
+	}
+	refused, ok := errors.AsType[*refusedError](err)
+	if ok {
+		r.logf("%s failed: %v", req.Method, r.redact(refused))
+		r.deliver(refused.response(req))
+	} else {
+		r.deliver(&jsonrpc.Response{ID: req.ID, Error: r.lost(err)})
+	}
+	if req.Method == "initialize" || ok && refused.endsSession {
+		r.stop(errors.New("the server has no session"))
+	}
 }
 
 func (r *remote) Close() error {
@@ -190,7 +269,7 @@ func (r *remote) followEvents() {
 
 // readEvents reads one event stream, and reports whether to open another.
 func (r *remote) readEvents() bool {
-	req, err := http.NewRequestWithContext(r.open, http.MethodGet, r.url, nil)
+	req, err := http.NewRequestWithContext(r.open, http.MethodGet, r.server.URL, nil)
 	if err != nil {
 		return false
 	}
