@@ -254,16 +254,20 @@ class Gate:
                 return (yield from self._send(approvals, call, None))
             return approval
         # The first call with a key gets it, and stores its occurrence. Later ones derive their own.
-        own = origin.occurrence.encode()
+        own = origin.encode()
         try:
             approval = yield from self._send(approvals, call, origin.key, checkpoint=own)
-            if approval.checkpoint() in (None, own):
+            if origin.matches(approval.checkpoint()):
                 return approval
         except errors.CretoError as error:
             # Otherwise one erasure would end all later calls of a provider that reuses its IDs.
             if error.kind not in ("arguments_erased", "too_many") or looks_unique(call.call_id):
                 raise
-        return (yield from self._send(approvals, call, origin.own_key()))
+        if origin.marks:
+            approval = yield from self._send(approvals, call, origin.own_key(), checkpoint=own)
+            if origin.matches(approval.checkpoint()):
+                return approval
+        return (yield from self._send(approvals, call, origin.own_key(*origin.marks[:1])))
 
     def _send(
         self,

@@ -22,6 +22,8 @@ class Origin:
     conversation: str = ""
     occurrence: str = ""
     """Tells apart the calls that share the key because the provider reuses its IDs."""
+    marks: tuple[str, ...] = ()
+    """If other calls can have the same occurrence, a replay also repeats one of these values."""
     repeatable: bool = False
     """Whether the key covers many calls, so that equal allowed ones are not replays."""
     result_key: Hashable = None
@@ -31,9 +33,23 @@ class Origin:
         if len(self.conversation.encode()) > _MAX_ID:
             self.conversation = hashlib.sha256(self.conversation.encode()).hexdigest()
 
-    def own_key(self) -> str:
+    def own_key(self, *marks: str) -> str:
         """Return a key that no other occurrence has."""
-        return f"call/{hashlib.sha256(repr((self.key, self.occurrence)).encode()).hexdigest()}"
+        parts = (self.key, self.occurrence, *marks)
+        return f"call/{hashlib.sha256(repr(parts).encode()).hexdigest()}"
+
+    def encode(self) -> bytes:
+        """Return what a request stores about the call that opened it."""
+        return "\n".join((self.occurrence, *self.marks)).encode()
+
+    def matches(self, stored: bytes | None) -> bool:
+        """Whether this call opened the request that stores these bytes, or repeats that call."""
+        if stored is None:
+            return True
+        occurrence, *marks = stored.decode(errors="replace").split("\n")
+        return stored == self.encode() or (
+            occurrence == self.occurrence and not set(marks).isdisjoint(self.marks)
+        )
 
 
 def looks_unique(call_id: str) -> bool:

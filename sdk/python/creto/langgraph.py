@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
-from langchain_core.messages import ToolMessage
+from langchain_core.messages import HumanMessage, ToolMessage
 from langchain_core.runnables import RunnableConfig
 from langchain_core.tools import InjectedToolArg
 from langgraph.config import get_config
@@ -85,7 +85,8 @@ def resume(
 ) -> Command[Any]:
     """Wait until one of the interrupts' requests is decided, and return the graph's next input.
 
-    Calls that are still pending, such as after the timeout, interrupt the graph again.
+    Calls that are still pending, such as after the timeout, interrupt the graph again. If the tools
+    have a `client`, pass it here too.
     """
     with connect(client) as (http, approvals):
         return run(http, _resume(approvals, interrupts, timeout, on_question))
@@ -138,6 +139,40 @@ def _count(identity: tuple[str, ...]) -> int:
     return next(_counters.setdefault(task, {}).setdefault((attempt, identity), itertools.count()))
 
 
+def _history() -> list[Any]:
+    """Return the state's messages up to the one that made this tool call, if it has that one."""
+    read, call_id = _read_state(), _tool_call_id()
+    try:
+        messages = read(["messages"], False).get("messages") if read and call_id else None
+    except KeyError:
+        return []
+    if isinstance(messages, list):
+        for end in range(len(messages), 0, -1):
+            if any(call["id"] == call_id for call in getattr(messages[end - 1], "tool_calls", ())):
+                return messages[:end]
+    return []
+
+
+def _digest(value: Any) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()
+
+
+def _outline(messages: list[Any]) -> list[Any]:
+    """Return the prompts and tool calls. A replay has other message IDs and tool results."""
+    return [
+        message.content
+        if isinstance(message, HumanMessage)
+        else [(call["name"], call["args"]) for call in getattr(message, "tool_calls", ())]
+        for message in messages
+    ]
+
+
+def _turn_id(messages: list[Any]) -> str | None:
+    """Return the ID of the last prompt, or else of the first message."""
+    starts = messages[:1] + [message for message in messages if isinstance(message, HumanMessage)]
+    return getattr(starts[-1], "id", None) if starts else None
+
+
 class _Gate(Gate):
     def origin(self, call: Call) -> Origin:
         config = get_config()
@@ -151,12 +186,25 @@ class _Gate(Gate):
         identity = (key, task, self.operation, hashlib.sha256(action.encode()).hexdigest())
         if earlier := _count(identity):
             key += f"/{earlier}"
-        occurrence = ""
-        if call_id and not looks_unique(call_id):
-            # A replay has the same step and path. A subgraph counts steps from 0 in each turn.
-            position = f"{metadata.get('langgraph_step')}/{metadata.get('langgraph_path')}"
-            occurrence = task if "|" in task else position
-        return Origin(key, thread, occurrence, result_key=(self.function, *identity, earlier))
+        origin = Origin(key, thread, result_key=(self.function, *identity, earlier))
+        if looks_unique(call_id):
+            return origin
+        # Time travel forks the thread, which changes every later step number and task ID. Only the
+        # messages stay the same. A subgraph can have the same messages in unrelated runs.
+        step = f"{metadata.get('langgraph_step')}/{metadata.get('langgraph_path')}"
+        messages = [] if "|" in task else _history()
+        if turn := _turn_id(messages):
+            origin.occurrence = _digest([_outline(messages), metadata.get("langgraph_path")])
+            # A trimmed history can recur, but then in another turn and at another step.
+            origin.marks = (_digest(turn), step)
+        elif settings.get("__pregel_replay_state") is not None:
+            raise ConfigurationError(
+                f"cannot tell whether {self.operation} already ran after this checkpoint; give "
+                "require_approval an idempotency_key, or resume without a checkpoint_id"
+            )
+        elif call_id:
+            origin.occurrence = task if "|" in task else step
+        return origin
 
     def call_id(self) -> str:
         try:
@@ -174,13 +222,8 @@ class _Gate(Gate):
 
     def _model_input(self) -> Any:
         """Return the arguments that the model gave this tool, if the state has the message."""
-        read = _read_state()
-        try:
-            messages = read(["messages"], False).get("messages") if read else None
-        except KeyError:
-            return None
-        for message in reversed(messages if isinstance(messages, list) else []):
-            for call in getattr(message, "tool_calls", ()):
+        for message in _history()[-1:]:
+            for call in message.tool_calls:
                 if (call["id"], call["name"]) == (_tool_call_id(), self.function.__name__):
                     return call["args"]
         return None

@@ -10,10 +10,11 @@ import agent_framework as af
 import agents
 import pytest
 from agents import testing as scripted
-from langchain_core.messages import AIMessage
+from langchain_core.messages import AIMessage, HumanMessage, RemoveMessage
 from langchain_core.tools import tool
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.graph.message import REMOVE_ALL_MESSAGES
 from langgraph.prebuilt import ToolNode, ToolRuntime, tools_condition
 from langgraph.types import Command
 from pydantic import BaseModel, Field
@@ -285,6 +286,66 @@ def test_langgraph_node_may_repeat_an_allowed_call(cluster, bot):
     cluster.approve(*cluster.pending(bot))
     graph.invoke(creto.langgraph.resume(paused), config)
     assert paid == [5, 5, 900]
+
+
+def scripted_graph(paid, call_id, amounts, checkpointer=None):
+    """A graph whose model answers each prompt with one payment after another."""
+
+    @tool("transfer")
+    @creto.langgraph.require_approval()
+    def pay(amount: int) -> str:
+        """Pay."""
+        paid.append(amount)
+        return "sent"
+
+    def model(state):
+        types = [message.type for message in reversed(state["messages"])]
+        left = amounts[types[: types.index("human")].count("tool") :]
+        calls = [{"id": call_id, "name": "transfer", "args": {"amount": n}} for n in left[:1]]
+        return {"messages": [AIMessage("", tool_calls=calls)]}
+
+    builder = StateGraph(MessagesState).add_node(model).add_node("tools", ToolNode([pay]))
+    builder.add_edge(START, "model").add_edge("tools", "model")
+    return builder.add_conditional_edges("model", creto.langgraph.route_tools).compile(checkpointer)
+
+
+THREAD = {"configurable": {"thread_id": "t"}}
+
+
+@pytest.mark.parametrize("prompt", [HumanMessage("pay"), ("user", "pay")], ids=["object", "tuple"])
+def test_langgraph_time_travel_repeats_no_call(cluster, bot, prompt):
+    paid = []
+    graph = scripted_graph(paid, "call_0", [5, 5, 900], InMemorySaver())
+    paused = graph.invoke({"messages": [prompt]}, THREAD)["__interrupt__"]
+    cluster.approve(*cluster.pending(bot))
+    graph.invoke(creto.langgraph.resume(paused), THREAD)
+    for state in list(graph.get_state_history(THREAD)):
+        result = graph.invoke(None, state.config)
+        assert (paid, result.get("__interrupt__")) == ([5, 5, 900], None), state.metadata
+
+
+def test_langgraph_cleared_history_is_not_a_replay(bot):
+    paid = []
+    graph = scripted_graph(paid, "call_0", [5], InMemorySaver())
+    for turn in (1, 2, 3):
+        graph.invoke({"messages": [RemoveMessage(REMOVE_ALL_MESSAGES), ("user", "pay")]}, THREAD)
+        before = next(s for s in graph.get_state_history(THREAD) if s.next == ("tools",))
+        graph.invoke(None, before.config)
+        assert paid == [5] * turn
+
+
+@pytest.mark.parametrize("kind", ["node", "subgraph"])
+def test_langgraph_refuses_time_travel_that_it_cannot_check(bot, kind):
+    paid = []
+    pay = creto.langgraph.require_approval("pay")(lambda amount: paid.append(amount))
+    node = (lambda state: pay(5)) if kind == "node" else scripted_graph(paid, "call_0", [5])
+    builder = StateGraph(MessagesState).add_node("work", node).add_edge(START, "work")
+    graph = builder.compile(InMemorySaver())
+    graph.invoke({"messages": [("user", "pay")]}, THREAD)
+    before = next(s for s in graph.get_state_history(THREAD) if s.next == ("work",))
+    with pytest.raises(creto.ConfigurationError, match="idempotency_key"):
+        graph.invoke(None, before.config)
+    assert paid == [5]
 
 
 class Order(BaseModel):
