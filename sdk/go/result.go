@@ -2,6 +2,7 @@ package creto
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -154,7 +155,7 @@ func (e *RefusedError) Hint() string {
 		return "wait for the period to end, or ask an administrator to raise the limit with `creto quota set`"
 	case verify.OutcomeDenied:
 		if policies := e.forbiddingPolicies(); len(policies) > 0 {
-			return "forbidden by policies " + strings.Join(policies, ", ") + "; " + hintPolicy
+			return denialHint(policies)
 		}
 		return "no policy permits it, or a policy reads an attribute that the event lacks; " + hintPolicy
 	case verify.OutcomeUnauthorized:
@@ -166,6 +167,17 @@ func (e *RefusedError) Hint() string {
 		return "check the delegation's status with `creto delegation show`"
 	}
 	return ""
+}
+
+// denialHint explains a denial that names at least one policy.
+func denialHint(policies []string) string {
+	if hint := cmp.Or(approval.TotalHint(policies), approval.ErasedArgumentsHint(policies)); hint != "" {
+		return hint
+	}
+	if hint := approval.FailedRuleHint(policies[0]); hint != "" { // a denial names only such rules, or none
+		return hint + "; ask an administrator or approver, who can run `creto policy explain`"
+	}
+	return "forbidden by policies " + strings.Join(policies, ", ") + "; " + hintPolicy
 }
 
 // Outcome returns the outcome of a refusal, and false if err is no refusal that has a leaf.
