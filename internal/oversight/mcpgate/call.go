@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
 	"github.com/creto-systems/creto/oversight/kind"
@@ -53,10 +52,10 @@ func (cancellation) Error() string { return "cancelled by the client" }
 // parseCall refuses parameters that the server's JSON parser could read differently from the gate's.
 func parseCall(req *jsonrpc.Request) (*call, error) {
 	c := &call{request: req, response: make(chan reply, 1)}
-	if c.params = ParseObject(req.Params); c.params == nil {
-		return nil, errors.New("the parameters of tools/call must be a JSON object")
-	}
-	if !jsontext.Value(req.Params).IsValid() {
+	if c.params = parseStrictObject(req.Params); c.params == nil {
+		if ParseObject(req.Params) == nil {
+			return nil, errors.New("the parameters of tools/call must be a JSON object")
+		}
 		return nil, errors.New("the parameters of tools/call are ambiguous: they repeat a member's name, or are not valid Unicode")
 	}
 	for name := range c.params {

@@ -92,7 +92,7 @@ func (c *processConn) Read(ctx context.Context) (jsonrpc.Message, error) {
 }
 
 func (c *processConn) Write(ctx context.Context, msg jsonrpc.Message) error {
-	line, err := jsonrpc.EncodeMessage(msg)
+	line, err := encodeMessage(msg)
 	if err != nil {
 		return err
 	}
