@@ -26,6 +26,8 @@ type item struct {
 	large    int // bytes of large addenda, which can exceed the limit of a command
 	refused  int // events that Apply will refuse, as things stand
 
+	noReceipt bool
+
 	queued time.Time
 	answer chan answer // capacity 1
 }
@@ -129,7 +131,7 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 	if err != nil {
 		return nil, &InvalidError{-1, err}
 	}
-	it := &item{tenant: tenant, events: events, key: env.KeyID, kinds: make([]ledger.Kind, len(events))}
+	it := &item{tenant: tenant, events: events, key: env.KeyID, kinds: make([]ledger.Kind, len(events)), noReceipt: sub.NoReceipt}
 	for i, ev := range events {
 		kind, ok := e.cfg.State.Kind(ev.Kind)
 		if !ok {

@@ -111,12 +111,14 @@ type Config struct {
 type Submission struct {
 	Envelope *nhi.Envelope
 	Addenda  [][]nhi.Addendum // by payload; nil when there are none
+	// NoReceipt says that the caller does not need receipts, which can save a signature.
+	NoReceipt bool
 }
 
 // Result is what became of one event.
 type Result struct {
 	ledger.EventResult
-	Receipt []byte // encoded verify.SignedReceipt; nil for events without a leaf
+	Receipt []byte // encoded verify.SignedReceipt; nil for events without a leaf, and possibly with NoReceipt
 	// ReceiptSignature, if not nil, belongs into the receipt, whose own is empty (verify.JoinReceipt): one slice for all events
 	// of a command.
 	ReceiptSignature []byte

@@ -423,8 +423,9 @@ func TestGroups(t *testing.T) {
 	human := w.Register("human", registry.Human)
 	const n = 200
 	var envs []edge.Submission
-	for range n {
+	for i := range n {
 		envs = append(envs, submission(t, w.Sign(w.Event(human, kindNote, map[uint64]uint64{}))))
+		envs[i].NoReceipt = i%2 == 0 // must not take the receipts of others in the same command
 	}
 	gate, verified := make(chan struct{}), make(chan struct{})
 	var asked atomic.Int64
@@ -439,9 +440,11 @@ func TestGroups(t *testing.T) {
 	done := make(chan error, 1)
 	go func() {
 		r, err := w.edge.Submit(t.Context(), w.Tenant, envs)
-		for _, x := range r {
+		for i, x := range r {
 			if x.State != ledger.Sequenced {
 				err = errors.Join(err, errors.New(x.Reason))
+			} else if !envs[i].NoReceipt && (x.Receipt == nil || x.ReceiptSignature == nil) {
+				t.Errorf("event %d: got no signed receipt, want one", i)
 			}
 		}
 		done <- err

@@ -231,16 +231,17 @@ func (e *Edge) command(items []*item) ([]byte, error) {
 // finish answers the items of one command and frees their places.
 func (e *Edge) finish(items []*item, results []ledger.EventResult, err error) {
 	defer e.landed(items[0].tenant)
-	var receipts [][]byte
+	receipts := make([][]byte, len(results))
 	var signature []byte
 	if err == nil {
-		want := 0
+		want, sign := 0, false
 		for _, it := range items {
 			want += len(it.events)
+			sign = sign || !it.noReceipt
 		}
 		if len(results) != want {
 			err = fmt.Errorf("submit: %d results for %d events", len(results), want)
-		} else {
+		} else if sign {
 			receipts, signature, err = e.receipts(items[0].tenant, results)
 		}
 	}

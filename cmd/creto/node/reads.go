@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,6 +55,9 @@ func (s *Server) Forward(ctx context.Context, tenant nhi.ID, subs []edge.Submiss
 	c, err := s.leaderClient()
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
+	}
+	if !slices.ContainsFunc(subs, func(sub edge.Submission) bool { return !sub.NoReceipt }) {
+		ctx = metadata.AppendToOutgoingContext(ctx, noReceiptHeader, "1")
 	}
 	resp, err := c.Forward(ctx, &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: envelopes(subs)})
 	if err != nil {

@@ -35,15 +35,19 @@ type eventService struct {
 
 // Submit commits envelopes, here or through the leader.
 func (e *eventService) Submit(ctx context.Context, req *cretov1.SubmitRequest) (*cretov1.SubmitResponse, error) {
+	return e.admitAndSubmit(ctx, req, e.s.edge.Submit)
+}
+
+func (e *eventService) admitAndSubmit(ctx context.Context, req *cretov1.SubmitRequest, commit commitFunc) (*cretov1.SubmitResponse, error) {
 	if e.s.raft.Leading() {
 		if err := e.s.admitEvents(req); err != nil {
 			return nil, err
 		}
 	}
-	return e.s.submit(ctx, req, e.s.edge.Submit)
+	return e.s.submit(ctx, req, commit)
 }
 
-func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit func(context.Context, nhi.ID, []edge.Submission) ([]edge.Result, error)) (*cretov1.SubmitResponse, error) {
+func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit commitFunc) (*cretov1.SubmitResponse, error) {
 	start := time.Now()
 	subs, err := submissions(req.GetEnvelopes())
 	if err != nil {

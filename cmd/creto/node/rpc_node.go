@@ -23,7 +23,11 @@ func (n *nodeService) Forward(ctx context.Context, req *cretov1.SubmitRequest) (
 	if err := n.s.admitEvents(req); err != nil {
 		return nil, err
 	}
-	return n.s.submit(ctx, req, n.s.edge.SubmitHere)
+	commit := n.s.edge.SubmitHere
+	if len(metadata.ValueFromIncomingContext(ctx, noReceiptHeader)) > 0 {
+		commit = withoutReceipts(commit)
+	}
+	return n.s.submit(ctx, req, commit)
 }
 
 // ReadIndex returns the log position that a linearizable read on another node must have applied.

@@ -20,7 +20,7 @@ type tokenEvent struct {
 	addenda []nhi.Addendum
 }
 
-// submitForToken signs one event for a token's holder and commits it.
+// submitForToken signs one event for a token's holder and commits it. The result may have no receipt.
 func (g *gatewayService) submitForToken(ctx context.Context, tenant nhi.ID, token *registry.Token, ev tokenEvent) (*cretov1.Result, error) {
 	e := &nhi.Event{
 		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.kind, Agent: token.Agent, Link: token.Link, Account: ev.account,
@@ -31,7 +31,8 @@ func (g *gatewayService) submitForToken(ctx context.Context, tenant nhi.ID, toke
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&eventService{s: g.s}).Submit(ctx, &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: envelopes(signed)})
+	req := &cretov1.SubmitRequest{Tenant: tenant[:], Envelopes: envelopes(signed)}
+	resp, err := (&eventService{s: g.s}).admitAndSubmit(ctx, req, withoutReceipts(g.s.edge.Submit))
 	if err != nil {
 		return nil, err
 	}
