@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strconv"
 	"strings"
 	"time"
 
@@ -122,11 +123,17 @@ func (g *Gateway) dispatch(x *exchange) *failure {
 		"No such route. The gateway serves GET /models and /models/{id}, and POST %s, each with or without the prefix /v1.", strings.Join(paths, ", "))}
 }
 
+// markSupervision tells "creto run" whether the caller's program needs the hook.
+func (x *exchange) markSupervision(c *caller) {
+	x.w.Header().Set("Creto-Supervised", strconv.FormatBool(c.supervised.Load()))
+}
+
 func (g *Gateway) serveCall(x *exchange) *failure {
 	var e *wire.Error
 	if x.caller, e = g.authenticate(x.r, false); e != nil {
 		return &failure{Error: e}
 	}
+	x.markSupervision(x.caller)
 	share, e := g.admission.admit(x.caller.agent)
 	if e != nil {
 		return &failure{Error: e}

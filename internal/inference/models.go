@@ -3,7 +3,6 @@ package inference
 import (
 	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -15,7 +14,7 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 	if e != nil {
 		return &failure{Error: e}
 	}
-	x.w.Header().Set("Creto-Supervised", strconv.FormatBool(c.supervised.Load()))
+	x.markSupervision(c)
 	_ = g.refreshBook(x.r.Context(), time.Now().Add(-time.Second)) // the cached book will do
 	routes, b := g.router.Load(), g.books.current.Load()
 	if name == "" {

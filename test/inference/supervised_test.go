@@ -89,7 +89,8 @@ func uncheckedToolCallIsRefused(t *testing.T, s *scenario) {
 		second.succeed(s.newAgent(dollar), returning(r, id, "done", false))
 
 		action := s.allowTool(a, id, "")
-		first.succeed(a, returning(r, id, "done", false))
+		allowed := first.succeed(a, returning(r, id, "done", false))
+		equal(t, "Creto-Supervised", allowed.Header.Get("Creto-Supervised"), "true")
 		s.checkProposal(action, call, true)
 	}
 	second.fail(a, returning(request{api: messages}, "toolu_failed", "Exit code 1", true), http.StatusForbidden, "tool_call_unchecked")

@@ -46,12 +46,12 @@ type Proxy struct {
 	// Gateway is what clients use in place of the real one.
 	Gateway Gateway
 
-	modelsURL   string
-	unconfirmed atomic.Bool // see RequireUnsupervised
-	tokens      Tokens
-	transport   *http.Transport
-	forward     httputil.ReverseProxy
-	server      http.Server
+	unsupervisedOnly atomic.Bool // see RequireUnsupervised
+	hookMissing      atomic.Bool // a response was withheld, so retries would only cost money
+	tokens           Tokens
+	transport        *http.Transport
+	forward          httputil.ReverseProxy
+	server           http.Server
 }
 
 // StartProxy listens on loopback until Close. gatewayURL ends in /v1.
@@ -66,7 +66,7 @@ func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport
 	}
 	p := &Proxy{
 		Gateway: Gateway{URL: "http://" + listener.Addr().String() + "/v1", Token: "creto-run-" + rand.Text()},
-		tokens:  tokens, transport: transport.Clone(), modelsURL: gatewayURL + "/models",
+		tokens:  tokens, transport: transport.Clone(),
 	}
 	p.transport.DisableCompression, p.transport.MaxIdleConnsPerHost = true, 32
 	// A connection that died while the machine slept must not hold a call for long.
@@ -74,7 +74,8 @@ func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport
 	silent := log.New(io.Discard, "", 0) // the terminal belongs to the program
 	p.forward = httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { rewrite(r, target) },
-		Transport: roundTripper(p.checkedRoundTrip), FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
+		Transport: roundTripper(p.roundTrip), ModifyResponse: p.checkSupervision,
+		FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
 	}
 	p.server = http.Server{Handler: http.HandlerFunc(p.serve), ReadHeaderTimeout: 30 * time.Second, ErrorLog: silent}
 	go p.server.Serve(listener) //nolint:errcheck // it ends with Close
@@ -95,6 +96,10 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 			Status: http.StatusUnauthorized, Code: "invalid_api_key",
 			Message: "The API key is missing or invalid. Use the key that `creto run` put in the program's environment.",
 		})
+		return
+	}
+	if p.hookMissing.Load() {
+		writeFailure(w, r, errSupervised)
 		return
 	}
 	p.forward.ServeHTTP(w, r)

@@ -123,33 +123,30 @@ func TestRelayAPI(t *testing.T) {
 }
 
 func TestProxyRequiresUnsupervised(t *testing.T) {
-	type step struct {
-		status      int // of the model list
-		header      string
-		want, calls int
-	}
-	for name, steps := range map[string][]step{
-		"supervised":    {{503, "", 503, 0}, {401, "", 401, 0}, {404, "", 404, 0}, {200, "true", 400, 0}, {200, "true", 400, 0}},
-		"unsupervised":  {{429, "", 429, 0}, {200, "false", 200, 1}, {503, "", 200, 2}},
-		"older gateway": {{200, "", 200, 1}},
-	} {
-		var current atomic.Pointer[step]
+	for _, c := range []struct {
+		header             string // empty for an older gateway
+		required, withheld bool
+	}{{"true", true, true}, {"false", true, false}, {"", true, false}, {"true", false, false}} {
 		var calls atomic.Int32
-		p := startProxy(t, StaticToken("token"), func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/llm/v1/models" {
-				calls.Add(1)
-				return
-			}
-			w.Header().Set("Creto-Supervised", current.Load().header)
-			w.WriteHeader(current.Load().status)
+		p := startProxy(t, StaticToken("token"), func(w http.ResponseWriter, _ *http.Request) {
+			calls.Add(1)
+			w.Header().Set("Creto-Supervised", c.header)
+			fmt.Fprint(w, "tool_use")
 		})
-		p.RequireUnsupervised()
-		for _, s := range steps {
-			current.Store(&s)
-			got := post(t, p.Gateway.URL+"/messages", "X-Api-Key", p.Gateway.Token).StatusCode
-			if got != s.want || int(calls.Load()) != s.calls {
-				t.Errorf("%s, %+v: got status %d and %d model calls", name, s, got, calls.Load())
-			}
+		if c.required {
+			p.RequireUnsupervised()
+		}
+		want := "tool_use"
+		if c.withheld {
+			want = "hook_missing"
+		}
+		body, err := io.ReadAll(post(t, p.Gateway.URL+"/messages", "X-Api-Key", p.Gateway.Token).Body)
+		if got := string(body); err != nil || !strings.Contains(got, want) || c.withheld && strings.Contains(got, "tool_use") {
+			t.Errorf("%+v: got %q, %v, want %s", c, got, err, want)
+		}
+		post(t, p.Gateway.URL+"/messages", "X-Api-Key", p.Gateway.Token)
+		if forwarded := calls.Load() == 2; forwarded == c.withheld {
+			t.Errorf("%+v: got forwarded = %t for a second call, want %t", c, forwarded, !c.withheld)
 		}
 	}
 }

@@ -45,8 +45,8 @@ read CRETO_TOKEN_FILE.
 
 For a supervised agent, the command also installs "creto hook", which checks every tool call. It
 refuses to start any program but Claude Code and Codex, or a client that would skip the hook. If
-neither the gateway nor the cluster answers, a coding agent starts, but its model calls fail until
-the gateway confirms that the agent is not supervised.
+neither the gateway nor the cluster answers, a coding agent starts, but its model calls fail if
+the agent turns out to be supervised.
 
 The program does not inherit your other Creto settings or your keys for model providers. It can
 still read your files and use the network.`,

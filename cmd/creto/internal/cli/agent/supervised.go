@@ -116,7 +116,7 @@ func askCluster(ctx context.Context, env *cmdenv.Env) supervision {
 	return supervisionUnknown
 }
 
-// startCheckingProxy starts a proxy that forwards model calls only for an unsupervised agent. It
+// startCheckingProxy starts a proxy that returns model responses only to an unsupervised agent. It
 // outlives ctx, because an interrupt is for the program.
 func startCheckingProxy(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (*launch.Proxy, error) {
 	transport, err := session.NewTransport(env.Getenv)
