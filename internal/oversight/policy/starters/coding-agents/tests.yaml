@@ -161,3 +161,15 @@ tests:
     parameters: {url: "https://example.com"}
     expect: approval
     rules: [unlisted-tool]
+
+  - name: Claude Code can return its answer as JSON
+    operation: tool.StructuredOutput
+    resource: tools
+    parameters: {passed: true}
+    expect: allow
+
+  - name: Codex can track its goal
+    operation: tool.update_goal
+    resource: tools
+    parameters: {status: complete}
+    expect: allow
