@@ -195,6 +195,7 @@ func (g *gateway) createAgent(t *testing.T, name, budget string) string {
 // A record is what the ledger has about one call.
 type record struct {
 	id       string
+	agent    nhi.ID
 	reserved *kind.CallReserveBody
 	*kind.CallSettleBody
 }
@@ -234,7 +235,7 @@ func (g *gateway) settled(t *testing.T, n int) (records []record) {
 				return err
 			}
 			body, err := kind.DecodeCallReserveBody(event.Body)
-			records, next = append(records, record{strconv.FormatUint(leaf.Index, 10), body, settlements[leaf.Index]}), leaf.Index+1
+			records, next = append(records, record{strconv.FormatUint(leaf.Index, 10), leaf.Agent, body, settlements[leaf.Index]}), leaf.Index+1
 			return err
 		})
 		if err == nil && len(records) < n {

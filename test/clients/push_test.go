@@ -18,6 +18,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -280,6 +281,8 @@ func testApprovedPush(t *testing.T, p *push, start pushClient) {
 	}
 	_, report := download("before", "approval", "evidence", request)
 	contains(t, "evidence", report, "tool.Bash", p.line, "ada", "passkey", "executed")
+	proposal := p.wantProposal(t, request)
+	contains(t, "evidence", report, proposal)
 
 	for _, id := range p.requests(t) {
 		output(t, p.gateway.command("erase", "request", id))
@@ -292,7 +295,25 @@ func testApprovedPush(t *testing.T, p *push, start pushClient) {
 			t.Errorf("the %s has the erased arguments", name)
 		}
 		if name == "evidence" {
-			contains(t, "evidence after erasure", report, "erased", "passkey", "executed")
+			contains(t, "evidence after erasure", report, "erased", "passkey", "executed", proposal)
 		}
 	}
+}
+
+// wantProposal returns the words with which evidence must name the model call that proposed the
+// session's first push. That is the agent's first call to end in a tool call.
+func (p *push) wantProposal(t *testing.T, request string) string {
+	t.Helper()
+	for _, r := range p.settled(t, 1) {
+		if r.agent.String() != p.agentID || len(r.ToolCalls) == 0 {
+			continue
+		}
+		model, match := provider.Claude, "by the tool call's ID"
+		if r.Conversation != (nhi.Digest{}) {
+			model, match = provider.GPT, "only by conversation and order"
+		}
+		return fmt.Sprintf("proposed by model call %s (%q), matched %s", r.id, model, match)
+	}
+	t.Fatalf("no model call proposed request %s", request)
+	return ""
 }

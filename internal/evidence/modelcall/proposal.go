@@ -44,8 +44,11 @@ type Proposal struct {
 
 func (p *Proposal) String() string {
 	text := fmt.Sprintf("model call %d", p.Call)
-	if p.Model != "" {
+	switch {
+	case p.Model != "" && p.Provider != "":
 		text += fmt.Sprintf(" (%q of %q)", p.Model, p.Provider)
+	case p.Model != "":
+		text += fmt.Sprintf(" (%q)", p.Model)
 	}
 	if p.Exact {
 		return text + ", matched by the tool call's ID"
