@@ -3,9 +3,7 @@ package inference
 import (
 	"context"
 	"net/http"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -88,29 +86,3 @@ func element(list []uint64, i int) uint64 {
 	}
 	return 0
 }
-
-// needsDecision reports whether a result shows that a tool ran which a hook would have seen.
-// The ledger has no decision on a call that was blocked or that the client itself rejected.
-func needsDecision(r wire.ToolResult, codex bool) bool {
-	switch {
-	case r.IsError: // Claude Code reports a failed command in the same way as a blocked one
-		return strings.HasPrefix(r.Start, "Exit code ")
-	case notRun.MatchString(r.Start):
-		return false
-	case codex && r.Name == "exec":
-		// A script that still runs can be waiting for its hook, and one that failed may have called nothing.
-		unfinished := strings.HasPrefix(r.Start, "Script running") || strings.HasPrefix(r.Start, "Script failed")
-		return !unfinished && hookedInScript.MatchString(r.Input)
-	case codex && r.Name != "":
-		return hookedByCodex.MatchString(r.Name)
-	}
-	return true
-}
-
-const codexHookedTools = `(shell|shell_command|exec_command|apply_patch|mcp__\w+)`
-
-var (
-	notRun         = regexp.MustCompile(`blocked by PreToolUse hook|Creto (did|has) not run this call|^This call was not run|^aborted`)
-	hookedByCodex  = regexp.MustCompile(`^` + codexHookedTools + `$`)
-	hookedInScript = regexp.MustCompile(`\btools\.` + codexHookedTools + `\s*\(`)
-)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
@@ -71,6 +72,9 @@ func TestSupervisedAgents(t *testing.T) {
 			testPushes(t, m, a.startPush)
 			t.Run("own-permissions", func(t *testing.T) { testOwnPermissions(t, m.newSupervisedPush(t), a) })
 			t.Run("subagent", func(t *testing.T) { testSupervisedSubagent(t, m.newSupervisedPush(t), a) })
+			if a.name == "codex" {
+				t.Run("scripts", func(t *testing.T) { testScriptsThatRunNoTool(t, m.newSupervisedPush(t), a) })
+			}
 			t.Run("hooks-off", func(t *testing.T) {
 				p := m.newSupervisedPush(t)
 				out, err := a.withFiles(func(files map[string]string) {
@@ -109,6 +113,28 @@ func testSupervisedSubagent(t *testing.T, p *push, a codingAgent) {
 		return provider.Script{Text: finalAnswer}
 	})
 	contains(t, "the sub-agent's result", p.finish(t, a.startPush(t, p, true)), "On branch main")
+}
+
+// testScriptsThatRunNoTool checks that the gateway does not take a call that was blocked, skipped or
+// malformed for one that missed the hook.
+func testScriptsThatRunNoTool(t *testing.T, p *push, a codingAgent) {
+	push := fmt.Sprintf("await tools.exec_command({cmd: %q})", p.line)
+	scripts := []string{
+		`text("x".repeat(900)); try { ` + push + ` } catch (e) { text(e) }`,
+		`notify("starting"); ` + push,
+		`if (load("stale")) ` + push,
+		`try { await tools.apply_patch("malformed") } catch (e) { text("bad patch") }`,
+		`text(await tools.exec_command({cmd: "git status"}))`,
+	}
+	var turn atomic.Int32
+	p.team.upstream.SetPlan(func(api string, body []byte) provider.Script {
+		if i := int(turn.Add(1)) - 1; i < len(scripts) {
+			return provider.Script{Tool: "exec", Code: scripts[i]}
+		}
+		return p.next(api, body)
+	})
+	contains(t, "the last result", p.finish(t, a.startPush(t, p, true)), "On branch main")
+	p.wantPushes(t, 0, "")
 }
 
 // testOwnPermissions checks that an approval in Creto does not override the client's own rules.

@@ -101,13 +101,14 @@ func codexIsMatchedByThread(t *testing.T, s *scenario) {
 	_, g := s.basic()
 	a := s.newAgent(dollar, "--supervised")
 	r := request{api: responses, stream: true, header: map[string]string{"Thread-Id": "thread"}}
+	const ran = "Chunk ID: c72ce4\nWall time: 0.1 seconds\n"
 	// The second turn shows that an earlier action does not cover a later call.
 	for range 2 {
 		call, id := g.propose(a, r)
 		s.allowTool(a, "own-id", "another thread")
-		g.fail(a, returning(r, id, "done", false), http.StatusForbidden, "tool_call_unchecked")
+		g.fail(a, returning(r, id, ran, false), http.StatusForbidden, "tool_call_unchecked")
 		action := s.allowTool(a, "own-id", "thread")
-		g.succeed(a, returning(r, id, "done", false))
+		g.succeed(a, returning(r, id, ran, false))
 		s.checkProposal(action, call, false)
 	}
 }

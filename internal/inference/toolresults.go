@@ -1,0 +1,59 @@
+package inference
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+)
+
+// needsDecision reports whether a result shows that a tool ran which a hook would have seen.
+// The ledger has no decision on a call that was blocked or that the client itself rejected.
+//
+// A doubtful result needs none: a false alarm ends a supervised session, while a session without
+// the hook is still caught at its next ordinary call.
+func needsDecision(r wire.ToolResult, codex bool) bool {
+	switch {
+	case r.IsError: // Claude Code reports a failed command in the same way as a blocked one
+		return strings.HasPrefix(r.Start, "Exit code ")
+	case codex && r.Name == "exec":
+		return scriptRanTool(r.Input, r.Start)
+	case codex && r.Name != "": // Codex does not mark errors
+		return hookedByCodex.MatchString(r.Name) && codexResultHeader.MatchString(r.Start)
+	}
+	return !notRun.MatchString(r.Start)
+}
+
+// scriptRanTool reports whether a Codex script certainly ran a hooked tool. Naming one is not
+// enough: a script can skip the call, or catch the hook's refusal and print anything.
+func scriptRanTool(script, output string) bool {
+	if !strings.HasPrefix(output, "Script ") { // a message from notify()
+		return false
+	}
+	// write_stdin has no hook and returns the same fields, and load() can return an earlier result.
+	if commandResult.MatchString(output) && strings.Contains(script, "tools.exec_command(") &&
+		!strings.Contains(script, "write_stdin") && !strings.Contains(script, "load(") {
+		return true
+	}
+	// A blocked call throws, so this script could not have completed.
+	return strings.HasPrefix(output, "Script completed") && awaitsToolFirst.MatchString(script) &&
+		!strings.Contains(script, ".catch") && !strings.Contains(script, ".then")
+}
+
+const (
+	// Codex runs its hook for every tool except exec, wait and write_stdin. These act on the machine.
+	codexHookedTools = `(shell|shell_command|exec_command|apply_patch|view_image|mcp__\w+)`
+
+	jsDeclaration = `(const|let|var)\s+(\w+|\[[\w\s,]*\]|\{[\w\s,]*\})\s*=\s*`
+	jsString      = `("([^"\\]|\\.)*"|'([^'\\]|\\.)*'|` + "`([^`\\\\]|\\\\.)*`)"
+)
+
+var (
+	notRun            = regexp.MustCompile(`blocked by PreToolUse hook|Creto (did|has) not run this call|^This call was not run|^aborted`)
+	hookedByCodex     = regexp.MustCompile(`^` + codexHookedTools + `$`)
+	codexResultHeader = regexp.MustCompile(`^(Chunk ID|Exit code|Wall time): `)
+	commandResult     = regexp.MustCompile(`"chunk_id":"\w+","wall_time_seconds":`)
+	// awaitsToolFirst matches a script that awaits a hooked tool after only comments and strings.
+	awaitsToolFirst = regexp.MustCompile(`^(\s|//.*\n|` + jsDeclaration + jsString + `;?)*` +
+		`(` + jsDeclaration + `|(text|image)\()?\(?await\s+(Promise\.all\(\[\s*)?tools\.` + codexHookedTools + `\(`)
+)

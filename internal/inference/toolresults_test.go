@@ -1,0 +1,61 @@
+package inference
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
+)
+
+// The results have the formats of Codex 0.177.3.
+func TestCodexResultNeedsDecisionOnlyIfAToolRan(t *testing.T) {
+	const (
+		completed = "Script completed\nWall time 0.1 seconds\nOutput:\n"
+		failed    = "Script failed\nWall time 0.1 seconds\nOutput:\n"
+		command   = `{"chunk_id":"8393e5","wall_time_seconds":0.1,"exit_code":0,"output":"a"}`
+		blocked   = "Command blocked by PreToolUse hook: Creto did not run this call"
+		call      = `tools.exec_command({cmd: "ls"})`
+	)
+	for _, c := range []struct {
+		name, input, start string
+		want               bool
+	}{
+		{"exec", "text(await " + call + ")", completed + command, true},
+		{"exec", "// @exec: {}\nconst r = await " + call + "; text(r.output)", completed + "a", true},
+		{"exec", "text((await " + call + ").output)", completed + blocked, true}, // a file has this text
+		{"exec", "const [a, b] = await Promise.all([\n" + call + ", " + call + "])", completed, true},
+		{"exec", `const patch = "a\"\n";` + "\ntext(await tools.apply_patch(patch))", completed + "{}", true},
+		{"exec", "const patch = `a\nb`\nawait tools.apply_patch(patch)", completed, true},
+		{"exec", `image(await tools.view_image({path: "a.png"}))`, completed, true},
+		{"exec", "await tools.mcp__files__write({})", completed, true},
+		{"exec", "text(await Promise.allSettled([" + call + "]))", completed + `[{"status":"fulfilled","value":` + command, true},
+		{"exec", "text(await " + call + "); missing()", failed + command, true},
+
+		{"exec", "text(await " + call + ")", failed + "Script error:\n" + blocked, false},
+		{"exec", "text(await " + call + ")", "Script running with cell ID 1\n", false},
+		{"exec", "text(await " + call + ")", "aborted", false},
+		{"exec", "text(long); try { await " + call + " } catch (e) { text(e) }", completed + strings.Repeat("x", 460), false},
+		{"exec", `try { await tools.apply_patch("x") } catch (e) { text("bad patch") }`, completed + "bad patch", false},
+		{"exec", "await " + call + ".catch(() => {})", completed, false},
+		{"exec", "await Promise.allSettled([" + call + "])", completed, false},
+		{"exec", `if (load("stale")) await ` + call, completed, false},
+		{"exec", `text(load("last") ?? await ` + call + ")", completed + command, false},
+		{"exec", "// await " + call + "\ntext(1)", completed + "1", false},
+		{"exec", `const s = "await tools.apply_patch(p)"; text(s)`, completed, false},
+		{"exec", `notify("starting"); await ` + call, "starting", false},
+		{"exec", "text(await tools.write_stdin({session_id: 1}))", completed + command, false},
+
+		{"exec_command", "", "Chunk ID: c72ce4\nWall time: 0.0000 seconds\n", true},
+		{"apply_patch", "", "Exit code: 0\nWall time: 0 seconds\n", true},
+		{"exec_command", "", blocked, false},
+		{"exec_command", "", "failed to parse function arguments: missing field `cmd`", false},
+		{"apply_patch", "", "apply_patch verification failed: invalid patch", false},
+		{"shell", "", "unsupported call: shell", false},
+		{"write_stdin", "", "Chunk ID: c72ce4\n", false},
+		{"wait", "", completed + command, false},
+	} {
+		if got := needsDecision(wire.ToolResult{Name: c.name, Input: c.input, Start: c.start}, true); got != c.want {
+			t.Errorf("%s %q with the result %q: got %t, want %t", c.name, c.input, c.start, got, c.want)
+		}
+	}
+}
