@@ -65,7 +65,10 @@ func (a *apply) storeSecret(c *Command) error {
 	if err != nil {
 		return err
 	}
-	if _, exists := a.x.Get(store.OrdinalKey(nil, store.TableKeyring, slot, secretIndex, 0)); !exists && !closed(ts.view) {
+	// A restore can bring the ciphertext without its key, or a later keyring's key without its ciphertext.
+	_, hasKey := a.x.Get(store.OrdinalKey(nil, store.TableKeyring, slot, secretIndex, 0))
+	_, hasCiphertext := a.x.Get(store.OrdinalKey(nil, store.TableAddenda, slot, secretIndex, 0))
+	if (!hasKey || !hasCiphertext) && !closed(ts.view) {
 		a.storeAddendum(slot, secretIndex, 0, &c.Secret)
 	}
 	return nil

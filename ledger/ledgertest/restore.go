@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,8 +33,13 @@ func (f *Fixture) Backup() []byte {
 // Load replaces the log with a backup's state, to which no command has been applied.
 func (f *Fixture) Load(state []byte) *backup.Backup {
 	f.T.Helper()
+	return f.load(state, nil)
+}
+
+func (f *Fixture) load(state []byte, keyring io.Reader) *backup.Backup {
+	f.T.Helper()
 	f.Config.FS, f.Config.Dir = vfs.NewMem(), "state"
-	b, err := backup.Restore(f.Config, bytes.NewReader(state), nil)
+	b, err := backup.Restore(f.Config, bytes.NewReader(state), keyring)
 	if err != nil {
 		f.T.Fatalf("restore backup: %v", err)
 	}
@@ -45,7 +51,17 @@ func (f *Fixture) Load(state []byte) *backup.Backup {
 // Entries then holds only the commands of that epoch. The options can change the admins' statement.
 func (f *Fixture) Restore(state []byte, options ...func(*ledger.Continuation)) {
 	f.T.Helper()
-	b := f.Load(state)
+	f.continueFrom(f.Load(state), options)
+}
+
+// RestoreWithKeyring is Restore with a backup of the keyring.
+func (f *Fixture) RestoreWithKeyring(state, keyring []byte) {
+	f.T.Helper()
+	f.continueFrom(f.load(state, bytes.NewReader(keyring)), nil)
+}
+
+func (f *Fixture) continueFrom(b *backup.Backup, options []func(*ledger.Continuation)) {
+	f.T.Helper()
 	f.ids++
 	name := fmt.Sprintf("restored node %d", f.ids)
 	f.Entries, f.Node = nil, NewIdentity(f.T, name, registry.Node)
