@@ -31,6 +31,7 @@ type TenantCheck struct {
 	Requests       []RequestCheck  `json:"requests,omitempty"` // approved, pending and claimed
 	StandingGrants []StandingCheck `json:"standing_grants,omitempty"`
 	Budgets        []BudgetCheck   `json:"budgets,omitempty"`
+	Totals         []TotalCheck    `json:"running_totals,omitempty"`
 	Calls          []CallCheck     `json:"open_calls,omitempty"`
 	KillSwitches   []string        `json:"kill_switches,omitempty"` // agent IDs, or "all"
 	Problems       []string        `json:"problems,omitempty"`      // what could not be listed
@@ -66,6 +67,12 @@ type BudgetCheck struct {
 	Held    string `json:"held"`
 }
 
+// TotalCheck is a running total that the tenant's policy declares.
+type TotalCheck struct {
+	Name  string `json:"name"`
+	Reset bool   `json:"starts_at_zero"` // it has groups, and the restored state has no key for them
+}
+
 // CallCheck is a model call that was reserved and not settled.
 type CallCheck struct {
 	ID         uint64 `json:"call_id"`
@@ -88,13 +95,14 @@ func readChecklist(snap *ledger.Snapshot) (*Checklist, error) {
 		t := TenantCheck{Tenant: tenant.ID.String()}
 		err = ledger.Guard(func() error {
 			t.addApprovals(v)
+			t.addTotals(v)
 			t.addSpend(v, snap.Time())
 			return nil
 		})
 		if err != nil {
 			return nil, fmt.Errorf("read tenant %s: %w", tenant.ID, err)
 		}
-		if len(t.Requests)+len(t.StandingGrants)+len(t.Budgets)+len(t.Calls)+len(t.KillSwitches)+len(t.Problems) > 0 {
+		if len(t.Requests)+len(t.StandingGrants)+len(t.Budgets)+len(t.Totals)+len(t.Calls)+len(t.KillSwitches)+len(t.Problems) > 0 {
 			c.Tenants = append(c.Tenants, t)
 		}
 	}
@@ -126,6 +134,17 @@ func (t *TenantCheck) addApprovals(v ledger.View) {
 			agent = "all"
 		}
 		t.KillSwitches = append(t.KillSwitches, agent)
+	}
+}
+
+func (t *TenantCheck) addTotals(v ledger.View) {
+	totals, err := kind.DecodeTotals(oversight.CurrentPolicy(v).Bundle.Totals)
+	if err != nil {
+		t.Problems = append(t.Problems, fmt.Sprintf("cannot list the running totals: %v", err))
+	}
+	secret, _ := ledger.SealedSecret(v) // nil also if its record key is missing
+	for i := range totals {
+		t.Totals = append(t.Totals, TotalCheck{totals[i].Name, len(totals[i].GroupBy) > 0 && secret == nil})
 	}
 }
 

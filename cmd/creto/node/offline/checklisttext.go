@@ -24,6 +24,8 @@ const (
 	adviceRest = `Revocations and kill switches: those made after the backup are undone. Repeat them first:
     creto identity revoke ID, creto identity suspend ID, creto delegation revoke LINK
     creto token revoke TOKEN, creto kill-switch set AGENT
+Erasures: data that was erased after the keyring was written is back. Prepare again with the newest
+  keyring, or repeat them: creto erase request ID, creto erase subject ID, creto erase leaf INDEX
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
     creto usage add cost_usd=AMOUNT --account ACCOUNT --as ADMIN  record the rest, such as 0.38USD`
@@ -61,6 +63,13 @@ func (c *Checklist) Text(stopped bool) string {
 		}
 		for _, budget := range t.Budgets {
 			line("  budget of account %s: spent %s of %s/%s, held %s", budget.Account, budget.Spent, budget.Limit, budget.Period, budget.Held)
+		}
+		for _, total := range t.Totals {
+			loss := "lacks the actions after the backup"
+			if total.Reset {
+				loss = "starts at zero, because no keyring has the key of its groups"
+			}
+			line("  running total %s: %s; lower its limits until its period or window has passed", total.Name, loss)
 		}
 		for _, call := range t.Calls {
 			line("  open model call %d: deployment %q, agent %s", call.ID, call.Deployment, call.Agent)
