@@ -74,8 +74,11 @@ func (q *Question) suggestion(parameters any) ([]byte, error) {
 		return nil, fmt.Errorf("encode parameters: %w", err)
 	}
 	arguments, err := kind.CanonicalArguments(text)
-	if err == nil && bytes.Equal(arguments, q.Arguments) {
+	if err != nil {
+		return nil, err
+	}
+	if arguments = fromPolicyForm(arguments, q.Arguments); bytes.Equal(arguments, q.Arguments) {
 		return nil, &kind.InvalidError{Field: "suggested parameters", Reason: "equal the request's; change them, or approve the request"}
 	}
-	return arguments, err
+	return arguments, nil
 }
