@@ -111,6 +111,5 @@ func copiesOfArguments(v ledger.View, leaf ledger.Recorded) (leaves []uint64) {
 // argumentsExpire reports whether a request was allowed without any person's involvement.
 func argumentsExpire(v ledger.View, leaf ledger.Recorded) bool {
 	b, ok := erasableRequest(leaf)
-	_, asked := v.Get(TableRequest, requestKey(leaf.Index))
-	return ok && b.Supersedes == 0 && !asked
+	return ok && b.Supersedes == 0 && !NeededApproval(v, leaf.Index)
 }

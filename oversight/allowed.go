@@ -46,6 +46,12 @@ func IsAllowed(v ledger.View, request uint64) bool {
 	return ok && s.Allowed != nil
 }
 
+// NeededApproval reports whether a request was sent to approvers. Unlike [IsAllowed], it decodes no row.
+func NeededApproval(v ledger.View, request uint64) bool {
+	_, asked := v.Get(TableRequest, requestKey(request))
+	return asked
+}
+
 // HardPolicy returns the hard policy text that the event at an index published. Index 0 means the
 // default policy.
 func HardPolicy(v ledger.View, index uint64) string {

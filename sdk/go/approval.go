@@ -42,6 +42,9 @@ type Request struct {
 
 	CallID       string // the ID that the model's provider gave the tool call
 	Conversation string // the agent's session or thread; a claim for another one is refused
+	// Once makes Approvals.Run run an action that needs no approval once for its Key, instead of on
+	// every call.
+	Once bool
 	// Erasable makes Agent.RequestApproval keep the parameters out of the log, as Approvals always
 	// does. It is implied if they exceed the limits of kind.Parameters. The action's digest is then
 	// salted, so claim with that of Opened.Action, and not that of Agent.Action. The client must be

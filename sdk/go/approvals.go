@@ -129,7 +129,7 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 	req := &cretov1.RequestApprovalRequest{
 		Tenant: a.tenant[:], IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
 		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
-		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation,
+		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation, Repeatable: execution == "" || !r.Once,
 	}
 	for _, q := range r.Reserve {
 		if !q.Account.IsZero() {
@@ -155,17 +155,11 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 			claim, err := claimOf(resp.GetClaim())
 			return p, claim, err
 		}
-		// Policy decides again. Every repeat derives the same key, so one retry runs once.
-		switch digest := p.Detail.GetApproval().GetRequestDigest(); {
-		case !p.recorded() || r.Supersedes != 0:
-			return p, nil, nil
-		case execution == "":
-			req.IdempotencyKey = fmt.Sprintf("ask/%d/%x", p.ID, digest)
-		case p.Outcome == ApprovalFailed:
-			req.IdempotencyKey = fmt.Sprintf("retry/%d/%x", p.ID, digest)
-		default:
+		if !p.recorded() || r.Supersedes != 0 || p.Outcome != ApprovalFailed {
 			return p, nil, nil
 		}
+		// Policy decides again. Every repeat derives the same key, so one retry runs once.
+		req.IdempotencyKey = fmt.Sprintf("retry/%d/%x", p.ID, p.Detail.GetApproval().GetRequestDigest())
 	}
 }
 

@@ -80,5 +80,8 @@ func TestErasableActionsWithToken(t *testing.T) {
 	a.approve(1, 1, id)
 	a.byAuthority(registry.KindErase, &registry.EraseBody{Index: id})
 	a.want(bot, "POST /approvals/"+pending+"/claim", erasablePayment(201, "", "g", ""), 409, "kind=arguments_erased")
-	a.want(bot, "POST /approvals", erasablePayment(201, key, "h", ""), 409, "kind=arguments_erased")
+	a.want(bot, "POST /approvals", erasablePayment(201, key, "h", ""), 200, "detail.outcome=pending") // the erased one never ran
+	a.byAuthority(registry.KindErase, &registry.EraseBody{Index: must(strconv.ParseUint(recorded["detail.approval.request_id"], 10, 64))})
+	a.want(bot, "POST /approvals", erasablePayment(4, key, "i", ""), 409, "kind=arguments_erased")
+	a.want(bot, "POST /approvals", erasablePayment(4, key, "j", `, "repeatable": true`), 200, "allowed=true")
 }

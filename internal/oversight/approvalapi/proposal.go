@@ -3,8 +3,6 @@ package approvalapi
 import (
 	"bytes"
 	"cmp"
-	"fmt"
-	"slices"
 	"sync"
 
 	"google.golang.org/grpc/codes"
@@ -19,10 +17,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// maxSeries is the most erasable actions that can share an idempotency key, operation, resource and
-// run. Each new one decrypts all earlier ones.
-const maxSeries = 10_000
-
 // proposal is an action as a caller describes it. The ledger's state decides whether it is logged
 // with plain parameters or with an addendum.
 type proposal struct {
@@ -30,6 +24,10 @@ type proposal struct {
 	arguments []byte      // canonical; nil unless the caller asked for an erasable action
 	// parameters returns the plain form, which not all arguments have.
 	parameters func() ([]byte, error)
+
+	// A repeatable proposal repeats an allowed action only if that has the same execution.
+	repeatable bool
+	execution  nhi.Digest
 }
 
 func newProposal(agent nhi.ID, a *cretov1.ApprovalAction) (*proposal, error) {
@@ -132,43 +130,6 @@ func (s *State) plan(p *proposal, key nhi.Digest, supersedes uint64) (plan, erro
 		out.key = kind.SlotKey(key, slot)
 	}
 	return out, err
-}
-
-// findRepeat returns the request that has a proposal's key and values, or else the key's next slot.
-func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (request uint64, slot uint32, err error) {
-	if key == (nhi.Digest{}) {
-		return 0, 0, nil
-	}
-	if plain, ok := p.plain(); ok {
-		if request, ok := oversight.FindRequest(s.View, plain.Agent, key, plain.Digest()); ok {
-			return request, 0, nil
-		}
-	}
-	series, slot := oversight.Series(s.View, key, &p.bare)
-	var unknown uint64
-	for _, request := range slices.Backward(series) {
-		if request == supersedes { // Apply cannot refuse an edit that changes nothing
-			continue
-		}
-		switch stored, erased, err := s.Arguments(request); {
-		case err != nil:
-			return 0, 0, err
-		case erased:
-			unknown = request
-		case p.hasArguments(stored):
-			return request, 0, nil
-		}
-	}
-	switch {
-	case unknown != 0:
-		return 0, 0, errErased(fmt.Sprintf(
-			"request %d has this idempotency key, and its arguments were erased; check whether it was this action, then use a new key", unknown))
-	case len(series) >= maxSeries:
-		return 0, 0, &Refusal{Outcome: verify.OutcomeLimit, Refusal: kind.Refusal{
-			Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("%d different calls of this operation have this idempotency key; give each call its own key", maxSeries),
-		}}
-	}
-	return 0, slot, nil
 }
 
 // planSuggestion returns a proposal in the form in which an approver suggested it, so that its digest

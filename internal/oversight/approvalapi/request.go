@@ -34,6 +34,12 @@ func (s *Service) RequestApproval(ctx context.Context, req *cretov1.RequestAppro
 	if r.body, r.addenda, err = requestBody(req); err != nil {
 		return nil, err
 	}
+	if req.GetRepeatable() && r.body.Supersedes == 0 {
+		r.proposal.repeatable, r.proposal.execution = true, r.body.Execution
+	}
+	if key := req.GetNewIdempotencyKey(); key != "" {
+		r.newKey = sha256.Sum256([]byte(key))
+	}
 	if r.proposal.erasable() {
 		unlock, err := s.keys.lock(ctx, agentKey{a.tenant, a.token.Agent, r.body.Key})
 		if err != nil {
@@ -50,6 +56,7 @@ type requester struct {
 	proposal *proposal
 	body     *kind.RequestBody
 	addenda  []nhi.Addendum
+	newKey   nhi.Digest // replaces body.Key from level.ToolControl, unless it is zero
 
 	plan   plan
 	active uint32                           // the feature level of the plan
@@ -82,7 +89,7 @@ func (r *requester) run(ctx context.Context) (*cretov1.RequestApprovalResponse, 
 // planLocally plans a new erasable action from a state that may be behind. That is safe because Apply
 // refuses the slot if this node has missed a request with the same key.
 func (r *requester) planLocally(s *State) (err error) {
-	if !r.proposal.erasable() || r.body.Supersedes != 0 {
+	if !r.proposal.erasable() || r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) {
 		return errNeedCurrent
 	}
 	r.active = s.Active()
@@ -95,7 +102,14 @@ func (r *requester) planLocally(s *State) (err error) {
 // makePlan sets the plan, and also the response if the request is a repeat.
 func (r *requester) makePlan(s *State) (err error) {
 	r.active = s.Active()
-	if r.plan, err = s.plan(r.proposal, r.body.Key, r.body.Supersedes); err != nil || r.plan.repeats == 0 {
+	key := r.body.Key
+	if r.newKey != (nhi.Digest{}) && r.active >= level.ToolControl {
+		if request, ok := s.findPlain(r.proposal, key); ok {
+			return r.respond(s, request)
+		}
+		key = r.newKey
+	}
+	if r.plan, err = s.plan(r.proposal, key, r.body.Supersedes); err != nil || r.plan.repeats == 0 {
 		return err
 	}
 	return r.respond(s, r.plan.repeats)

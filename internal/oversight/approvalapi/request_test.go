@@ -277,7 +277,8 @@ func TestErasureRefusesRepeats(t *testing.T) {
 	action := erasable("pay", `{"to":"marker"}`)
 	id := w.open(action)
 	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
-	w.Accepted(w.submit(w.Authority, registry.KindErase, &registry.EraseBody{Index: id}))
+	must(w.claim(id, action))
+	w.erase(id)
 	if d := w.describe(id); !d.GetArgumentsErased() || d.GetAction().GetParameters() != "" || d.GetArgumentsSalt() != nil {
 		t.Errorf("got %v, want no arguments", d)
 	}
@@ -289,6 +290,74 @@ func TestErasureRefusesRepeats(t *testing.T) {
 				t.Errorf("%v: got %s, want %s", guess, got, kind.ReasonErased)
 			}
 		}
+	}
+}
+
+func (w *world) erase(id uint64) {
+	w.Accepted(w.submit(w.Authority, registry.KindErase, &registry.EraseBody{Index: id}))
+}
+
+func TestErasedRequestThatNeverRanFreesItsKey(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	action, last := erasable("pay", `{"n":1}`), uint64(0)
+	for _, choice := range []kind.Choice{kind.Approve, kind.Deny, kind.Edit} {
+		id := w.open(action)
+		if id == last {
+			t.Fatalf("got the erased request %d, want a new one", id)
+		}
+		if last = id; choice == kind.Edit {
+			suggestion, digest := NewAddendum([]byte(`{"n":2}`))
+			w.decide(id, &kind.DecideBody{Choice: choice, Arguments: digest}, suggestion)
+		} else {
+			w.decide(id, &kind.DecideBody{Choice: choice})
+		}
+		w.erase(id)
+		if got := reason(w.claim(id, action)); got != kind.ReasonErased {
+			t.Errorf("claim of an erased request: got %s, want %s", got, kind.ReasonErased)
+		}
+	}
+	if got := reason(w.request(action, "1", 0)); got != kind.ReasonErased {
+		t.Errorf("got %s after an edit that may have run, want %s", got, kind.ReasonErased)
+	}
+}
+
+func TestRepeatableCall(t *testing.T) {
+	w := newWorld(t, level.ToolControl)
+	request := func(operation, execution string) (id uint64, allowed bool) {
+		r := must(w.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+			Tenant: w.Tenant[:], Action: erasable(operation, `{}`), IdempotencyKey: "k", ExecutionId: "execution number " + execution, Repeatable: true,
+		}))
+		return r.GetDetail().GetApproval().GetRequestId(), r.GetAllowed()
+	}
+	first, _ := request("read", "1")
+	second, allowed := request("read", "2")
+	if retry, _ := request("read", "1"); !allowed || second == first || retry != first {
+		t.Errorf("got the requests %d, %d (allowed %t) and %d, want one for each execution", first, second, allowed, retry)
+	}
+	w.erase(first)
+	if _, allowed := request("read", "3"); !allowed {
+		t.Error("a call after an erasure is not allowed")
+	}
+	pending, _ := request("pay", "4")
+	if repeat, _ := request("pay", "5"); repeat != pending {
+		t.Errorf("got request %d, want the pending request %d", repeat, pending)
+	}
+}
+
+func TestNewKeyStillFindsPlainRequests(t *testing.T) {
+	w := newWorld(t, level.V3)
+	request := func(arguments, key string) uint64 {
+		return must(w.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+			Tenant: w.Tenant[:], Action: erasable("pay", arguments), IdempotencyKey: "k", NewIdempotencyKey: key,
+		})).GetDetail().GetApproval().GetRequestId()
+	}
+	old := request(`{"n":1}`, "a")
+	w.finalize()
+	if got := request(`{"n":1}`, "b"); got != old {
+		t.Errorf("got request %d, want %d from before the upgrade", got, old)
+	}
+	if a, b, again := request(`{"n":2}`, "a"), request(`{"n":2}`, "b"), request(`{"n":2}`, "a"); a == b || again != a {
+		t.Errorf("got the requests %d, %d and %d, want one for each new key", a, b, again)
 	}
 }
 

@@ -193,6 +193,12 @@ type RequestApprovalRequest struct {
 	CallId string `protobuf:"bytes,11,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	// Optional ID of the agent's session or thread. The log keeps its digest.
 	Conversation string `protobuf:"bytes,12,opt,name=conversation,proto3" json:"conversation,omitempty"`
+	// If true, the key finds only requests that needed approval. An action that policy allows then runs,
+	// and is recorded, once for each execution_id. It has no effect with supersedes.
+	Repeatable bool `protobuf:"varint,13,opt,name=repeatable,proto3" json:"repeatable,omitempty"`
+	// Optional. From feature level 4, it is the key of a new request, and idempotency_key only finds
+	// earlier requests with plain parameters. A client that changes its keys can thus resume those.
+	NewIdempotencyKey string `protobuf:"bytes,14,opt,name=new_idempotency_key,json=newIdempotencyKey,proto3" json:"new_idempotency_key,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -309,6 +315,20 @@ func (x *RequestApprovalRequest) GetCallId() string {
 func (x *RequestApprovalRequest) GetConversation() string {
 	if x != nil {
 		return x.Conversation
+	}
+	return ""
+}
+
+func (x *RequestApprovalRequest) GetRepeatable() bool {
+	if x != nil {
+		return x.Repeatable
+	}
+	return false
+}
+
+func (x *RequestApprovalRequest) GetNewIdempotencyKey() string {
+	if x != nil {
+		return x.NewIdempotencyKey
 	}
 	return ""
 }
@@ -2532,7 +2552,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x13ApprovalReservation\x12#\n" +
 	"\bcurrency\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\bcurrency\x12\x1d\n" +
 	"\x05meter\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12\x1f\n" +
-	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\xcb\x04\n" +
+	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\xa5\x05\n" +
 	"\x16RequestApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x128\n" +
 	"\x06action\x18\x02 \x01(\v2\x18.creto.v1.ApprovalActionB\x06\xbaH\x03\xc8\x01\x01R\x06action\x123\n" +
@@ -2552,7 +2572,11 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\fexecution_id\x18\n" +
 	" \x01(\tB\b\xbaH\x05r\x03(\x80\x01R\vexecutionId\x12!\n" +
 	"\acall_id\x18\v \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x06callId\x12,\n" +
-	"\fconversation\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12(\n" +
+	"\fconversation\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12\x1e\n" +
+	"\n" +
+	"repeatable\x18\r \x01(\bR\n" +
+	"repeatable\x128\n" +
+	"\x13new_idempotency_key\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x11newIdempotencyKey\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\x9c\x01\n" +
 	"\x17RequestApprovalResponse\x12\x18\n" +

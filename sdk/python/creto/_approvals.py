@@ -54,6 +54,8 @@ class Approvals(Operations):
         record: bool = False,
         call_id: str = "",
         conversation: str = "",
+        once: bool = True,
+        new_idempotency_key: str = "",
     ) -> Steps[Approval]:
         """Evaluate policy for an action, and open a request if people must approve it.
 
@@ -76,6 +78,9 @@ class Approvals(Operations):
                 same key does not run. Pass the result to `claim_approval` at once.
             call_id: The ID that the model's provider gave the tool call.
             conversation: The agent's session or thread.
+            once: If False, a recorded action runs, and is recorded, at every repeat.
+            new_idempotency_key: From feature level 4, the key of a new request. `idempotency_key`
+                then only finds requests from before that level or from an earlier SDK.
         """
         self._check_can_request()
         values.text("operation", operation, 1, 64)
@@ -125,6 +130,8 @@ class Approvals(Operations):
             "execution_id": uuid.uuid4().hex if record else "",
             "call_id": values.text("call_id", call_id, 0, 512),
             "conversation": values.text("conversation", conversation, 0, 512),
+            "repeatable": not (record and once),
+            "new_idempotency_key": values.text("new_idempotency_key", new_idempotency_key, 0, 512),
         }
         with _idempotent(idempotency_key) as key:
             while True:
@@ -132,12 +139,11 @@ class Approvals(Operations):
                 if answer["allowed"] is True:
                     return _recorded(allowed, answer) if answer.get("claim") else allowed
                 found = _approval(answer["detail"])
-                if not found.recorded or supersedes is not None:
-                    return found
-                if record and found.outcome != "failed":
+                if not found.recorded or supersedes is not None or found.outcome != "failed":
                     return found
                 # Policy decides again. Every repeat derives the same key, so one retry runs once.
-                key = f"{'retry' if record else 'ask'}/{found._digest or found.id}"
+                key = f"retry/{found._digest or found.id}"
+                extension["new_idempotency_key"] = ""
 
     def _post(self, action: Approval, body: JSON, extension: JSON) -> Steps[JSON]:
         """Send a request. A node that predates feature level 4 gets it without the extension."""

@@ -44,6 +44,7 @@ class Options(TypedDict, total=False):
     run: Text
     reason: Text
     idempotency_key: Text
+    once: bool
     exclude: Sequence[str]
     ttl: int
     timeout: float
@@ -68,9 +69,10 @@ def require_approval(operation: Any = None, /, **options: Unpack[Options]) -> An
         client: A Client or AsyncClient. Default: one configured by the environment at each call.
         resource, run, reason: As in `request_approval`. Each is a string, or a function that
             takes the arguments as a dict.
-        idempotency_key: Likewise. Calls with the same key and arguments share one request and run
-            once. If they need no approval, a call that raised can be repeated. By default each
-            call is a new request.
+        idempotency_key: Likewise. Calls with the same key and arguments share one approval and run
+            once with it. By default each call is a new request.
+        once: Calls that need no approval also run once for their idempotency_key and arguments,
+            unless they raised. By default they run each time.
         exclude: Arguments that are neither shown nor approved, such as a connection. `self` and
             `cls` are always excluded.
         ttl: As in `request_approval`.
@@ -249,20 +251,14 @@ class Gate:
         """Open or find the request that belongs to this call."""
         origin = call.origin
         if not origin.occurrence:
-            approval = yield from self._send(approvals, call, origin.key)
-            if origin.repeatable and approval.recorded and approval.outcome != "allowed":
-                return (yield from self._send(approvals, call, None))
-            return approval
+            return (yield from self._send(approvals, call, origin.key))
         # The first call with a key gets it, and stores its occurrence. Later ones derive their own.
+        # An erasure removes that occurrence, so from feature level 4 a reused ID never gets the key.
         own = origin.encode()
-        try:
-            approval = yield from self._send(approvals, call, origin.key, checkpoint=own)
-            if origin.matches(approval.checkpoint()):
-                return approval
-        except errors.CretoError as error:
-            # Otherwise one erasure would end all later calls of a provider that reuses its IDs.
-            if error.kind not in ("arguments_erased", "too_many") or looks_unique(call.call_id):
-                raise
+        new_key = "" if looks_unique(call.call_id) else origin.own_key()
+        approval = yield from self._send(approvals, call, origin.key, None, own, new_key)
+        if origin.matches(approval.checkpoint()):
+            return approval
         if origin.marks:
             approval = yield from self._send(approvals, call, origin.own_key(), checkpoint=own)
             if origin.matches(approval.checkpoint()):
@@ -276,6 +272,7 @@ class Gate:
         key: str | None,
         edited: Approval | None = None,
         checkpoint: bytes | None = None,
+        new_key: str = "",
     ) -> Steps[Approval]:
         return approvals.request_approval(
             self.operation,
@@ -290,6 +287,8 @@ class Gate:
             record=True,
             call_id=call.call_id,
             conversation=call.origin.conversation,
+            once=self.options.get("once", not call.origin.repeatable),
+            new_idempotency_key=new_key,
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
@@ -373,7 +372,7 @@ class Call:
 
     @functools.cached_property
     def origin(self) -> Origin:
-        return self._gate.origin(self) if self._key is None else Origin(self._key)
+        return self._gate.origin(self) if self._key is None else Origin(self._key, repeatable=True)
 
     def slot(self) -> tuple[str | None, str]:
         return self.origin.key, self.call_id

@@ -29,7 +29,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
     operation: "string", resource: "derived", run: "derived", reason: "derived", idempotencyKey: "derived",
-    callId: "derived", conversation: "derived", ttlSeconds: "number", followEdits: "boolean", ...AWAIT_OPTIONS,
+    callId: "derived", conversation: "derived", ttlSeconds: "number", followEdits: "boolean", once: "boolean", ...AWAIT_OPTIONS,
   });
   const { operation = fn.name, ttlSeconds, followEdits = true, timeoutMs, onQuestion, signal } = options;
   if (!operation) throw new InvalidRequestError("the function has no name", { hint: "pass operation" });
@@ -43,6 +43,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
     const request = {
       resource: derive("resource"), run: derive("run"), reason: derive("reason"),
       idempotencyKey: scopeKey(derive("idempotencyKey"), origin.conversation), ttlSeconds, record: true, ...origin,
+      once: options.once ?? origin.callId !== undefined,
     };
     const resumable = request.idempotencyKey !== undefined;
     // A private copy, so that the caller cannot change the arguments between the claim and the run.

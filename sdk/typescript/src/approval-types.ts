@@ -84,6 +84,8 @@ export interface RequestApprovalOptions extends WriteOptions {
    * run. Pass the result to claimApproval at once.
    */
   record?: boolean | undefined;
+  /** Default: true. If false, a recorded action runs, and is recorded, at every repeat. */
+  once?: boolean | undefined;
   /** The ID that the model's provider gave the tool call. */
   callId?: string | undefined;
   /** The agent's session or thread. */
@@ -117,8 +119,10 @@ export interface RequireApprovalOptions<Args extends unknown[]> extends AwaitApp
   resource?: Derived<Args>;
   run?: Derived<Args>;
   reason?: Derived<Args>;
-  /** Identifies one use, such as a tool call's ID, so that it can resume and runs once. Default: random. */
+  /** Identifies one use, such as a tool call's ID, so that it can resume and an approval serves once. Default: random. */
   idempotencyKey?: Derived<Args>;
+  /** Makes a call that needs no approval run once for its key too, unless it threw. Default: true with callId. */
+  once?: boolean | undefined;
   callId?: Derived<Args>;
   /** Binds the idempotency key and the approval to a session or thread. */
   conversation?: Derived<Args>;

@@ -62,14 +62,15 @@ export class Approvals {
     }
     const extension = {
       action: toAction(allowed, text, true), execution_id: options.record ? randomUUID() : "", ...toOrigin(options),
+      repeatable: !options.record || options.once === false,
     };
     for (;;) {
       const response = await this.#post(call, allowed, { ...body, idempotency_key: key }, extension);
       if (response.flag("allowed")) return response.has("claim") ? toRecorded(allowed, response) : allowed;
       const found = readApproval(response);
-      if (!found.recorded || allowed.supersedes || (options.record && found.outcome !== "failed")) return found;
+      if (!found.recorded || allowed.supersedes || found.outcome !== "failed") return found;
       // Policy decides again. Every repeat derives the same key, so one retry runs once.
-      key = `${options.record ? "retry" : "ask"}/${found.requestDigest || found.id}`;
+      key = `retry/${found.requestDigest || found.id}`;
     }
   }
 

@@ -75,7 +75,7 @@ describe("approvals", { concurrency: true }, () => {
 
   test("an allowed call runs once, unless it threw", async () => {
     let runs = 0;
-    const options = { idempotencyKey: "allowed" };
+    const options = { idempotencyKey: "allowed", once: true };
     const pay = client.requireApproval(() => ++runs < 3 ? Promise.reject(new RangeError()) : "paid", { operation: "pay", ...options });
     await failure(pay({ amount: 5 }), RangeError);
     await failure(pay({ amount: 5 }), RangeError);
@@ -83,6 +83,13 @@ describe("approvals", { concurrency: true }, () => {
     assertHas((await failure(pay({ amount: 5 }), AlreadyClaimedError)).approval, { outcome: "executed", recorded: true });
     assertHas(await client.requestApproval("pay", { amount: 5 }, options), { outcome: "allowed", id: 0n });
     assert.equal(runs, 3);
+  });
+
+  test("an allowed call runs each time by default", async () => {
+    const pay = wrap({ idempotencyKey: "job" });
+    await pay({ amount: 5 });
+    await pay({ amount: 5 });
+    assert.equal(pay.runs.length, 2);
   });
 
   test("conversations with the same key do not share an approval", async () => {

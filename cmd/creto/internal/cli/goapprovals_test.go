@@ -91,8 +91,9 @@ func TestGoApprovals(t *testing.T) {
 		t.Errorf("replay of an edit: got %v, want %s", err, kind.ReasonAlreadyClaimed)
 	}
 
-	// An allowed action runs once unless it failed, and asking about it changes nothing.
+	// With Once, an allowed action runs once unless it failed, and asking about it changes nothing.
 	allowed, runs := pay("allowed", 5), 0
+	allowed.Once = true
 	allowed.Parameters = map[string]any{"amount": 5, "a b": []any{nil, 0.5}, "text": strings.Repeat("x", 1_000_000)}
 	flaky := func(context.Context, *creto.Execution) error {
 		if runs++; runs == 1 {
@@ -106,6 +107,10 @@ func TestGoApprovals(t *testing.T) {
 	wantOutcome(api.Run(ctx, allowed, nil, flaky), creto.ApprovalExecuted)
 	if p, err := api.Request(ctx, allowed); err != nil || p.Outcome != creto.ApprovalAllowed || p.ID != 0 || runs != 2 {
 		t.Errorf("Request = %+v, %v after %d runs; want allowed after 2", p, err, runs)
+	}
+	allowed.Once = false
+	if err := api.Run(ctx, allowed, nil, flaky); err != nil || runs != 3 {
+		t.Errorf("a repeat without Once: got %v after %d runs, want 3 runs", err, runs)
 	}
 
 	// The CLI finds its own repeat and the token's, and follows an edit with the approver's numbers.

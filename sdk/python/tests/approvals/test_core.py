@@ -82,6 +82,9 @@ def test_decorator_escapes_reserved_names(cluster, bot, client, background):
     assert client.get_approval(request).parameters == {**BIG, "purpose_": "a", "purpose__": "b"}
     cluster.edit(request, {"amount": 8, "purpose": "c", "purpose_": "d"})
     assert call.result() == ("c", "d")
+    call = background(pay, 900, "a", "b")
+    cluster.edit(*cluster.pending(bot), {"amount": 8, "purpose_": "c", "purpose__": "d"})
+    assert call.result() == ("c", "d")
 
 
 def test_edit_that_omits_an_argument(cluster, bot, client, background):
@@ -199,7 +202,7 @@ def test_edit_keeps_the_approvers_numbers(cluster, bot, client, background):
 def test_an_allowed_call_runs_once_unless_it_raised(client):
     results = [KeyError(), KeyError(), "paid"]
 
-    @creto.require_approval(idempotency_key="invoice")
+    @creto.require_approval(idempotency_key="invoice", once=True)
     def pay(amount):
         if isinstance(result := results.pop(0), Exception):
             raise result
@@ -214,6 +217,18 @@ def test_an_allowed_call_runs_once_unless_it_raised(client):
     assert (replay.value.approval.outcome, replay.value.approval.recorded) == ("executed", True)
     asked = client.request_approval("pay", {"amount": 5}, idempotency_key="invoice")
     assert (asked.outcome, asked.id) == ("allowed", 0)
+
+
+def test_an_allowed_call_runs_each_time_by_default(cluster, client, recorded):
+    @creto.require_approval(idempotency_key="job")
+    def pay(amount):
+        return amount
+
+    first = client.request_approval("pay", {"amount": 5}, idempotency_key="job", record=True)
+    with client.claim_approval(first, {"amount": 5}):
+        cluster.run("erase", "request", str(first.id))
+    assert [pay(5), pay(5), pay(6)] == [5, 5, 6]
+    assert recorded() == ["executed"] * 4
 
 
 def test_a_recorded_request_is_claimed_once(client):

@@ -3,6 +3,7 @@
 import asyncio
 import copy
 import hashlib
+import json
 import uuid
 from dataclasses import dataclass, field
 
@@ -214,6 +215,18 @@ def test_later_turns_may_reuse_a_call_id(framework, cluster, bot):
         assert begin() == 1
         cluster.approve(*cluster.pending(bot))
         assert (run.resume(), run.paid) == (0, [5, 900] * turn)
+
+
+def test_langgraph_replays_no_erased_call(cluster, bot):
+    run = LangGraph(5, call_id="call")
+    run.start()
+    listed = json.loads(cluster.run("approval", "list", "--allowed", "--limit=0", "-o", "json"))
+    [request] = [r["request_id"] for r in listed if r["agent"] == bot.id]
+    cluster.run("erase", "request", str(request))
+    with pytest.raises(creto.CretoError, match="could be a repeat"):
+        run.start()
+    run.next_turn()
+    assert run.paid == [5, 5]
 
 
 def test_openai_agents_tells_conversations_apart_by_their_input(cluster, bot):

@@ -1,0 +1,88 @@
+package approvalapi
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+const (
+	// maxSeries is the most erasable actions that a new one is compared with. They share its
+	// idempotency key, operation, resource and run, and each must be decrypted.
+	maxSeries = 10_000
+	// retryDepth is how many of a series' latest requests a repeatable proposal searches for its own
+	// execution. A retry that comes later is recorded again.
+	retryDepth = 256
+)
+
+// findPlain returns the request that has a key, and a proposal's values as plain parameters.
+func (s *State) findPlain(p *proposal, key nhi.Digest) (request uint64, ok bool) {
+	plain, ok := p.plain()
+	if !ok {
+		return 0, false
+	}
+	return oversight.FindRequest(s.View, plain.Agent, key, plain.Digest())
+}
+
+// findRepeat returns the request that has a proposal's key and values, or else the key's next slot.
+func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (request uint64, slot uint32, err error) {
+	if key == (nhi.Digest{}) {
+		return 0, 0, nil
+	}
+	if request, ok := s.findPlain(p, key); ok {
+		return request, 0, nil
+	}
+	series, slot := oversight.Series(s.View, key, &p.bare)
+	var unknown uint64
+	var compared int
+	for i, request := range slices.Backward(series) {
+		if request == supersedes { // Apply cannot refuse an edit that changes nothing
+			continue
+		}
+		if p.repeatable && !oversight.NeededApproval(s.View, request) && (i < len(series)-retryDepth || !s.hasExecution(request, p.execution)) {
+			continue
+		}
+		compared++
+		switch stored, erased, err := s.Arguments(request); {
+		case err != nil:
+			return 0, 0, err
+		case erased:
+			if s.mayHaveRun(request) {
+				unknown = request
+			}
+		case p.hasArguments(stored):
+			return request, 0, nil
+		}
+	}
+	switch {
+	case unknown != 0:
+		// Anything that could tell a repeat from another call would also confirm a guess of the arguments.
+		return 0, 0, errErased(fmt.Sprintf(
+			"request %d has this idempotency key and may have run, but its arguments were erased, so this call could be a repeat; "+
+				"if it is a different call, send it with a new idempotency key, and give later calls a key each, such as JOB/STEP", unknown))
+	case compared >= maxSeries:
+		return 0, 0, &Refusal{Outcome: verify.OutcomeLimit, Refusal: kind.Refusal{
+			Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("%d different calls of this operation have this idempotency key; give each call its own key", maxSeries),
+		}}
+	}
+	return 0, slot, nil
+}
+
+func (s *State) hasExecution(request uint64, execution nhi.Digest) bool {
+	if execution == (nhi.Digest{}) {
+		return false
+	}
+	a, ok := oversight.GetApproval(s.View, request)
+	return ok && a.Execution == execution
+}
+
+// mayHaveRun reports whether an erased request's action, or an edit of it, has run or still can. An
+// erased request cannot be claimed, but a restore may have lost its claim.
+func (s *State) mayHaveRun(request uint64) bool {
+	a, ok := oversight.GetApproval(s.View, request)
+	return !ok || a.Claim != 0 || a.Outcome() == "edited" || len(a.Restores) > 0
+}
