@@ -6,14 +6,9 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 )
 
-// An agent of a strict tenant cannot read kill switches or policies, so these hints name who can.
-const (
-	// PolicyHint is for a refusal by a policy.
-	PolicyHint = "ask an administrator or approver, who can run `creto policy show`"
-
-	killSwitchHint = "ask an administrator or approver, who can run `creto kill-switch list`; " +
-		"whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)"
-)
+// An agent of a strict tenant cannot read kill switches, so this hint names who can.
+const killSwitchHint = "ask an administrator or approver, who can run `creto kill-switch list`; " +
+	"whoever set the kill switch, or a tenant admin, can run `creto kill-switch clear AGENT` (or `--all`)"
 
 // storedHints rewords hints that are part of the replicated state and so cannot change at the source.
 var storedHints = strings.NewReplacer(

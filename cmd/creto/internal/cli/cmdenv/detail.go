@@ -121,7 +121,7 @@ func describeDetail(r *creto.RefusedError) []string {
 		return describeOversight(why.Oversight)
 	case why.Policy != nil:
 		if why.Outcome == verify.OutcomeDenied && len(why.Policy.Policies) > 0 {
-			return []string{why.Message + "; " + refusal.PolicyHint}
+			return []string{r.Hint()}
 		}
 	case why.Registry != nil:
 		text := refusal.RuleText(why.Rule)

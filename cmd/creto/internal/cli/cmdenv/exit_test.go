@@ -9,7 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi/canon"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/clitest"
 )
@@ -107,4 +109,22 @@ With ` + "`-o json` or `-o jsonl`" + ` the last line of stderr is the error as o
 		fmt.Fprintf(&b, "| %s | %d |\n", c, exitOfOutcome(c))
 	}
 	return b.String()
+}
+
+func TestExplainPolicyDenial(t *testing.T) {
+	for policy, want := range map[string]string{
+		"max":        "forbidden by policies max; ask an administrator",
+		"error:max":  "rule max reads an argument",
+		"total:paid": `the running total "paid" cannot count`,
+	} {
+		detail, err := canon.Marshal(ledger.PolicyRefusal{Policies: []string{policy}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		result := &creto.Result{State: creto.StateSequenced, Outcome: verify.OutcomeDenied, Detail: detail}
+		hints := Explain(&creto.RefusedError{Kind: "approval.request", Result: result}).Hints
+		if len(hints) != 1 || !strings.HasPrefix(hints[0], want) {
+			t.Errorf("%s: got %q, want one hint with the prefix %q", policy, hints, want)
+		}
+	}
 }
