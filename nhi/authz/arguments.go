@@ -16,6 +16,7 @@ import (
 //     that is already followed by underscores, so that no two arguments share a key.
 //
 // A policy that reads a value which has no exact Cedar form fails to evaluate, which denies the request.
+// So does one that reads a member whose name appears again in another case, with a different value.
 type Arguments struct {
 	// JSON is a valid JSON object.
 	JSON []byte
@@ -52,7 +53,7 @@ func (r *Request) Lookup(path ...string) (any, bool) {
 	d := &e.context
 	for _, name := range path {
 		var err error
-		if d, err = e.member(d, name); d == nil || err != nil {
+		if d, err = e.unambiguousMember(d, name); d == nil || err != nil {
 			return nil, false
 		}
 	}

@@ -1,7 +1,10 @@
 package authz
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/cedar-policy/cedar-go/types"
 )
@@ -29,6 +32,8 @@ type datum struct {
 	members map[string]*datum // of a record, once it has been opened
 	cedar   types.Value       // once it has been read whole
 	work    int64             // of one operation on cedar
+
+	unambiguous bool // unambiguousMember has checked it
 }
 
 func (d *datum) isRecord() bool {
@@ -122,6 +127,25 @@ func (e *evaluation) member(record *datum, name string) (*datum, error) {
 		*d = datum{value: v}
 	}
 	return d, err
+}
+
+// unambiguousMember is member for a value that a policy reads by name. It fails if another argument
+// has the same name in another case and a different value, because many tools ignore case.
+func (e *evaluation) unambiguousMember(record *datum, name string) (*datum, error) {
+	d, err := e.member(record, name)
+	if err != nil || d == nil || d.json == nil || d.unambiguous {
+		return d, err
+	}
+	if err := e.charge(valueWork * int64(len(record.members))); err != nil {
+		return nil, err
+	}
+	for other, m := range record.members {
+		if other != name && m.json != nil && strings.EqualFold(other, name) && !bytes.Equal(m.json, d.json) {
+			return nil, fmt.Errorf("the argument `%s` appears again in another case, with a different value", name)
+		}
+	}
+	d.unambiguous = true
+	return d, nil
 }
 
 // read returns the whole of a value, and charges for one operation on it.

@@ -128,7 +128,7 @@ func (e *evaluation) locate(path []string) (*datum, error) {
 	d := &e.context
 	for i, name := range path {
 		var err error
-		if d, err = e.member(d, name); err != nil {
+		if d, err = e.unambiguousMember(d, name); err != nil {
 			return nil, err
 		} else if d == nil {
 			return nil, fmt.Errorf("%s does not have the attribute `%s`", pathText(path[:i]), name)

@@ -14,5 +14,5 @@ func FailedRuleHint(name string) string {
 	if !ok {
 		return ""
 	}
-	return "rule " + id + " reads an argument that is missing, has another type, is too large or has no exact value"
+	return "rule " + id + " reads an argument that is missing, has another type, is too large, has no exact value or appears twice"
 }
