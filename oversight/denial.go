@@ -9,9 +9,6 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// failedRulePrefix marks a rule that could not be evaluated. No rule's ID contains a colon.
-const failedRulePrefix = "error:"
-
 // DecidingRules returns the sorted names for a verdict about an action. If rules could not be
 // evaluated for an erasable action, it returns those, as "error:ID".
 func DecidingRules(a *kind.Action, d *authz.Decision) []string {
@@ -20,7 +17,7 @@ func DecidingRules(a *kind.Action, d *authz.Decision) []string {
 	}
 	names := make([]string, len(d.Errors))
 	for i, id := range d.Errors {
-		names[i] = failedRulePrefix + id
+		names[i] = kind.FailedRule(id)
 	}
 	return names
 }
@@ -42,8 +39,8 @@ func denialReason(reasons map[string]string, policies []string) string {
 	const maxDetails = 4
 	var names, details []string
 	for _, id := range policies {
-		if id, failed := strings.CutPrefix(id, failedRulePrefix); failed {
-			details = append(details, fmt.Sprintf("rule %s reads an argument that is missing, has another type, is too large or has no exact value", id))
+		if hint := kind.FailedRuleHint(id); hint != "" {
+			details = append(details, hint)
 			continue
 		}
 		names = append(names, id)
