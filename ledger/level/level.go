@@ -76,4 +76,6 @@ const (
 	ToolControl  = V4 // erasable arguments, recorded allowed actions, running totals and proposed tool calls
 
 	Confirmations = V4 // nodes sign the events that a person confirmed with a passkey
+	Placement     = V4 // a sandbox that has no receipt moves to another node when its node is lost
+	Payments      = V4 // invoices are collected through Stripe
 )
