@@ -42,7 +42,7 @@ func (m *Mailbox) decryptAll(ctx context.Context, fetched []*cretov1.EncryptedMe
 					entry.Fingerprint = keyErr.Fingerprint
 				}
 				entry.Problem, _ = errors.AsType[Reason](err)
-				if entry.Problem == ErrAltered || entry.Problem == ErrNoSession {
+				if entry.Problem == ErrAltered || entry.Problem == ErrNoSession || entry.Problem == ErrOutdatedStore {
 					broken[d.body.Session] = true
 				}
 			}
@@ -75,6 +75,10 @@ func (m *Mailbox) decrypt(t *txn, d *delivery, entry *inboxEntry) error {
 		return ErrReplayed
 	default:
 		encoded, err = s.Ratchet.Decrypt(d.ciphertext, kind.AssociatedData(d.event), d.body.Start != nil)
+		// The signature rules out a change in transit, and the session has worked in both directions.
+		if d.body.Start == nil && errors.Is(err, ratchet.ErrAuth) {
+			return ErrOutdatedStore
+		}
 	}
 	if _, named := errors.AsType[Reason](err); named {
 		return err

@@ -19,6 +19,8 @@ const (
 	ErrNoSession  Reason = "no_session"
 	ErrKeyChanged Reason = "key_changed"
 	ErrStaleKeys  Reason = "stale_keys"
+
+	ErrOutdatedStore Reason = "outdated_store"
 )
 
 // Reasons of failed calls.
@@ -48,6 +50,8 @@ var reasonTexts = map[Reason]string{
 	ErrContent:     "the content differs from the message's",
 	ErrBusy:        "another process is using the mailbox",
 	ErrStore:       "the mailbox store is damaged, or belongs to another agent or key",
+
+	ErrOutdatedStore: "the sender signed the message, but its keys differ from this store's; one of the two stores is probably an older copy",
 }
 
 // Error describes the reason.

@@ -28,6 +28,18 @@ func TestMessaging09RestoredStore(t *testing.T) {
 	bob.expect("one", "two", "three")
 	bob.send(alice, "reply")
 	alice.expect("reply")
+
+	// A restored recipient loses one message, which is not reported as tampering.
+	backup = bob.readStore()
+	alice.send(bob, "four")
+	bob.expect("four")
+	bob.send(alice, "five")
+	alice.expect("five")
+	bob.restore(backup)
+	alice.send(bob, "lost")
+	bob.expect("error: outdated_store")
+	alice.send(bob, "again")
+	bob.expect("again")
 }
 
 // decrypts tries every key of a store on a message.

@@ -147,7 +147,8 @@ func TestMessaging05TamperedMessages(t *testing.T) {
 	}
 	c = third.GetCiphertext()
 	bob.reject("low-order ratchet key", third, mailbox.ErrAltered, signed(slices.Concat(lowOrder, c[32:])))
-	bob.reject("message number", third, mailbox.ErrAltered, signed(flipped(c, 39)))
+	bob.reject("message number", third, mailbox.ErrOutdatedStore, signed(flipped(c, 39)))
+	bob.reject("changed in transit", third, mailbox.ErrAltered, func(m *wire) { m.Ciphertext = flipped(c, 39) })
 	bob.deliver(third, signed(c)) // shows that resign alone alters nothing
 	bob.expect("third")
 	bob.expect("error: replayed", "fourth")

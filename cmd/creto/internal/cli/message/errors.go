@@ -34,6 +34,8 @@ var remedies = map[error]struct {
 	mailbox.ErrForeignKeys: {cmdenv.ExitRefused, "usually the mailbox is in use on another machine or in another CRETO_MAILBOX_DIR, or its store was lost; " +
 		"use that store if it exists. If neither applies, somebody may have the agent's signing key, so replace it. To take over the mailbox, run " +
 		"`creto message init --reset` for this agent, which ends all sessions, locks out the other store and makes pending messages unreadable"},
+	mailbox.ErrOutdatedStore: {cmdenv.ExitNotFound, hintResend + "; it will use a new session. " +
+		"Restoring a store from a backup or a machine snapshot causes this"},
 	mailbox.ErrPending:   {cmdenv.ExitUnavailable, "the agent's next send or receive submits it again"},
 	mailbox.ErrKeyReused: {cmdenv.ExitRefused, "use a new --idempotency-key, or repeat the first message exactly"},
 	mailbox.ErrNoMessage: {cmdenv.ExitNotFound, "check the id and --agent, and run `creto message receive` first if the message is pending; a store knows the messages that it has sent or received in the last 90 days"},
