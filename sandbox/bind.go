@@ -89,6 +89,7 @@ func (s *Sandbox) decideBind(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	session.Receipt, session.Warm, session.Lease = v.NextIndex(), b.Warm, n.Lease
 	session.Started, session.Sampled, session.Expires = at.Time, at.Time, at.Time+session.Timeout
 	c := s.change(v, at)
+	c.endPlacement(b.Claim, row)
 	c.renew(b.Claim, row)
 	c.set(TableClaim, indexKey(b.Claim), row)
 	c.set(TableInstance, b.Instance[:], b.Claim)

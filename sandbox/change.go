@@ -127,6 +127,9 @@ func nodeTimer(id nhi.ID, until int64, cancel bool) ledger.Timer {
 func (c *change) allocate(claim uint64, row *claimRow, class kind.Class, rootfs nhi.Digest) kind.Claimed {
 	row.State, row.Node, row.Class, row.Rootfs, row.Allocated = Allocated, c.nodeID, class, rootfs, c.at
 	c.node.Running++
+	if row.Placement != nil {
+		c.scheduleNodeCheck(claim, row.Placement, c.node)
+	}
 	c.mark(TableRunning, runningKey(c.nodeID, claim))
 	c.set(TableClaim, indexKey(claim), row)
 	return kind.Claimed{Claim: claim, Node: c.nodeID, Deadline: row.Deadline, Class: class}
@@ -156,11 +159,15 @@ func (c *change) fill() {
 		}
 		class, _ := n.class(row.Class)
 		rootfs, _ := n.template(t.template)
-		got := c.allocate(t.claim, row, class, rootfs)
-		c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
-			Kind: kind.Allocated, Body: got.Encode(), Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(t.claim),
-		})
+		c.recordAllocation(row, c.allocate(t.claim, row, class, rootfs))
 	}
+}
+
+// recordAllocation logs an allocation that the claim's own leaf does not show.
+func (c *change) recordAllocation(row *claimRow, got kind.Claimed) {
+	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
+		Kind: kind.Allocated, Body: got.Encode(), Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(got.Claim),
+	})
 }
 
 // next finds the waiting claim with the lowest index that the decision's node can take.
@@ -191,6 +198,7 @@ func (c *change) end(claim uint64, row *claimRow, reason string) {
 	}
 	if s := row.Session; s != nil {
 		row.State, row.Reason, s.End, s.Ended = Killed, "", kind.EndRevoked, c.at
+		c.endPlacement(claim, row)
 	}
 	c.set(TableClaim, indexKey(claim), row)
 	c.open(row.Agent).less()

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -84,7 +85,7 @@ type picked struct {
 
 // pick chooses among the nodes with room: the weakest class that suffices, so that strong nodes stay free, then the most
 // room, then the lowest id. Reading all of a tenant's nodes is bounded by MaxNodes.
-func pick(v ledger.View, template string, least kind.Class, at int64) (best picked) {
+func pick(v ledger.View, template string, least kind.Class, at int64, except ...nhi.ID) (best picked) {
 	var room uint64
 	// Before its first node has come, a tenant's claims wait for it: nobody can say yet what there will be.
 	known, offering := 0, 0
@@ -100,7 +101,7 @@ func pick(v ledger.View, template string, least kind.Class, at int64) (best pick
 			return true
 		}
 		offering++
-		if n.Lost || n.Until <= at || n.Running >= n.Capacity {
+		if n.Lost || n.Until <= at || n.Running >= n.Capacity || slices.Contains(except, nhi.ID(key)) {
 			return true
 		}
 		if free := n.Capacity - n.Running; best.node == nil || class < best.class || class == best.class && free > room {

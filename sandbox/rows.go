@@ -126,7 +126,8 @@ type claimRow struct {
 	Sequence uint64     `cbor:"25,keyasint"` // the node's number of the report
 	Leases   []uint64   `cbor:"26,keyasint"` // that hold room for what it may use, until that is counted
 
-	Session *Session `cbor:"27,keyasint,omitempty"` // nil for a run of one command
+	Session   *Session   `cbor:"27,keyasint,omitempty"` // nil for a run of one command
+	Placement *placement `cbor:"28,keyasint,omitempty"` // nil unless the session can still move
 }
 
 // queue returns the name under which the claim waits and is matched with nodes.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -38,10 +39,12 @@ func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 		session.Denials += b.Denials()
 	} else if session.Receipt != 0 {
 		c.recordGap(b.Claim, row)
+	} else if (b.End == kind.EndNodeStopped || b.End == kind.EndNodeLost) && c.move(b.Claim, row) {
+		return c.decision()
 	}
 	c.mark(TableSample, sampleKey(b.Claim, v.NextIndex()))
 	if b.End != "" {
-		session.End, row.Reason = cmp.Or(session.End, b.End), b.Message
+		session.End, row.Reason = cmp.Or(session.End, b.End), cmp.Or(row.Reason, b.Message)
 		c.finish(b.Claim, row)
 		return c.decision()
 	}
@@ -90,6 +93,9 @@ func (c *change) charge(b *kind.SampleBody, row *claimRow, quotes string) ledger
 		case verify.OutcomeTimeQuality: // says nothing about the quota
 		default:
 			row.Session.End, ending = kind.EndQuota, true
+			if describe := c.s.sessions.Shortfall; describe != nil && c.v.Active() >= level.QuotaEndReason {
+				row.Reason = describe(d.Detail)
+			}
 		}
 	}
 	if ending {

@@ -25,6 +25,8 @@ const (
 	handlerName = "sandbox"
 	timerClaim  = handlerName + ".claim" // Ref = claim, 8 bytes
 	timerNode   = handlerName + ".node"  // Ref = node id
+
+	timerPlacement = handlerName + ".placement" // Ref = claim, 8 bytes
 )
 
 // Charge is what one run used, or may use, and who is charged for it.
@@ -190,6 +192,8 @@ func (s *Sandbox) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.
 	switch {
 	case t.Name == timerClaim && len(t.Ref) == 8:
 		return s.expireClaim(v, binary.BigEndian.Uint64(t.Ref), at)
+	case t.Name == timerPlacement && len(t.Ref) == 8:
+		return s.checkNode(v, binary.BigEndian.Uint64(t.Ref), at)
 	case t.Name == timerNode && len(t.Ref) == len(nhi.ID{}):
 		return s.expireNode(v, nhi.ID(t.Ref), at)
 	}

@@ -49,6 +49,8 @@ type SessionConfig struct {
 	Spend func(v ledger.View, at ledger.Stamp, c Charge) ledger.Decision
 	// Stopped reports whether a kill switch covers the tenant or one of the identities.
 	Stopped func(v ledger.View, members []nhi.ID) bool
+	// Shortfall describes the detail of a refusal by Spend. The text is stored as the reason for the end.
+	Shortfall func(detail []byte) string
 }
 
 // WithSessions returns s with the quotas and kill switches of sessions connected.
@@ -107,6 +109,9 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 		session.Token = ev.Gateway.Token
 	}
 	row := &claimRow{Template: b.Template, Class: class, Memory: resources.Memory, Deadline: at.Time + b.Wait, Session: session}
+	if v.Active() >= level.Placement {
+		row.Placement = &placement{Least: class}
+	}
 	return s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
 }
 
@@ -211,6 +216,7 @@ func (c *change) finish(claim uint64, row *claimRow) {
 		row.State = Failed
 	}
 	row.Session.Ended = c.at
+	c.endPlacement(claim, row)
 	c.release(row)
 	c.set(TableClaim, indexKey(claim), row)
 	c.open(row.Agent).less()

@@ -312,11 +312,22 @@ func (w *world) consistentSessions() {
 }
 
 func TestRandomSessionsLeakNothing(t *testing.T) {
-	w, n := newSessionWorld(t, 3)
+	for _, active := range []uint32{level.Sessions, level.Placement} {
+		t.Run(fmt.Sprint("level ", active), func(t *testing.T) { runRandomSessions(t, active) })
+	}
+}
+
+func runRandomSessions(t *testing.T, active uint32) {
+	w, first, second, _ := newPlacementWorld(t, active)
+	nodes := []*ledgertest.Identity{first, second}
 	rng := rand.New(rand.NewPCG(16, 0))
-	claims := []uint64{w.started(n)}
+	claims := []uint64{w.started(first)}
 	for range 300 {
 		claim := claims[max(0, len(claims)-1-rng.IntN(6))]
+		n := first
+		if w.info(claim).Node == second.ID {
+			n = second
+		}
 		next := kind.SampleBody{Claim: claim, Sequence: w.info(claim).Session.Samples + 1, Used: kind.Counters{Wall: 1e6}}
 		switch rng.IntN(9) {
 		case 0, 1:
@@ -336,7 +347,7 @@ func TestRandomSessionsLeakNothing(t *testing.T) {
 		case 7:
 			w.pass(time.Duration(rng.IntN(25)) * time.Second)
 		case 8:
-			w.offerSessions(n, 3)
+			w.offerSessions(nodes[rng.IntN(2)], 2)
 		}
 		w.consistentSessions()
 	}

@@ -73,6 +73,7 @@ type Node struct {
 	policyEpoch uint64
 	offered     *kind.OfferBody
 	offeredAt   time.Time
+	starting    map[uint64]time.Time // since when each sandbox has been starting; see untilOffer
 	templates   map[nhi.Digest]*template
 	outdated    []*instance // idle instances of removed templates
 	sessions    map[uint64]*session

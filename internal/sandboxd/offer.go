@@ -2,6 +2,7 @@ package sandboxd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -13,6 +14,10 @@ import (
 
 // offerSettle is how long a server may take to learn of an offer.
 const offerSettle = time.Second
+
+// startingOfferInterval is how often a node repeats its offer while a sandbox is slow to start. The
+// ledger moves the sandbox if it sees neither an offer nor the receipt for three times as long.
+const startingOfferInterval = time.Second
 
 // currentOffer returns what the node can run now. The caller holds n.mu.
 func (n *Node) currentOffer() *kind.OfferBody {
@@ -80,7 +85,17 @@ func (n *Node) untilOffer() time.Duration {
 	case n.state != nil && !n.state.GetRegistered():
 		return offerSettle - time.Since(n.offeredAt)
 	}
-	return n.ttl()/3 - time.Since(n.offeredAt)
+	wait := n.ttl()/3 - time.Since(n.offeredAt)
+	starting := map[uint64]time.Time{}
+	for claim, s := range n.sessions {
+		if !isClosed(s.ready) && s.alive.Err() == nil {
+			since := cmp.Or(n.starting[claim], time.Now())
+			starting[claim] = since
+			wait = min(wait, startingOfferInterval-min(time.Since(since), time.Since(n.offeredAt)))
+		}
+	}
+	n.starting = starting
+	return wait
 }
 
 // keepOffering renews the node's registration until ctx ends.

@@ -75,7 +75,8 @@ const (
 	Resilience   = V4 // a restore suspends earlier approvals, and rate limits only delay notifications
 	ToolControl  = V4 // erasable arguments, recorded allowed actions, running totals and proposed tool calls
 
-	Confirmations = V4 // nodes sign the events that a person confirmed with a passkey
-	Placement     = V4 // a sandbox that has no receipt moves to another node when its node is lost
-	Payments      = V4 // invoices are collected through Stripe
+	Confirmations  = V4 // nodes sign the events that a person confirmed with a passkey
+	Placement      = V4 // a sandbox that has no receipt moves to another node when its node is lost
+	Payments       = V4 // invoices are collected through Stripe
+	QuotaEndReason = V4 // a sandbox that a quota stops records the amounts
 )

@@ -12,7 +12,7 @@ const (
 
 // The kinds of system leaves that the sandbox brings about.
 const (
-	Allocated = "system.sandbox.allocated" // a waiting claim got a node: Claimed
+	Allocated = "system.sandbox.allocated" // a waiting claim got a node, or a session moved to another: Claimed
 	Expired   = "system.sandbox.expired"   // a claim ended without a report: Expiry
 	NodeLost  = "system.sandbox.node_lost" // a node did not renew its registration: NodeLoss
 )

@@ -68,7 +68,7 @@ func New() *Domains {
 		Oversight: o,
 		Messaging: messaging.New(messaging.Config{Meter: m, Stopped: killSwitched}),
 		Outbox:    notify.NewOutbox(o),
-		Sandbox:   sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched}),
+		Sandbox:   sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched, Shortfall: describeShortfall}),
 	}
 }
 

@@ -23,7 +23,7 @@ type sessionShop struct {
 }
 
 func newSessionShop(t *testing.T) *sessionShop {
-	s := &sessionShop{newShop(t, level.Sessions), ledgertest.NewIdentity(t, "sandbox node", registry.Node)}
+	s := &sessionShop{newShop(t, level.QuotaEndReason), ledgertest.NewIdentity(t, "sandbox node", registry.Node)}
 	s.publish("list", "USD", testCharges)
 	pop, err := registry.NewPossession(s.node.Key, s.LedgerID, nhi.ID{}, s.node.ID, registry.Node)
 	if err != nil {
@@ -82,6 +82,13 @@ func TestSessionStopsWithinItsBudget(t *testing.T) {
 	s.wantMoney(usd, 30*cent, 0)
 	s.use(claim, sandboxkind.Counters{CPU: 1e9}, sandboxkind.EndQuota)
 	s.wantMoney(usd, 31*cent, 0)
+	s.WithView(s.Tenant, func(v ledger.View) {
+		const want = "its latest usage of 0.10 USD exceeded the 0.05 USD available; 0.30 USD of the limit of 0.55 USD was reserved, " +
+			"which includes sandbox deposits; raise the limit or use a smaller sandbox"
+		if i, _ := sandbox.Get(v, claim); i.Reason != want {
+			t.Errorf("got reason %q, want %q", i.Reason, want)
+		}
+	})
 
 	// The node signs the samples, but the cost is the agent's.
 	for _, q := range []cost.Question{{Agent: s.bot.ID}, {Link: s.link.ID}} {
