@@ -109,11 +109,16 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/signin v1.16.2 // indirect
 	github.com/aws/aws-sdk-go-v2/service/sso v1.41.2 // indirect
 	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.46.2 // indirect
+	github.com/containerd/log v0.1.0 // indirect
+	github.com/containerd/ttrpc v1.2.5 // indirect
 	github.com/kylelemons/godebug v1.1.0 // indirect
 	github.com/pkg/browser v0.0.0-20240102092130-5ac0b6a4141c // indirect
 )
 
-require github.com/aws/smithy-go v1.31.2
+require (
+	github.com/aws/smithy-go v1.31.2
+	github.com/containerd/containerd/api v1.10.0
+)
 
 require (
 	github.com/danieljoos/wincred v1.2.3 // indirect

@@ -31,7 +31,9 @@ type Backend struct {
 	Runsc         string `yaml:"runsc"`          // gvisor
 	Address       string `yaml:"address"`        // containerd
 	Runtime       string `yaml:"runtime"`        // containerd
+	RuntimePath   string `yaml:"runtime_path"`   // containerd
 	RuntimeConfig string `yaml:"runtime_config"` // containerd
+	RootDisk      bool   `yaml:"root_disk"`      // containerd
 }
 
 // check returns the key that is wrong, and why.
@@ -45,10 +47,16 @@ func (b Backend) check() (key, problem string) {
 		return "runtime", "only type containerd has this setting"
 	case b.Type == gvisorBackend && b.RuntimeConfig != "":
 		return "runtime_config", "only type containerd has this setting"
+	case b.Type == gvisorBackend && b.RuntimePath != "":
+		return "runtime_path", "only type containerd has this setting"
+	case b.Type == gvisorBackend && b.RootDisk:
+		return "root_disk", "only type containerd has this setting"
 	case b.Type == containerdBackend && b.Runsc != "":
 		return "runsc", "only type gvisor has this setting"
 	case b.Type == containerdBackend && b.Runtime == "":
-		return "runtime", "name the runtime, such as io.containerd.kata-qemu.v2"
+		return "runtime", "name the runtime, such as io.containerd.kata-qemu-runtime-rs.v2"
+	case b.RuntimePath != "" && b.RuntimeConfig == "" && strings.HasPrefix(b.Runtime, "io.containerd.kata-"):
+		return "runtime_path", "also set runtime_config, or Kata starts its default hypervisor"
 	}
 	return "", ""
 }
@@ -65,7 +73,10 @@ func (b Backend) String() string {
 // same owner sweeps it.
 func (b Backend) Driver(owner string) driver.Driver {
 	if b.Type == containerdBackend {
-		return containerd.New(containerd.Config{Address: b.Address, Runtime: b.Runtime, RuntimeConfig: b.RuntimeConfig, Init: b.Init, Node: owner})
+		return containerd.New(containerd.Config{
+			Address: b.Address, Runtime: b.Runtime, RuntimePath: b.RuntimePath, RuntimeConfig: b.RuntimeConfig, RootDisk: b.RootDisk,
+			Init: b.Init, Node: owner,
+		})
 	}
 	return gvisor.New(gvisor.Config{Runsc: b.Runsc, Init: b.Init, Node: owner})
 }

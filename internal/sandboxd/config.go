@@ -84,7 +84,7 @@ func (c *Config) resolvePaths(dir string) {
 	var paths []*string
 	for i := range c.Backends {
 		b := &c.Backends[i]
-		paths = append(paths, &b.Init, &b.Runsc, &b.Address, &b.RuntimeConfig)
+		paths = append(paths, &b.Init, &b.Runsc, &b.Address, &b.RuntimePath, &b.RuntimeConfig)
 	}
 	for i := range c.Images.Directories {
 		paths = append(paths, &c.Images.Directories[i])

@@ -46,6 +46,8 @@ var invalidConfigs = map[string]string{
 	"egress:\n  allow_networks: [10.0.0.1/99]":     `line 2: egress: `,
 	"attestation:\n  tee: snp":                     `line 2: attestation: `,
 	"secrets:\n  items:\n\n    key: {file: x.txt}": `line 4: secrets.items.key: `,
+
+	"backends: [{type: containerd, runtime: io.containerd.kata-fc.v2, runtime_path: /shim}]": `line 1: backends[0].runtime_path is "/shim": also set runtime_config`,
 }
 
 func TestConfigErrors(t *testing.T) {

@@ -63,7 +63,7 @@ func BenchmarkBackends(b *testing.B) {
 	b.Run("batch-runc", batch(oci.New(oci.Config{})))
 }
 
-// memoryMiB adds up the proportional set sizes of the instances' host processes, ctr and shims included.
+// memoryMiB adds up the proportional set sizes of the instances' host processes, shims included.
 func memoryMiB(names []string) (total float64) {
 	processes := map[string]bool{}
 	for _, name := range names {

@@ -1,33 +1,59 @@
 package containerd
 
 import (
-	"errors"
+	"io"
 	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// pipes is one end of the channel between the node and ctr.
-//
-// It is not a socket, because ctr closes the task's input only when it reads end of file. If the
-// node dies with unread data in a socket, ctr reads ECONNRESET instead and the task keeps running.
-type pipes struct{ in, out *os.File }
+// fifos are the node's ends of a task's standard streams. Input and output are the channel.
+type fifos struct{ stdin, stdout, stderr *os.File }
 
-func newChannel() (near, far pipes, err error) {
-	if near.in, far.out, err = os.Pipe(); err != nil {
-		return pipes{}, pipes{}, err
+// newFIFOs opens each FIFO in both directions, so that neither the node nor the shim waits for the
+// other. A read therefore never sees the end of the file: call Close when the task has exited.
+func newFIFOs(dir string) (*fifos, error) {
+	f := new(fifos)
+	for name, file := range map[string]**os.File{"stdin": &f.stdin, "stdout": &f.stdout, "stderr": &f.stderr} {
+		path := filepath.Join(dir, name)
+		err := unix.Mkfifo(path, 0o600)
+		if err == nil {
+			*file, err = os.OpenFile(path, os.O_RDWR, 0)
+		}
+		if err != nil {
+			f.Close()
+			f.stderr.Close()
+			return nil, err
+		}
 	}
-	if far.in, near.out, err = os.Pipe(); err != nil {
-		return pipes{}, pipes{}, errors.Join(err, near.in.Close(), far.out.Close())
-	}
-	return near, far, nil
+	return f, nil
 }
 
-func (p pipes) Read(b []byte) (int, error)  { return p.in.Read(b) }
-func (p pipes) Write(b []byte) (int, error) { return p.out.Write(b) }
+func (f *fifos) Read(b []byte) (int, error)  { return f.stdout.Read(b) }
+func (f *fifos) Write(b []byte) (int, error) { return f.stdin.Write(b) }
 
-// Close interrupts reads and writes. It can be repeated: closing one pipe wakes the guest's client,
-// which closes both.
-func (p pipes) Close() error {
-	p.out.Close()
-	p.in.Close()
+// Close closes the channel, and interrupts its reads and writes. It can be repeated.
+func (f *fifos) Close() error {
+	f.stdin.Close()
+	f.stdout.Close()
 	return nil
+}
+
+// captureStderr drains standard error. Call finish after the task's exit, to close the FIFO and
+// get the beginning of the text as one line.
+func (f *fifos) captureStderr() (finish func() string) {
+	text := make(chan []byte, 1)
+	go func() {
+		defer f.stderr.Close()
+		first, _ := io.ReadAll(io.LimitReader(f.stderr, 512)) // the deadline ends both reads
+		_, _ = io.Copy(io.Discard, f.stderr)
+		text <- first
+	}()
+	return func() string {
+		_ = f.stderr.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
+		return strings.Join(strings.Fields(strings.ToValidUTF8(string(<-text), "")), " ")
+	}
 }

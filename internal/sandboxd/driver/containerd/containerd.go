@@ -1,5 +1,5 @@
-// Package containerd runs sandboxes with a containerd runtime, such as runc or Kata Containers, by
-// calling ctr. The task's standard input and output are the channel.
+// Package containerd runs sandboxes with a containerd runtime, such as runc or Kata Containers,
+// through containerd's API. The task's standard input and output are the channel.
 package containerd
 
 import (
@@ -10,11 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
@@ -27,25 +24,25 @@ const (
 	DefaultRuntime = "io.containerd.runc.v2"
 )
 
-const (
-	callTimeout = time.Minute
-	bootIDFile  = "/proc/sys/kernel/random/boot_id"
-)
+const bootIDFile = "/proc/sys/kernel/random/boot_id"
 
 // Config configures the driver. containerd must share the node's mount namespace.
 type Config struct {
 	Address       string // containerd's socket
-	Runtime       string // such as io.containerd.kata-qemu.v2; it decides the isolation class
-	RuntimeConfig string // path of Kata's configuration.toml; empty for the runtime's default
+	Runtime       string // such as io.containerd.kata-qemu-runtime-rs.v2; it decides the isolation class
+	RuntimePath   string // absolute path of the shim; empty to find it by the runtime's name
+	RuntimeConfig string // absolute path of Kata's configuration.toml; empty for the runtime's default
+	RootDisk      bool   // pass the image as a block device, whatever the runtime's name
 	Init          string // path of creto-sandbox-init; empty to use driver.FindTool
 	Node          string // identifies the node across restarts, and among the nodes of a host
 }
 
 // programs are the binaries that the driver runs.
 type programs struct {
-	ctr, init string
-	version   string   // of containerd
-	identity  []string // what decides the isolation besides the OCI specification
+	init         string
+	shim, config string   // see Config.runtimeFiles
+	version      string   // of containerd
+	identity     []string // what decides the isolation besides the OCI specification
 }
 
 type containerd struct {
@@ -66,25 +63,8 @@ func New(config Config) driver.Driver {
 	sum := sha256.Sum256([]byte(d.owner))
 	d.namespace = fmt.Sprintf("creto-%x", sum[:6])
 	d.class, d.needsDisk = classify(config.Runtime)
+	d.needsDisk = d.needsDisk || config.RootDisk
 	return d
-}
-
-// classify knows the names that kata-deploy gives to runtimes: io.containerd.kata-VARIANT.v2.
-func classify(runtime string) (class kind.Class, needsDisk bool) {
-	parts := strings.Split(runtime, ".")
-	if len(parts) != 4 || parts[0] != "io" || parts[1] != "containerd" {
-		return kind.Container, false
-	}
-	words := strings.Split(parts[2], "-")
-	has := func(word string) bool { return slices.Contains(words, word) }
-	switch {
-	case words[0] != "kata":
-		return kind.Container, false
-	case has("snp") || has("tdx") || has("se"):
-		return kind.Confidential, true
-	default: // qemu-coco-dev uses no confidential hardware
-		return kind.VM, has("fc") || has("coco")
-	}
 }
 
 func (d *containerd) Class() kind.Class { return d.class }
@@ -96,6 +76,9 @@ func (d *containerd) Probe(ctx context.Context) error {
 		checks = append(checks, checkGuest)
 	}
 	if err := driver.Boot(ctx, d, checks...); err != nil {
+		if d.class >= kind.VM && strings.Contains(err.Error(), "binary not installed") {
+			err = fmt.Errorf("%w; install this runtime in %s, or set runtime_path and runtime_config", err, kataDir)
+		}
 		return fmt.Errorf("runtime %s cannot provide %s isolation: %w", d.Runtime, d.class, err)
 	}
 	return nil
@@ -120,26 +103,11 @@ func checkGuest(ctx context.Context, instance driver.Instance, client *guest.Cli
 
 // Sweep cleans up the host even if containerd is down.
 func (d *containerd) Sweep(ctx context.Context) error {
-	p, err := d.programs(ctx)
-	if err == nil {
-		err = d.remove(ctx, p, "")
+	ids, err := d.list(ctx)
+	for _, id := range ids {
+		err = errors.Join(err, d.remove(ctx, id))
 	}
 	return errors.Join(err, driver.Sweep(ctx, d.owner))
-}
-
-// remove deletes a container and its task if they exist. An empty id means all of the driver's.
-func (d *containerd) remove(ctx context.Context, p *programs, id string) error {
-	list, err := d.call(ctx, p, "containers", "list", "--quiet")
-	for container := range strings.FieldsSeq(list) {
-		if id != "" && container != id {
-			continue
-		}
-		_, taskErr := d.call(ctx, p, "tasks", "delete", "--force", container) // there may be none
-		if _, e := d.call(ctx, p, "containers", "delete", container); e != nil && !strings.Contains(e.Error(), "not found") {
-			err = errors.Join(err, taskErr, e)
-		}
-	}
-	return err
 }
 
 // programs remembers only a success, because containerd may start after the node.
@@ -150,26 +118,19 @@ func (d *containerd) programs(ctx context.Context) (*programs, error) {
 		return d.found, nil
 	}
 	init, hostErr := driver.CheckHost(d.Init)
-	ctr, err := driver.FindTool("ctr")
+	version, err := d.version(ctx)
 	if err != nil {
-		err = fmt.Errorf("%w; install containerd", err)
-	} else if _, err = os.Stat(d.Address); err != nil {
 		err = fmt.Errorf("%w; start containerd, or set the address of its socket", err)
 	}
 	if err := errors.Join(hostErr, err); err != nil {
 		return nil, err
 	}
-	p := &programs{ctr: ctr, init: init, version: "unknown"}
-	out, err := d.call(ctx, p, "version")
-	if err != nil {
-		return nil, err
+	p := &programs{init: init, version: version, identity: []string{d.Runtime, version}}
+	p.shim, p.config = d.runtimeFiles(kataDir)
+	if d.needsDisk {
+		p.identity = append(p.identity, "root disk")
 	}
-	_, server, _ := strings.Cut(out, "Server:")
-	if words := strings.Fields(server); len(words) > 1 && words[0] == "Version:" {
-		p.version = words[1]
-	}
-	p.identity = []string{d.Runtime, p.version}
-	for _, path := range []string{init, d.RuntimeConfig} {
+	for _, path := range append([]string{init, p.shim, p.config}, dropIns(p.config)...) {
 		if path != "" {
 			sum, err := driver.FileDigest(path)
 			if err != nil {
@@ -180,24 +141,4 @@ func (d *containerd) programs(ctx context.Context) (*programs, error) {
 	}
 	d.found = p
 	return p, nil
-}
-
-func (d *containerd) command(ctx context.Context, p *programs, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, p.ctr, append([]string{"--address", d.Address, "--namespace", d.namespace, "--connect-timeout", "5s"}, args...)...)
-	// The node's environment can hold credentials. Newer versions of ctr would print warnings.
-	cmd.Env = []string{"CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1"}
-	return cmd
-}
-
-func (d *containerd) call(ctx context.Context, p *programs, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	out, err := d.command(ctx, p, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(exit.Stderr))
-	}
-	if err != nil {
-		return "", fmt.Errorf("ctr %s: %w", strings.Join(args, " "), err)
-	}
-	return string(out), nil
 }

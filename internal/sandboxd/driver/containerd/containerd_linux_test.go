@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,15 +29,14 @@ func check(err error) {
 	}
 }
 
-// startContainerd starts a private containerd. Its runtimes kata and kata-fc are the runc shim
-// under other names.
+// startContainerd starts a private containerd. Its runtime kata is the runc shim under another name.
 func startContainerd(t testing.TB) Config {
 	lane.Root(t)
 	program, shim := lane.Program(t, "containerd"), lane.Program(t, "containerd-shim-runc-v2")
 	runc := lane.Program(t, "runc")
 	dir := must(os.MkdirTemp("", "ctd")) // short, for the sockets
 	t.Cleanup(func() { check(os.RemoveAll(dir)) })
-	for name, target := range map[string]string{"containerd-shim-runc-v2": shim, "containerd-shim-kata-v2": shim, "containerd-shim-kata-fc-v2": shim, "runc": runc} {
+	for name, target := range map[string]string{"containerd-shim-runc-v2": shim, "containerd-shim-kata-v2": shim, "runc": runc} {
 		check(os.Symlink(target, filepath.Join(dir, name)))
 	}
 	check(os.WriteFile(dir+"/config.toml", fmt.Appendf(nil, `version = 2
@@ -79,7 +79,7 @@ func TestSandbox24Containerd(t *testing.T) {
 	d := with("")
 	gone := func(t *testing.T, d *containerd, name string) {
 		t.Helper()
-		if list := must(d.call(t.Context(), d.found, "containers", "list", "--quiet")); strings.Contains(list, name) {
+		if list := must(d.list(t.Context())); slices.Contains(list, name) {
 			t.Errorf("got containers %q, want %s deleted", list, name)
 		}
 		drivertest.Eventually(t, "nothing is left of "+name, func() bool { return len(drivertest.Leftovers(name)) == 0 })
@@ -94,9 +94,9 @@ func TestSandbox24Containerd(t *testing.T) {
 		check(with("").Sweep(t.Context()))
 		gone(t, d, s.Name)
 	})
-	t.Run("CtrCrash", func(t *testing.T) {
+	t.Run("LostConnection", func(t *testing.T) {
 		s := drivertest.Start(t, d, rootfs, kind.Resources{})
-		check(s.Instance.(*instance).ctr.Process.Kill())
+		s.Instance.(*instance).abandon()
 		if end, detail := s.AwaitEnd(t); end != kind.EndCrashed {
 			t.Errorf("got %v (%s), want %v", end, detail, kind.EndCrashed)
 		}
@@ -114,7 +114,7 @@ func TestSandbox24Containerd(t *testing.T) {
 		kept.Expect(t, "echo alive", "alive")
 	})
 	t.Run("RefusesVM", func(t *testing.T) {
-		for runtime, want := range map[string]string{"io.containerd.kata.v2": "ran on the host's kernel", "io.containerd.kata-qemu.v2": "containerd-shim-kata-qemu-v2"} {
+		for runtime, want := range map[string]string{"io.containerd.kata.v2": "ran on the host's kernel", "io.containerd.kata-missing.v2": "set runtime_path"} {
 			if err := with(runtime).Probe(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %q", runtime, err, want)
 			}
@@ -125,14 +125,31 @@ func TestSandbox24Containerd(t *testing.T) {
 			t.Errorf("got %v, want advice to start containerd", err)
 		}
 	})
+	t.Run("RuntimeConfig", func(t *testing.T) {
+		c := config
+		c.Runtime, c.RuntimeConfig = "io.containerd.kata.v2", filepath.Join(t.TempDir(), "configuration.toml")
+		c.RuntimePath = filepath.Join(t.TempDir(), "shim")
+		check(os.WriteFile(c.RuntimeConfig, nil, 0o600))
+		// containerd writes the runtime's options to the standard input of a starting shim.
+		check(os.WriteFile(c.RuntimePath, []byte("#!/bin/sh\ncase $* in *start) /bin/cat >$0.options;; esac; exit 1\n"), 0o700))
+		if err := newDriver(t, c).Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "create the task") {
+			t.Errorf("got %v, want the shim's failure", err)
+		}
+		if got := string(must(os.ReadFile(c.RuntimePath + ".options"))); !strings.Contains(got, "runtimeoptions.v1.Options") || !strings.Contains(got, c.RuntimeConfig) {
+			t.Errorf("got options %q, want the path %s", got, c.RuntimeConfig)
+		}
+	})
 	t.Run("RootDisk", func(t *testing.T) {
 		lane.Program(t, "mkfs.ext4")
 		if _, err := os.Stat("/dev/loop-control"); err != nil {
 			lane.Missing(t, "loop devices: %v", err)
 		}
-		d := with("io.containerd.kata-fc.v2")
+		c := config // as with kata-deploy, no program has this runtime's name
+		c.Runtime, c.RuntimePath = "io.containerd.kata-rs-fc.v2", lane.Program(t, "containerd-shim-runc-v2")
+		d := newDriver(t, c)
 		s := drivertest.Start(t, d, rootfs, kind.Resources{})
 		s.Expect(t, `awk '$2 == "/" { print substr($1, 1, 9), $3, substr($4, 1, 2) }' /proc/mounts; id -un`, "/dev/loop ext4 ro\nsandbox")
+		s.Expect(t, "grep creto-init /proc/mounts || echo on the disk", "on the disk")
 		device, _ := s.Shell(t, `awk '$2 == "/" { printf "%s", substr($1, 6) }' /proc/mounts`)
 		backing := "/sys/block/" + device + "/loop/backing_file"
 		file := string(must(os.ReadFile(backing)))
@@ -158,6 +175,7 @@ func TestClassify(t *testing.T) {
 	for runtime, want := range map[string]string{
 		"runc": "container false", "runsc": "container false", "katana": "container false", "other-snp": "container false",
 		"kata": "vm false", "kata-qemu": "vm false", "kata-clh-runtime-rs": "vm false", "kata-fc": "vm true", "kata-qemu-coco-dev": "vm true",
+		"kata-qemu-runtime-rs": "vm false", "kata-firecracker": "vm true", "kata-qemu-nvidia-cpu": "vm false", "kata-qemu-nvidia-cpu-runtime-rs": "vm true",
 		"kata-qemu-snp": "confidential true", "kata-qemu-tdx-runtime-rs": "confidential true", "kata-qemu-se": "confidential true",
 	} {
 		if class, disk := classify("io.containerd." + runtime + ".v2"); fmt.Sprint(class, disk) != want {

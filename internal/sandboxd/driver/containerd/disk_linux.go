@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 )
 
@@ -18,12 +19,29 @@ const (
 	blockSize = 4096
 )
 
-// mountDisk copies rootfs to a new block device and mounts that at target.
+// moveRootToDisk copies a specification's root to a new block device, and changes the specification
+// to expect that device as the task's root mount. Firecracker and confidential guests need this,
+// because they cannot share the host's directories.
 //
-// Firecracker and confidential guests cannot share the host's directories, but Kata attaches the
-// block device that is mounted at a container's root. It opens the device for writing, so each
-// instance has its own. The device and its file have no name, and vanish with the mount.
-func mountDisk(ctx context.Context, rootfs, target string) error {
+// Bind mounts become part of the disk. runtime-rs would send each file to the guest in one message
+// of at most 4 MiB, which is too small for the first process.
+func moveRootToDisk(ctx context.Context, spec *specs.Spec) (*os.File, error) {
+	rootfs := spec.Root.Path
+	var kept []specs.Mount
+	for _, m := range spec.Mounts {
+		if m.Type != "bind" {
+			kept = append(kept, m)
+		} else if err := unix.Mount(m.Source, filepath.Join(rootfs, m.Destination), "", unix.MS_BIND, ""); err != nil { // it ends with the bundle
+			return nil, fmt.Errorf("mount %s: %w", m.Source, err)
+		}
+	}
+	spec.Root.Path, spec.Mounts = "rootfs", kept // relative to containerd's own bundle
+	return newDisk(ctx, rootfs)
+}
+
+// newDisk returns a loop device with a copy of rootfs. Kata opens it for writing, so each instance
+// has its own. The kernel frees the device and its unnamed file when its last user closes it.
+func newDisk(ctx context.Context, rootfs string) (*os.File, error) {
 	var files, blocks int64
 	err := filepath.WalkDir(rootfs, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -36,30 +54,26 @@ func mountDisk(ctx context.Context, rootfs, target string) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	file, err := os.OpenFile(diskDir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer file.Close()
 	if err := file.Truncate((blocks+blocks/8)*blockSize + 32<<20); err != nil { // the slack is never allocated
-		return err
+		return nil, err
 	}
 	mkfs := exec.CommandContext(ctx, "mkfs.ext4", "-q", "-F", "-O", "^has_journal", "-b", fmt.Sprint(blockSize), "-N", fmt.Sprint(files+64), "-d", rootfs, "/proc/self/fd/3")
 	mkfs.ExtraFiles = []*os.File{file}
 	if out, err := mkfs.CombinedOutput(); err != nil {
-		return fmt.Errorf("mkfs.ext4 from e2fsprogs: %w: %s", err, bytes.TrimSpace(out))
+		return nil, fmt.Errorf("mkfs.ext4 from e2fsprogs: %w: %s", err, bytes.TrimSpace(out))
 	}
 	device, err := attachLoop(file)
 	if err != nil {
-		return fmt.Errorf("attach a loop device: %w", err)
+		return nil, fmt.Errorf("attach a loop device: %w", err)
 	}
-	defer device.Close()
-	if err := os.Mkdir(target, 0o755); err != nil {
-		return err
-	}
-	return unix.Mount(device.Name(), target, "ext4", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "")
+	return device, nil
 }
 
 func attachLoop(file *os.File) (*os.File, error) {

@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
@@ -20,7 +17,7 @@ import (
 const (
 	// vmGrace is how long a virtual machine may take to shut down before it is killed.
 	vmGrace = 5 * time.Second
-	// exitGrace is how long ctr may then take to delete the container before it is killed too.
+	// exitGrace is how long containerd may then take to report the exit and delete the container.
 	exitGrace = 10 * time.Second
 )
 
@@ -34,9 +31,10 @@ type instance struct {
 	programs *programs
 	name     string
 	bundle   *driver.Bundle
-	channel  pipes
+	channel  *fifos
+	disk     *os.File // nil if the root is a shared directory
 	runtime  kind.Runtime
-	ctr      *exec.Cmd
+	abandon  context.CancelFunc // stops waiting for containerd
 
 	done   chan struct{}
 	end    kind.End // set before done is closed
@@ -68,63 +66,56 @@ func (d *containerd) Start(ctx context.Context, spec driver.Spec) (driver.Instan
 	return i, nil
 }
 
-func (i *instance) start(ctx context.Context, spec driver.Spec) error {
-	d, dir := i.driver, i.bundle.Dir
+func (i *instance) start(ctx context.Context, spec driver.Spec) (err error) {
+	d := i.driver
 	// The runtime gets a subgroup, because it deletes its group at exit and Kata renames it.
 	options := driver.OCIOptions{Rootfs: i.bundle.Rootfs, Init: i.programs.init, Cgroup: i.bundle.Cgroup.Path() + "/task", SharedKernel: d.class < kind.VM}
+	oci := ociSpec(spec, options)
 	if d.needsDisk {
-		options.Rootfs = filepath.Join(dir, "disk")
-		if err := mountDisk(ctx, i.bundle.Rootfs, options.Rootfs); err != nil {
+		if i.disk, err = moveRootToDisk(ctx, oci); err != nil {
 			return fmt.Errorf("create the root disk: %w", err)
 		}
 	}
-	oci := ociSpec(spec, options)
 	filter, _ := json.Marshal(oci.Linux.Seccomp) // these types cannot fail
 	config, _ := json.Marshal(oci)
 	i.runtime = kind.Runtime{
 		Name: d.Runtime, Version: "containerd " + i.programs.version,
 		Config: driver.ConfigDigest(spec, options, append([]string{string(filter)}, i.programs.identity...)...),
 	}
-	if err := errors.Join(ctx.Err(), os.WriteFile(filepath.Join(dir, "config.json"), config, 0o600)); err != nil {
+	if err = ctx.Err(); err == nil {
+		i.channel, err = newFIFOs(i.bundle.Dir)
+	}
+	if err != nil {
+		i.disk.Close()
 		return err
 	}
-	args := []string{"run", "--rm", "--runtime", d.Runtime, "--config", filepath.Join(dir, "config.json"), "--fifo-dir", dir}
-	if d.RuntimeConfig != "" {
-		path, err := filepath.Abs(d.RuntimeConfig) // the shim has another working directory
-		if err != nil {
+	ctx, i.abandon = context.WithCancel(context.WithoutCancel(ctx))
+	go i.run(ctx, config)
+	return nil
+}
+
+// run runs the task, deletes it, and records why it ended.
+func (i *instance) run(ctx context.Context, spec []byte) {
+	defer close(i.done)
+	defer i.abandon()
+	finishStderr := i.channel.captureStderr()
+	cause := i.driver.withClient(ctx, func(ctx context.Context, c *client) error {
+		if err := i.createTask(ctx, c, spec); err != nil {
 			return err
 		}
-		args = append(args, "--runtime-config-path", path)
+		return i.runTask(ctx, c)
+	})
+	i.channel.stdin.Close()          // completes the CloseIO of runTask
+	_ = i.driver.remove(ctx, i.name) // Destroy tries again and reports a failure
+	i.bundle.Cgroup.Kill()
+	i.end, i.detail = kind.EndCrashed, cause.Error()
+	if text := finishStderr(); text != "" {
+		i.detail += fmt.Sprintf(": %q", text)
 	}
-
-	near, far, err := newChannel()
-	if err != nil {
-		return err
-	}
-	i.channel = near
-	defer far.Close()
-
-	// ctr outlives a crashed node on purpose. It sees the channel close and closes the task's input,
-	// which ends the first process, and then it deletes the container. Its own session keeps a Ctrl-C
-	// for the node from ending sandboxes before their final sample.
-	stderr := &driver.Stderr{}
-	i.ctr = d.command(context.WithoutCancel(ctx), i.programs, append(args, i.name)...)
-	i.ctr.Stdin, i.ctr.Stdout, i.ctr.Stderr = far.in, far.out, stderr
-	i.ctr.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := i.ctr.Start(); err != nil {
-		i.channel.Close()
-		return err
-	}
-	go func() {
-		_ = i.ctr.Wait() // ProcessState has the result
-		i.bundle.Cgroup.Kill()
+	if i.bundle.Cgroup.OOMKilled() {
 		i.end, i.detail = kind.EndMemory, "the kernel killed it"
-		if !i.bundle.Cgroup.OOMKilled() {
-			i.end, i.detail = kind.EndCrashed, stderr.DescribeExit("ctr", i.ctr.ProcessState)
-		}
-		close(i.done)
-	}()
-	return nil
+	}
+	i.channel.Close()
 }
 
 func (i *instance) Channel() io.ReadWriteCloser { return i.channel }
@@ -155,7 +146,7 @@ func (i *instance) Destroy(ctx context.Context) error {
 	// A booting runtime can still add processes to the cgroup.
 	for running := true; running; {
 		if late := time.Since(killAt); late >= exitGrace {
-			_ = i.ctr.Process.Kill()
+			i.abandon()
 		} else if late >= 0 {
 			i.bundle.Cgroup.Kill()
 		}
@@ -164,11 +155,12 @@ func (i *instance) Destroy(ctx context.Context) error {
 			running = false
 		case <-ctx.Done():
 			i.bundle.Cgroup.Kill()
-			return fmt.Errorf("wait for ctr to exit: %w", ctx.Err())
+			return fmt.Errorf("wait for the task to exit: %w", ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-	err := errors.Join(i.driver.remove(ctx, i.programs, i.name), i.bundle.Destroy(ctx))
+	err := errors.Join(i.driver.remove(ctx, i.name), i.bundle.Destroy(ctx))
+	i.disk.Close() // only now may another sandbox get the device's number
 	i.destroyed = err == nil
 	return err
 }
