@@ -110,7 +110,9 @@ var parents = func() map[string]bool {
 // such as kata-qemu-snp never gets an ordinary VM.
 var isolations = map[string]string{
 	"gvisor": "userspace-kernel", "runsc": "userspace-kernel", "runc": "container",
-	"kata": "vm", "kata-qemu": "vm", "kata-clh": "vm", "kata-fc": "vm",
+	"kata": "vm", "kata-qemu": "vm", "kata-clh": "vm", "kata-clh-azure": "vm", "kata-fc": "vm",
+	"kata-qemu-runtime-rs": "vm", "kata-clh-runtime-rs": "vm", "kata-clh-azure-runtime-rs": "vm",
+	"kata-dragonball": "vm", "kata-openvmm-azure-runtime-rs": "vm",
 }
 
 // checkFields refuses an object that has a field which the controller would have to ignore.

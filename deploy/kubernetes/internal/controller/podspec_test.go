@@ -36,7 +36,7 @@ func testSandbox(spec, pod, container string) *object {
 
 func TestTranslate(t *testing.T) {
 	lane.Volume(t)
-	got, err := new(controller).translate(testSandbox("service: false, volumeClaimTemplates: [],", "runtimeClassName: kata-fc, securityContext: {runAsUser: 65532},",
+	got, err := new(controller).translate(testSandbox("service: false, volumeClaimTemplates: [],", "runtimeClassName: kata-qemu-runtime-rs, securityContext: {runAsUser: 65532},",
 		`resources: {limits: {cpu: 250m, memory: 1073741824}, requests: {cpu: "0.1", ephemeral-storage: 1G}},
   env: [{name: A, value: "a$(B)"}, {name: B, value: "$(A)b"}], command: [run, "$(B)"], args: ["$$(A)", "$(C)", "$A"], workingDir: /tmp,`))
 	if err != nil {
