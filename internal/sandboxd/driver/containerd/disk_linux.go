@@ -24,7 +24,7 @@ const (
 // because they cannot share the host's directories.
 //
 // Bind mounts become part of the disk. runtime-rs would send each file to the guest in one message
-// of at most 4 MiB, which is too small for the first process.
+// of at most 4 MiB, and the first process already has about 3 MiB without its symbols.
 func moveRootToDisk(ctx context.Context, spec *specs.Spec) (*os.File, error) {
 	rootfs := spec.Root.Path
 	var kept []specs.Mount
