@@ -334,6 +334,7 @@ var detailFields = map[string][]field{
 	"sandbox.extend":          {sandboxField},
 	"sandbox.kill":            {sandboxField},
 	"sandbox.sample":          {sandboxField, {"end", 7, plain}, {"unlisted denials", 6, plain}, {"egress", 5, each(member(plain, plain, plain, plain, nil, plain))}},
+	"sandbox.token":           {sandboxField},
 	"system.sandbox.gap":      {sandboxField, {"samples", 3, plain}},
 	"mailbox.keys":            {{"generation", 1, plain}},
 	"message.open":            {{"recipient", 1, identity}},

@@ -75,6 +75,7 @@ var phrases = map[string]string{
 	"sandbox.extend":           "extend/extended sandbox {claim}",
 	"sandbox.kill":             "kill/killed sandbox {claim}",
 	"sandbox.sample":           "report/reported the activity of sandbox {claim}, ended: {end}",
+	"sandbox.token":            "issue/issued a token for the model calls of sandbox {claim}",
 	"sandbox.template":         "set/set sandbox template {name}, image {image}",
 	"sandbox.template.remove":  "remove/removed sandbox template {name}",
 	"attestation.sandbox":      "report/reported sandbox {claim} as {status}",

@@ -98,7 +98,7 @@ func (e *event) continues() bool {
 		oversight.Claim, oversight.Report, oversight.Cancel,
 		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown,
 		message.Prekeys, message.Open, // they prepare a message
-		sandbox.Allocated, sandbox.Bind, sandbox.Sample, sandbox.Usage, sandbox.Report:
+		sandbox.Allocated, sandbox.Bind, sandbox.Sample, sandbox.Token, sandbox.Usage, sandbox.Report:
 		return true
 	}
 	return false

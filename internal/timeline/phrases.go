@@ -106,6 +106,7 @@ var phrases = map[string]phrase{
 	sandbox.Kill:      {sandbox.KillBody{}, "end/Ended {claim:sandbox}", "a sandbox"},
 	sandbox.Bind:      {sandbox.BindBody{}, "start/Started {claim:sandbox}", "a sandbox"},
 	sandbox.Sample:    {sandbox.SampleBody{}, "measure/Measured {claim:sandbox}", "a sandbox"},
+	sandbox.Token:     {sandbox.TokenBody{}, "issue/Issued a token for {claim:sandbox}", "a token for a sandbox"},
 	sandbox.Usage:     {sandbox.UsageBody{}, "measure/Measured {claim:sandbox}", "a sandbox"},
 	sandbox.Report:    {sandbox.ReportBody{}, "report/Reported {claim:sandbox} as {status}", "on a sandbox"},
 	sandbox.Allocated: {sandbox.Claimed{}, "A node took {claim:sandbox}", "A node took a sandbox"},

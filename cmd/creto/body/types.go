@@ -200,6 +200,7 @@ var bodies = map[string]any{
 	sandbox.Offer:          sandbox.OfferBody{},
 	sandbox.RemoveTemplate: sandbox.RemoveTemplateBody{},
 	sandbox.Sample:         sandbox.SampleBody{},
+	sandbox.Token:          sandbox.TokenBody{},
 	sandbox.SetTemplate:    sandbox.TemplateBody{},
 
 	message.Ack:     message.AckBody{},

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,28 +17,44 @@ import (
 // A lease is one sandbox's right to a secret.
 type lease struct {
 	*secrets.Secret
-	placeholder string // empty for delivery in memory
+	placeholder string   // empty for delivery in memory
+	variables   []string // that hold the placeholder or the file's name
+	issued      bool     // the ledger issues the value for this sandbox
 	start       time.Time
+}
+
+// newLease prefers the operator's secret to a built-in one of the same name.
+func (s *Session) newLease(name string) (*lease, error) {
+	switch secret, ok := s.gateway.cfg.Secrets.Get(name); {
+	case ok && secret.Delivery == secrets.Memory:
+		return &lease{Secret: secret, variables: []string{secret.Env + "_FILE"}}, nil
+	case ok:
+		return &lease{Secret: secret, variables: []string{secret.Env}}, nil
+	case name == kind.InferenceSecret && s.hooks.IssueToken != nil:
+		return s.inferenceLease()
+	}
+	return nil, fmt.Errorf("the node has no secret %q; an operator can add it to the node's secrets", name)
 }
 
 func (s *Session) addSecret(ctx context.Context, name string) error {
 	r := s.rules.Load()
-	secret, ok := s.gateway.cfg.Secrets.Get(name)
-	if !ok {
-		return fmt.Errorf("the node has no secret %q; an operator can add it to the node's secrets", name)
+	l, err := s.newLease(name)
+	if err != nil {
+		return err
 	}
-	l := &lease{Secret: secret, start: time.Now()}
-	if secret.Delivery == secrets.Proxy {
+	l.start = time.Now()
+	if l.Delivery == secrets.Proxy {
 		l.placeholder = "creto-placeholder-" + rand.Text()
 	}
 	policies, no := l.check(r)
 	if no != nil {
 		return no
 	}
-	variable, _ := l.variable()
 	for _, other := range s.secrets {
-		if taken, _ := other.variable(); taken == variable {
-			return fmt.Errorf("secrets %q and %q both use the variable %s; ask for only one", other.Name, name, variable)
+		for _, variable := range l.variables {
+			if slices.Contains(other.variables, variable) {
+				return fmt.Errorf("secrets %q and %q both use the variable %s; ask for only one", other.Name, name, variable)
+			}
 		}
 	}
 	s.secrets = append(s.secrets, l)
@@ -45,13 +62,6 @@ func (s *Session) addSecret(ctx context.Context, name string) error {
 }
 
 func (l *lease) file() string { return SecretsDir + "/" + l.Name }
-
-func (l *lease) variable() (name, value string) {
-	if l.placeholder == "" {
-		return l.Env + "_FILE", l.file()
-	}
-	return l.Env, l.placeholder
-}
 
 func (l *lease) covers(to endpoint) bool {
 	return l.placeholder != "" && l.MatchesHost(to.host, to.port)

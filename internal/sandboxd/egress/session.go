@@ -1,8 +1,8 @@
 package egress
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,13 +32,15 @@ var caVariables = []string{
 	"NODE_EXTRA_CA_CERTS", "PIP_CERT", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE",
 }
 
-// Hooks connect a Session to the ledger. Either can be nil.
+// Hooks connect a Session to the ledger. Each can be nil.
 type Hooks struct {
 	// Approve sets the request's tenant and calls ApproveEgress.
 	Approve func(context.Context, *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error)
 	// Flush asks for a sample soon, because traffic would otherwise have to wait for one. It runs in
 	// its own goroutine, at most once between two calls of Take, and must not block.
 	Flush func()
+	// IssueToken returns a new token for the model calls of the sandbox's agent.
+	IssueToken func(context.Context) ([]byte, error)
 }
 
 // A Session is the network of one sandbox. It is safe for concurrent use.
@@ -64,7 +66,7 @@ type Session struct {
 // fails if the sandbox needs a secret or an inference gateway that it cannot have.
 func (g *Gateway) Open(ctx context.Context, a *kind.Assignment, p *Policy, facts *cretov1.SandboxAssignment, hooks Hooks) (*Session, error) {
 	if a.Network == kind.NetworkInference && g.inference == nil {
-		return nil, errors.New("the node has no inference gateway; an operator can set egress.inference_url")
+		return nil, errNoInference
 	}
 	s := &Session{
 		gateway: g, assignment: a, hooks: hooks, meter: newMeter(facts.GetEgressWindow(), hooks.Flush), ca: sync.OnceValues(newAuthority),
@@ -94,8 +96,9 @@ func (s *Session) Env() (env []string) {
 		env = append(env, "OPENAI_BASE_URL=http://"+InferenceHost+"/v1", "ANTHROPIC_BASE_URL=http://"+InferenceHost)
 	}
 	for _, l := range s.secrets {
-		name, value := l.variable()
-		env = append(env, name+"="+value)
+		for _, name := range l.variables {
+			env = append(env, name+"="+cmp.Or(l.placeholder, l.file()))
+		}
 	}
 	return env
 }
@@ -118,6 +121,11 @@ func (s *Session) Files(ctx context.Context) (files []File, err error) {
 		files = append(files, File{Path: CABundle, Data: slices.Concat(ca.pem, s.gateway.roots)})
 	}
 	for _, l := range s.secrets {
+		if l.issued { // a refusal fails the start, where its reason is reported
+			if _, err := l.Value(ctx); err != nil {
+				return nil, err
+			}
+		}
 		if l.placeholder != "" {
 			continue
 		}

@@ -119,7 +119,7 @@ func newSecret(name string, item Item, server *vault) (*Secret, error) {
 			return nil, err
 		}
 	}
-	return &Secret{Name: name, Env: item.Env, Delivery: item.Delivery, TTL: item.TTL, scope: item, read: cached(read)}, nil
+	return &Secret{Name: name, Env: item.Env, Delivery: item.Delivery, TTL: item.TTL, scope: item, read: cached(read, cacheTime)}, nil
 }
 
 func (it *Item) check() error {

@@ -36,6 +36,12 @@ type Secret struct {
 	read  source // a closure, so that reflection and fmt cannot reach the cached value
 }
 
+// Issued returns a secret that the proxy injects into requests to one host. It calls issue for its
+// first value, and again when a value that is older than maxAge is needed.
+func Issued(name, host string, maxAge time.Duration, issue func(context.Context) ([]byte, error)) *Secret {
+	return &Secret{Name: name, Delivery: Proxy, scope: Item{Hosts: []string{host}}, read: cached(issue, maxAge)}
+}
+
 // Value returns a copy of the value, which is never empty. A failed read never returns an older value.
 func (s *Secret) Value(ctx context.Context) ([]byte, error) {
 	value, err := s.read(ctx)
@@ -90,7 +96,7 @@ func mayTraverse(path string) bool {
 }
 
 // cached returns a source that remembers the result of read and runs one read at a time.
-func cached(read source) source {
+func cached(read source, maxAge time.Duration) source {
 	var (
 		lock    = make(chan struct{}, 1)
 		value   []byte
@@ -107,7 +113,7 @@ func cached(read source) source {
 		if now := time.Now(); !now.Before(expires) {
 			switch value, failure = read(ctx); {
 			case failure == nil:
-				expires = now.Add(cacheTime)
+				expires = now.Add(maxAge)
 			case ctx.Err() == nil: // one caller's cancellation is not the others' failure
 				expires = time.Now().Add(retryTime)
 			}

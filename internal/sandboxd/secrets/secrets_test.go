@@ -157,7 +157,7 @@ func TestRotation(t *testing.T) {
 
 func TestCancellationIsNotCached(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	read := cached(func(ctx context.Context) ([]byte, error) { cancel(); return []byte("v"), ctx.Err() })
+	read := cached(func(ctx context.Context) ([]byte, error) { cancel(); return []byte("v"), ctx.Err() }, cacheTime)
 	if _, err := read(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want a cancellation", err)
 	}

@@ -29,7 +29,7 @@ var systemKinds = []string{
 }
 
 // hiddenKinds refuse with not_found, so that a signer cannot learn which sandboxes exist.
-var hiddenKinds = []string{"attestation.sandbox", "sandbox.bind", "sandbox.extend", "sandbox.kill", "sandbox.sample", "sandbox.usage"}
+var hiddenKinds = []string{"attestation.sandbox", "sandbox.bind", "sandbox.extend", "sandbox.kill", "sandbox.sample", "sandbox.token", "sandbox.usage"}
 
 var rightsTable = map[string]rightsRow{
 	"admin.erase.subject":     {nobody, `{"subject":$OWNER}`},
@@ -156,6 +156,7 @@ var rightsTable = map[string]rightsRow{
 	"sandbox.node":            {nobody, `{"node":$SELF,"classes":"hex:01","templates":[{"name":"t","rootfs":$DIGEST}],"capacity":1,"ttl":60000000000}`},
 	"sandbox.offer":           {nobody, `{"classes":"hex:02","capacity":1,"ttl":60000000000,"lease":60000000000}`},
 	"sandbox.sample":          {nobody, `{"claim":$SANDBOX,"sequence":1}`},
+	"sandbox.token":           {nobody, `{"claim":$SANDBOX,"token":$DIGEST}`},
 	"sandbox.usage":           {nobody, `$SANDBOX_USAGE`},
 	"attestation.sandbox":     {nobody, `$ATTESTATION`},
 

@@ -64,7 +64,7 @@ func (o Owner) OwnsEvent(v ledger.View, e *ledger.StoredEvent) bool {
 		})
 	case sandboxkind.SetTemplate: // every agent can list templates
 		return true
-	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill:
+	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill, sandboxkind.Token:
 		ev, err := nhi.DecodeEvent(e.Payload)
 		if err != nil {
 			return false

@@ -1,0 +1,39 @@
+package kind
+
+import (
+	"time"
+
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	// Token is the event with which a node gets a token for a sandbox's model calls: TokenBody. It
+	// needs feature level 4.
+	Token = "sandbox.token"
+
+	// TokenLifetime is how long that token lasts.
+	TokenLifetime = 30 * time.Minute
+
+	// InferenceSecret is the secret that a sandbox must ask for to call models as its agent.
+	InferenceSecret = "creto.inference"
+)
+
+// TokenBody is the body of sandbox.token.
+type TokenBody struct {
+	Claim uint64     `cbor:"1,keyasint"`
+	Token nhi.Digest `cbor:"2,keyasint"` // SHA-256 of the token's text
+}
+
+// Check validates the body.
+func (b *TokenBody) Check() error {
+	if b.Token == (nhi.Digest{}) {
+		return invalid("token", "is missing")
+	}
+	return nil
+}
+
+// Encode returns the canonical body.
+func (b *TokenBody) Encode() ([]byte, error) { return encode("token", b) }
+
+// DecodeTokenBody parses and validates the body of sandbox.token.
+func DecodeTokenBody(body []byte) (*TokenBody, error) { return decode[TokenBody]("token", body) }
