@@ -86,3 +86,9 @@ func (in *input) abort() {
 	in.pending, in.closed = nil, true
 	in.changed.notify()
 }
+
+func (in *input) describe(p *cretov1.SandboxProcess) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	p.InputOffset, p.InputClosed = in.accepted, in.closed
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"path"
 	"time"
 
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
@@ -44,7 +45,10 @@ func (n *Node) startInstance(ctx context.Context, t *template, class kind.Class,
 	if in.Instance, err = d.Start(ctx, driver.Spec{Name: in.name, Rootfs: t.image.Rootfs, Resources: limits}); err != nil {
 		return nil, fmt.Errorf("start an instance: %w", err)
 	}
-	if in.guest, err = guest.Connect(ctx, in.Channel()); err != nil {
+	if in.guest, err = guest.Connect(ctx, in.Channel()); err == nil {
+		err = in.enterWorkDir(ctx, t.image.Rootfs.WorkDir)
+	}
+	if err != nil {
 		if ctx.Err() == nil {
 			_, detail := in.cause()
 			err = fmt.Errorf("%w: %s", err, detail)
@@ -61,6 +65,15 @@ func (n *Node) startInstance(ctx context.Context, t *template, class kind.Class,
 		n.notify()
 	}()
 	return in, nil
+}
+
+// enterWorkDir makes the image's working directory the default, unless writing to a relative path
+// would then fail. Many images name "/" only because they have no preference.
+func (in *instance) enterWorkDir(ctx context.Context, dir string) error {
+	if dir = path.Join("/", dir); dir == "/" {
+		return nil
+	}
+	return in.guest.ChdirIfWritable(ctx, dir)
 }
 
 // cause says why a lost instance ended.

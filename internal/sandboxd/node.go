@@ -62,6 +62,7 @@ type Node struct {
 	gateway  *egress.Gateway
 	attester attest.Source // nil unless it is configured
 	memory   uint64        // see hostMemory
+	retained retention
 	tasks    sync.WaitGroup
 	// attached outlives Run's context until the node has drained. Streams and events use it.
 	attached context.Context

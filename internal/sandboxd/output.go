@@ -152,6 +152,23 @@ func (o *output) progress() (base uint64, closed, delivered bool) {
 	return o.base, o.closed, o.delivered
 }
 
+// buffered returns the size of the output that is held, and whether a reader has yet to get it or
+// the exit code.
+func (o *output) buffered() (size int, pending bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.data), !o.delivered && (len(o.data) > 0 || o.exit != nil)
+}
+
+func (o *output) describe(p *cretov1.SandboxProcess) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p.OutputOffset, p.Running, p.ExitCode = o.base, !o.closed, -1
+	if o.exit != nil {
+		p.ExitCode, p.TimedOut = o.exit.code, o.exit.timedOut
+	}
+}
+
 // An outputStream is the writer for one of a command's streams.
 type outputStream func(p []byte) error
 

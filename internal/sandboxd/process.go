@@ -3,7 +3,6 @@ package sandboxd
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/nhi"
@@ -24,6 +24,8 @@ const (
 	maxProcesses = guest.MaxCommands
 	// maxForgotten is how many more process IDs it remembers, so that a late retry starts nothing.
 	maxForgotten = 1024
+	// maxListedCommand is how many bytes of each command it keeps for ListProcesses.
+	maxListedCommand = 4 << 10
 
 	sigkill = 9
 )
@@ -37,6 +39,7 @@ type process struct {
 
 	started chan struct{} // closed when guest or err is set
 	guest   *guest.Process
+	info    *cretov1.SandboxProcess // the fields that never change
 	err     error
 }
 
@@ -72,6 +75,13 @@ func (t *processTable) get(ctx context.Context, id string) (*process, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// started returns the commands that have started, oldest first.
+func (t *processTable) started() []*process {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(t.list), func(p *process) bool { return !isClosed(p.started) })
 }
 
 // add returns a new process, or nil if the same command already has the ID.
@@ -141,7 +151,16 @@ func (s *session) startProcess(ctx context.Context, r *cretov1.StartProcessReque
 	}
 	p.in.pending, p.in.accepted, p.in.closed = r.GetStdin(), uint64(len(r.GetStdin())), !r.GetKeepStdin()
 	go p.in.copyTo(p.guest.Stdin)
-	go p.wait(s.alive, milliseconds(r.GetTimeoutMs()))
+	p.info = &cretov1.SandboxProcess{
+		ProcessId: p.id, Command: abbreviate(command.Args), Daemon: r.GetDaemon(), Terminal: command.Terminal != nil, StartedNs: time.Now().UnixNano(),
+	}
+	go func() {
+		if !p.info.GetDaemon() {
+			s.countCalls(1)
+			defer s.countCalls(-1)
+		}
+		p.wait(s.alive, milliseconds(r.GetTimeoutMs()))
+	}()
 	return p, nil
 }
 
@@ -162,18 +181,30 @@ func (s *session) startCommand(command guest.Command) (*guest.Process, error) {
 
 // command checks a request. Its errors quote no argument or value, which may be secret.
 func (s *session) command(r *cretov1.StartProcessRequest) (guest.Command, error) {
-	c := guest.Command{Args: r.GetCommand(), Env: slices.Clone(s.env), Dir: r.GetDirectory(), Terminal: terminal(r.GetTerminal())}
-	for _, name := range slices.Sorted(maps.Keys(r.GetEnv())) {
-		if name == "" || strings.Contains(name, "=") {
-			return c, status.Error(codes.InvalidArgument, `the name of an environment variable must not be empty or contain "="`)
-		}
-		c.Env = append(c.Env, name+"="+r.GetEnv()[name])
+	if slices.ContainsFunc(r.GetCommand(), hasNUL) {
+		return guest.Command{}, errNUL
 	}
-	hasNUL := func(s string) bool { return strings.Contains(s, "\x00") }
-	if slices.ContainsFunc(c.Args, hasNUL) || slices.ContainsFunc(c.Env, hasNUL) {
-		return c, status.Error(codes.InvalidArgument, "arguments and environment variables must not contain a NUL byte")
+	return guest.Command{
+		Args: r.GetCommand(), Env: slices.Concat(s.env, s.variables.pairs(), envPairs(r.GetEnv())),
+		Dir: r.GetDirectory(), Terminal: terminal(r.GetTerminal()),
+	}, checkVariables(r.GetEnv())
+}
+
+// abbreviate copies the first maxListedCommand bytes of a command.
+func abbreviate(args []string) (short []string) {
+	left := maxListedCommand
+	for i := 0; i < len(args) && left > 0; i++ {
+		short = append(short, strings.Clone(strings.ToValidUTF8(args[i][:min(len(args[i]), left)], "")))
+		left -= len(args[i]) + 1
 	}
-	return c, nil
+	return short
+}
+
+func (p *process) describe() *cretov1.SandboxProcess {
+	info := proto.CloneOf(p.info)
+	p.in.describe(info)
+	p.out.describe(info)
+	return info
 }
 
 func terminal(size *cretov1.TerminalSize) *guest.Terminal {
@@ -192,9 +223,10 @@ func (p *process) wait(ctx context.Context, timeout time.Duration) {
 			_ = p.guest.Signal(ctx, sigkill) // fails only if the sandbox has ended
 		}).Stop()
 	}
-	code, err := p.guest.Wait(ctx)
+	// The end of the sandbox closes its channel. Waiting for that keeps the output that is in transit.
+	code, err := p.guest.Wait(context.WithoutCancel(ctx))
 	p.in.abort()
-	if err != nil {
+	if err != nil || ctx.Err() != nil {
 		p.out.close(nil)
 		return
 	}

@@ -142,8 +142,72 @@ func (ps *processService) ListSandboxFiles(ctx context.Context, r *cretov1.ListS
 		files, err := s.instance.guest.ListFiles(ctx, r.GetPath())
 		response := &cretov1.ListSandboxFilesResponse{}
 		for _, f := range files {
-			response.Files = append(response.Files, &cretov1.SandboxFile{Name: strings.ToValidUTF8(f.Name, "\uFFFD"), Type: f.Type, Size: f.Size, Mode: f.Mode})
+			response.Files = append(response.Files, describeFile(f))
 		}
 		return response, err
+	})
+}
+
+func describeFile(f guest.File) *cretov1.SandboxFile {
+	return &cretov1.SandboxFile{Name: strings.ToValidUTF8(f.Name, "\uFFFD"), Type: f.Type, Size: f.Size, Mode: f.Mode}
+}
+
+func (ps *processService) StatSandboxFile(ctx context.Context, r *cretov1.StatSandboxFileRequest) (*cretov1.StatSandboxFileResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.StatSandboxFileResponse, error) {
+		f, err := s.instance.guest.Stat(ctx, r.GetPath())
+		return &cretov1.StatSandboxFileResponse{File: describeFile(f)}, err
+	})
+}
+
+func (ps *processService) RemoveSandboxFile(ctx context.Context, r *cretov1.RemoveSandboxFileRequest) (*cretov1.RemoveSandboxFileResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.RemoveSandboxFileResponse, error) {
+		return &cretov1.RemoveSandboxFileResponse{}, s.instance.guest.Remove(ctx, r.GetPath(), r.GetRecursive())
+	})
+}
+
+func (ps *processService) RenameSandboxFile(ctx context.Context, r *cretov1.RenameSandboxFileRequest) (*cretov1.RenameSandboxFileResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.RenameSandboxFileResponse, error) {
+		return &cretov1.RenameSandboxFileResponse{}, s.instance.guest.Rename(ctx, r.GetRequestId(), r.GetPath(), r.GetNewPath())
+	})
+}
+
+func (ps *processService) MakeSandboxDirectory(ctx context.Context, r *cretov1.MakeSandboxDirectoryRequest) (*cretov1.MakeSandboxDirectoryResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.MakeSandboxDirectoryResponse, error) {
+		return &cretov1.MakeSandboxDirectoryResponse{}, s.instance.guest.Mkdir(ctx, r.GetPath())
+	})
+}
+
+func (ps *processService) ReadSandboxArchive(ctx context.Context, r *cretov1.ReadSandboxArchiveRequest) (*cretov1.ReadSandboxArchiveResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ReadSandboxArchiveResponse, error) {
+		data, eof, err := s.instance.guest.ReadArchive(ctx, r.GetTransferId(), r.GetPath(), r.GetOffset())
+		return &cretov1.ReadSandboxArchiveResponse{Data: data, Eof: eof}, err
+	})
+}
+
+func (ps *processService) WriteSandboxArchive(ctx context.Context, r *cretov1.WriteSandboxArchiveRequest) (*cretov1.WriteSandboxArchiveResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteSandboxArchiveResponse, error) {
+		return &cretov1.WriteSandboxArchiveResponse{}, s.instance.guest.WriteArchive(ctx, guest.Chunk{
+			Upload: r.GetTransferId(), Path: r.GetPath(), Offset: r.GetOffset(), Data: r.GetData(), Last: r.GetLast(), Cancel: r.GetCancel(),
+		})
+	})
+}
+
+func (ps *processService) ConfigureSandbox(ctx context.Context, r *cretov1.ConfigureSandboxRequest) (*cretov1.ConfigureSandboxResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ConfigureSandboxResponse, error) {
+		if err := s.variables.add(r.GetEnv()); err != nil {
+			return nil, err
+		}
+		dir, err := s.instance.guest.Chdir(ctx, r.GetDirectory())
+		return &cretov1.ConfigureSandboxResponse{Directory: dir}, err
+	})
+}
+
+func (ps *processService) ListProcesses(ctx context.Context, r *cretov1.ListProcessesRequest) (*cretov1.ListProcessesResponse, error) {
+	return inSandbox(ctx, ps.node, r.GetClaim(), func(_ context.Context, s *session) (*cretov1.ListProcessesResponse, error) {
+		response := &cretov1.ListProcessesResponse{}
+		for _, p := range s.processes.started() {
+			response.Processes = append(response.Processes, p.describe())
+		}
+		return response, nil
 	})
 }

@@ -47,6 +47,7 @@ type session struct {
 	env      []string
 	lease    *time.Timer
 
+	variables variables
 	processes processTable
 	starting  sync.RWMutex // read-locked while a command starts, so that the final sample has it
 
@@ -56,7 +57,7 @@ type session struct {
 	egress   *egress.Session
 	meter    *meter // nil until the receipt is committed
 	commands []nhi.Digest
-	calls    int         // in progress
+	calls    int         // calls in progress, and running commands other than daemons
 	idle     *time.Timer // nil without an idle timeout
 }
 

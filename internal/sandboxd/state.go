@@ -72,6 +72,9 @@ func (n *Node) startSession(ctx context.Context, a *kind.Assignment, facts *cret
 		// While the ledger lists the sandbox, the entry keeps it from being started again.
 		<-listed.Done()
 		sleep(ctx, linger)
+		if size, unread := s.processes.buffered(); unread {
+			n.retained.hold(ctx, size)
+		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.sessions, a.Claim)

@@ -19,7 +19,11 @@ import (
 // relayTimeout is above the longest wait that a process call can ask for.
 const relayTimeout = 40 * time.Second
 
-var errDetached = status.Error(codes.Unavailable, "the sandbox's node is not connected to this server; retry, or use another server")
+// nodeUnreachable tells a client to keep trying: the node either returns, or loses its lease, which
+// ends the sandbox with node_lost.
+const nodeUnreachable = "node_unreachable"
+
+var errDetached = failure(codes.Unavailable, nodeUnreachable, "the sandbox's node is not connected to this server; retry, or use another server")
 
 type nodeKey struct{ tenant, node nhi.ID }
 
@@ -99,7 +103,7 @@ func (a *attachment) call(ctx context.Context, method string, req, resp proto.Me
 		case <-a.done:
 			return errDetached
 		case <-timer.C:
-			return status.Error(codes.Unavailable, "the sandbox's node did not answer")
+			return failure(codes.Unavailable, nodeUnreachable, "the sandbox's node did not answer")
 		case <-ctx.Done():
 			return status.FromContextError(ctx.Err()).Err()
 		}
@@ -112,7 +116,7 @@ type processRequest interface {
 	GetClaim() uint64
 }
 
-// relay passes a call to the node of one of the caller's running sessions. The node enforces a
+// relay passes a call to the node of one of the caller's sessions. The node enforces a
 // revocation that this server has not applied yet.
 func relay[R proto.Message](ctx context.Context, s *Service, method string, req processRequest, resp R) (R, error) {
 	c, err := s.caller(ctx, req.GetTenant(), kind.Create)
@@ -122,6 +126,9 @@ func relay[R proto.Message](ctx context.Context, s *Service, method string, req 
 	var node nhi.ID
 	find := func(st *state) error {
 		i, err := c.running(st, req.GetClaim())
+		if err != nil && (method == "ReadProcess" || method == "ListProcesses") {
+			i, err = c.readable(st, req.GetClaim())
+		}
 		if err != nil {
 			return err
 		}
@@ -134,13 +141,17 @@ func relay[R proto.Message](ctx context.Context, s *Service, method string, req 
 	if err := s.check(ctx, c.tenant, find); err != nil {
 		return resp, err
 	}
-	a := s.attachment(nodeKey{c.tenant, node})
-	if a == nil {
-		return resp, errDetached
+	err = errDetached
+	if a := s.attachment(nodeKey{c.tenant, node}); a != nil {
+		err = a.call(ctx, method, req, resp)
 	}
-	if err = a.call(ctx, method, req, resp); err != nil {
+	if err != nil {
 		// The node forgets a session that has ended, and the ledger knows why it did.
-		if ended := s.read(ctx, c.tenant, stale, find); status.Code(ended) == codes.FailedPrecondition {
+		ended := s.read(ctx, c.tenant, stale, func(st *state) error {
+			_, err := c.running(st, req.GetClaim())
+			return err
+		})
+		if status.Code(ended) == codes.FailedPrecondition {
 			err = ended
 		}
 	}
@@ -180,4 +191,44 @@ func (s *Service) WriteSandboxFile(ctx context.Context, req *cretov1.WriteSandbo
 // ListSandboxFiles relays the call.
 func (s *Service) ListSandboxFiles(ctx context.Context, req *cretov1.ListSandboxFilesRequest) (*cretov1.ListSandboxFilesResponse, error) {
 	return relay(ctx, s, "ListSandboxFiles", req, new(cretov1.ListSandboxFilesResponse))
+}
+
+// ConfigureSandbox relays the call.
+func (s *Service) ConfigureSandbox(ctx context.Context, req *cretov1.ConfigureSandboxRequest) (*cretov1.ConfigureSandboxResponse, error) {
+	return relay(ctx, s, "ConfigureSandbox", req, new(cretov1.ConfigureSandboxResponse))
+}
+
+// ListProcesses relays the call.
+func (s *Service) ListProcesses(ctx context.Context, req *cretov1.ListProcessesRequest) (*cretov1.ListProcessesResponse, error) {
+	return relay(ctx, s, "ListProcesses", req, new(cretov1.ListProcessesResponse))
+}
+
+// WriteSandboxArchive relays the call.
+func (s *Service) WriteSandboxArchive(ctx context.Context, req *cretov1.WriteSandboxArchiveRequest) (*cretov1.WriteSandboxArchiveResponse, error) {
+	return relay(ctx, s, "WriteSandboxArchive", req, new(cretov1.WriteSandboxArchiveResponse))
+}
+
+// ReadSandboxArchive relays the call.
+func (s *Service) ReadSandboxArchive(ctx context.Context, req *cretov1.ReadSandboxArchiveRequest) (*cretov1.ReadSandboxArchiveResponse, error) {
+	return relay(ctx, s, "ReadSandboxArchive", req, new(cretov1.ReadSandboxArchiveResponse))
+}
+
+// StatSandboxFile relays the call.
+func (s *Service) StatSandboxFile(ctx context.Context, req *cretov1.StatSandboxFileRequest) (*cretov1.StatSandboxFileResponse, error) {
+	return relay(ctx, s, "StatSandboxFile", req, new(cretov1.StatSandboxFileResponse))
+}
+
+// RemoveSandboxFile relays the call.
+func (s *Service) RemoveSandboxFile(ctx context.Context, req *cretov1.RemoveSandboxFileRequest) (*cretov1.RemoveSandboxFileResponse, error) {
+	return relay(ctx, s, "RemoveSandboxFile", req, new(cretov1.RemoveSandboxFileResponse))
+}
+
+// RenameSandboxFile relays the call.
+func (s *Service) RenameSandboxFile(ctx context.Context, req *cretov1.RenameSandboxFileRequest) (*cretov1.RenameSandboxFileResponse, error) {
+	return relay(ctx, s, "RenameSandboxFile", req, new(cretov1.RenameSandboxFileResponse))
+}
+
+// MakeSandboxDirectory relays the call.
+func (s *Service) MakeSandboxDirectory(ctx context.Context, req *cretov1.MakeSandboxDirectoryRequest) (*cretov1.MakeSandboxDirectoryResponse, error) {
+	return relay(ctx, s, "MakeSandboxDirectory", req, new(cretov1.MakeSandboxDirectoryResponse))
 }

@@ -130,8 +130,12 @@ func checkLevel(st *state) error {
 // own returns one of the caller's sessions. Another agent's is reported as missing.
 func (c *caller) own(st *state, claim uint64) (*sandbox.Info, error) {
 	i, ok := sandbox.Get(st, claim)
-	if !ok || i.Session == nil || i.Agent != c.token.Agent || i.Link != c.token.Link || i.Account != c.token.Account {
+	if !ok || !c.owns(i) {
 		return nil, errNoSandbox(claim)
 	}
 	return i, nil
+}
+
+func (c *caller) owns(i *sandbox.Info) bool {
+	return i.Session != nil && i.Agent == c.token.Agent && i.Link == c.token.Link && i.Account == c.token.Account
 }

@@ -162,6 +162,46 @@ func (c *caller) running(st *state, claim uint64) (*sandbox.Info, error) {
 	return i, nil
 }
 
+// readable is like running, but also returns an ended session whose node may still have its output.
+func (c *caller) readable(st *state, claim uint64) (*sandbox.Info, error) {
+	i, err := c.own(st, claim)
+	if err != nil {
+		return nil, err
+	}
+	if end := c.cfg.Sandbox.MustEnd(st, claim, c.cfg.Now()); i.Session.Receipt == 0 || end == kind.EndRevoked || end == kind.EndNodeLost {
+		return c.running(st, claim)
+	}
+	return i, nil
+}
+
+// ListRunningSandboxes returns the caller's sessions, of which there are at most
+// sandbox.MaxOpenPerAgent.
+func (s *Service) ListRunningSandboxes(ctx context.Context, req *cretov1.ListRunningSandboxesRequest) (*cretov1.ListRunningSandboxesResponse, error) {
+	c, err := s.caller(ctx, req.GetTenant(), kind.Create)
+	if err != nil {
+		return nil, err
+	}
+	resp := new(cretov1.ListRunningSandboxesResponse)
+	err = s.read(ctx, c.tenant, current, func(st *state) error {
+		for _, node := range sandbox.Nodes(st) {
+			for _, i := range sandbox.Running(st, node.ID) {
+				if !c.owns(i) || i.Session.Receipt == 0 || s.cfg.Sandbox.MustEnd(st, i.Claim, s.cfg.Now()) != "" {
+					continue
+				}
+				p, err := sandbox.Describe(st.snap, st.Tenant(), i, true)
+				if err != nil {
+					return err
+				}
+				p.Statement = nil
+				resp.Sandboxes = append(resp.Sandboxes, p)
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(resp.Sandboxes, func(a, b *cretov1.Sandbox) int { return cmp.Compare(b.GetClaim(), a.GetClaim()) })
+	return resp, err
+}
+
 // KillSandbox commits sandbox.kill unless the session is already ending, and waits for its end.
 func (s *Service) KillSandbox(ctx context.Context, req *cretov1.KillSandboxRequest) (*cretov1.KillSandboxResponse, error) {
 	c, err := s.caller(ctx, req.GetTenant(), kind.Kill)

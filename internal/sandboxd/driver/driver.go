@@ -14,8 +14,9 @@ import (
 
 // Rootfs is a prepared image. It is shared by instances and never written to.
 type Rootfs struct {
-	Dir string   // absolute
-	Env []string // the image's environment, as NAME=VALUE
+	Dir     string   // absolute
+	Env     []string // the image's environment, as NAME=VALUE
+	WorkDir string   // the image's working directory; may be empty
 	// HostDirs are host directories that are mounted read-only at the same path. Only the
 	// development image has any.
 	HostDirs []string

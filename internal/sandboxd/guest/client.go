@@ -143,11 +143,21 @@ func sanitize(e *Error) *Error {
 }
 
 // ReadFile returns up to MaxChunk bytes of a regular file, and whether they reach its end. Paths
-// are absolute or relative to Home.
+// are absolute or relative to the working directory.
 func (c *Client) ReadFile(ctx context.Context, path string, offset uint64) ([]byte, bool, error) {
+	return c.read(ctx, request{Op: opRead, Path: path, Offset: offset})
+}
+
+// ReadArchive is like ReadFile for a tar archive of a directory. Calls with the same ID must be in
+// order, and the latest can be repeated.
+func (c *Client) ReadArchive(ctx context.Context, id, path string, offset uint64) ([]byte, bool, error) {
+	return c.read(ctx, request{Op: opPack, ID: id, Path: path, Offset: offset})
+}
+
+func (c *Client) read(ctx context.Context, req request) ([]byte, bool, error) {
 	var data []byte
 	var eof bool
-	err := c.call(ctx, c.files, appendMessage(nil, request{Op: opRead, Path: path, Offset: offset}), func(s *stream, r reply) error {
+	err := c.call(ctx, c.files, appendMessage(nil, req), func(s *stream, r reply) error {
 		if r.Count < 0 || r.Count > MaxChunk || r.Count == 0 && !r.EOF {
 			return fmt.Errorf("the guest announced %d bytes of a file", r.Count)
 		}
@@ -162,7 +172,7 @@ func (c *Client) ReadFile(ctx context.Context, path string, offset uint64) ([]by
 }
 
 // WriteFile writes data of any length to a regular file. Offset 0 creates or truncates the file and
-// creates its parent directories. Mode 0 means 0644 at offset 0, and no change at other offsets.
+// creates its parent directories. Mode 0 keeps the mode of an existing file, or means 0644.
 func (c *Client) WriteFile(ctx context.Context, path string, offset uint64, data []byte, mode uint32) error {
 	for {
 		chunk := data[:min(len(data), MaxChunk)]
@@ -178,7 +188,16 @@ func (c *Client) WriteFile(ctx context.Context, path string, offset uint64, data
 // Upload adds a chunk to an upload, which changes its path only when it is complete. Every call can
 // be repeated.
 func (c *Client) Upload(ctx context.Context, chunk Chunk) error {
-	frames := appendMessage(nil, request{Op: opUpload, Chunk: chunk})
+	return c.sendChunk(ctx, opUpload, chunk)
+}
+
+// WriteArchive extracts the next chunk of a tar archive into a directory. Every call can be repeated.
+func (c *Client) WriteArchive(ctx context.Context, chunk Chunk) error {
+	return c.sendChunk(ctx, opExtract, chunk)
+}
+
+func (c *Client) sendChunk(ctx context.Context, op string, chunk Chunk) error {
+	frames := appendMessage(nil, request{Op: op, Chunk: chunk})
 	return c.call(ctx, c.files, appendFrame(appendFrame(frames, frameData, chunk.Data), frameEOF, nil), nil)
 }
 
@@ -196,8 +215,7 @@ func (c *Client) ListFiles(ctx context.Context, path string) ([]File, error) {
 				return err
 			}
 			// A caller may join the name to a path of its own.
-			if f.Name == "" || f.Name == "." || f.Name == ".." || strings.ContainsAny(f.Name, "/\x00") || f.Mode > 0o777 ||
-				!slices.Contains([]string{"file", "directory", "symlink", "other"}, f.Type) {
+			if f.Name == "" || f.Name == "." || f.Name == ".." || strings.ContainsAny(f.Name, "/\x00") || !f.validMode() {
 				return errors.New("the guest sent an invalid directory entry")
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -92,7 +93,13 @@ func (srv *server) start(id uint64, cmd *Command) (*child, *stdio, *Error) {
 		return ch, files, nil
 	}
 	files.close()
+	if err == unix.ENAMETOOLONG && slices.ContainsFunc(slices.Concat(cmd.Args, env), func(s string) bool { return len(s) >= MaxArgument }) {
+		err = unix.E2BIG // as Linux reports it; gVisor does not
+	}
 	switch err {
+	case unix.E2BIG:
+		return nil, nil, errorf(FileError, "start %.256s: an argument or environment variable is too long (the limits are %d KiB each and about 2 MiB in total); "+
+			"write the data to a file, or pass it on standard input", program, MaxArgument>>10)
 	case unix.EAGAIN:
 		return nil, nil, errorf(ProcessLimit, "start %s: the sandbox's process limit is reached; end processes or raise the limit", program)
 	case unix.ENOENT, unix.ENOTDIR, unix.EACCES, unix.EISDIR, unix.ENOEXEC:

@@ -21,9 +21,10 @@ func fileError(action, name string, err error) *Error {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pathErr.Err
 	}
-	switch err {
-	case nil:
+	if err == nil {
 		return nil
+	}
+	switch errno, _ := errors.AsType[unix.Errno](err); errno {
 	case unix.ENOENT:
 		if strings.ContainsRune(name, unicode.ReplacementChar) { // how a listing shows invalid bytes
 			return errorf(FileError, "%s %s: the name is not valid UTF-8; rename or archive the file with a command", action, name)
@@ -61,24 +62,40 @@ func readFile(name string, offset uint64) ([]byte, *Error) {
 		return nil, fileError("read", name, err)
 	}
 	n := min(len(data), MaxChunk)
-	return appendFrame(appendMessage(nil, reply{Count: n, EOF: n == len(data)}), frameData, data[:n]), nil
+	return dataFrames(data[:n], n == len(data)), nil
+}
+
+func dataFrames(data []byte, eof bool) []byte {
+	return appendFrame(appendMessage(nil, reply{Count: len(data), EOF: eof}), frameData, data)
 }
 
 func writeFile(name string, offset uint64, data []byte, mode uint32) *Error {
-	return writeError(name, write(name, offset, data, fs.FileMode(mode).Perm()))
+	return changeError("write", name, write(name, offset, data, fs.FileMode(mode).Perm()))
 }
 
-func writeError(name string, err error) *Error {
+// changeError is fileError for an action that needs a writable file system.
+func changeError(action, name string, err error) *Error {
 	if errors.Is(err, unix.EACCES) && onReadOnlyMount(name) {
 		err = unix.EROFS // kernels differ in which of the two they check first
 	}
-	return fileError("write", name, err)
+	return fileError(action, name, err)
+}
+
+// modeFor returns the requested mode, or else that of the existing file, or else the default.
+func modeFor(name string, requested fs.FileMode) fs.FileMode {
+	if requested != 0 {
+		return requested
+	}
+	if info, err := os.Stat(name); err == nil {
+		return info.Mode().Perm()
+	}
+	return 0o644
 }
 
 func write(name string, offset uint64, data []byte, mode fs.FileMode) error {
 	flags := os.O_WRONLY
 	if offset == 0 {
-		flags, mode = flags|os.O_CREATE|os.O_TRUNC, cmp.Or(mode, 0o644)
+		flags, mode = flags|os.O_CREATE|os.O_TRUNC, modeFor(name, mode)
 		dir, _ := path.Split(name)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -127,12 +144,15 @@ func listFiles(name string) ([]byte, *Error) {
 		return nil, errorf(FileError, "list %s: more than %d entries; list it with a command", name, MaxEntries)
 	}
 	slices.SortFunc(entries, func(a, b fs.FileInfo) int { return cmp.Compare(a.Name(), b.Name()) })
-	types := map[fs.FileMode]string{0: "file", fs.ModeDir: "directory", fs.ModeSymlink: "symlink"}
 	frames := appendMessage(nil, reply{Count: len(entries)})
 	for _, e := range entries {
-		frames = appendMessage(frames, File{
-			Name: e.Name(), Type: cmp.Or(types[e.Mode().Type()], "other"), Size: uint64(e.Size()), Mode: uint32(e.Mode().Perm()),
-		})
+		frames = appendMessage(frames, describe(e))
 	}
 	return frames, nil
+}
+
+var fileTypes = map[fs.FileMode]string{0: "file", fs.ModeDir: "directory", fs.ModeSymlink: "symlink"}
+
+func describe(info fs.FileInfo) File {
+	return File{Name: info.Name(), Type: cmp.Or(fileTypes[info.Mode().Type()], "other"), Size: uint64(info.Size()), Mode: uint32(info.Mode().Perm())}
 }

@@ -5,7 +5,7 @@
 // connection. The Client treats the other end as hostile: it bounds frames and streams, and closes
 // the channel of a guest that exceeds the bounds.
 //
-// Every sandbox holds this package in memory, so it imports no other package of this module.
+// Every sandbox holds this package in memory, so of this module it imports only tartree.
 package guest
 
 import (
@@ -14,12 +14,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 )
 
 // The layout of every sandbox.
 const (
 	UID        = 65532           // also the group ID
-	Home       = "/home/sandbox" // HOME and the default working directory
+	Home       = "/home/sandbox" // HOME and the initial working directory
 	RunDir     = "/run/creto"    // for files that the node delivers
 	Nameserver = "127.0.0.53"
 )
@@ -29,6 +30,7 @@ const (
 	MaxCommands    = 128       // running at once
 	MaxConnections = 128       // tunnels open at once; further connections wait
 	MaxChunk       = 256 << 10 // bytes that ReadFile returns
+	MaxArgument    = 128 << 10 // Linux's limit for one argument or variable, with its final NUL
 	MaxEntries     = 10_000    // in a directory listing
 )
 
@@ -66,7 +68,7 @@ type Command struct {
 	// Env holds NAME=VALUE pairs, of which the last for a name applies. PATH, HOME and, on a
 	// terminal, TERM have defaults.
 	Env      []string
-	Dir      string    // absolute, or relative to Home
+	Dir      string    // absolute, or relative to the working directory
 	Terminal *Terminal // nil for pipes; on a terminal all output goes to Stdout
 
 	// Stdout and Stderr receive the output, from one goroutine. The command blocks while they do.
@@ -87,13 +89,17 @@ type File struct {
 	Mode uint32 // permission bits
 }
 
+func (f File) validMode() bool {
+	return f.Mode <= 0o777 && slices.Contains([]string{"file", "directory", "symlink", "other"}, f.Type)
+}
+
 // Chunk is one call of an upload.
 type Chunk struct {
 	Upload string // the upload's ID
 	Path   string
 	Offset uint64
 	Data   []byte `json:"-"` // at most MaxChunk bytes
-	Mode   uint32 // permission bits; 0 means 0644
+	Mode   uint32 // permission bits; 0 keeps those of an existing file, or means 0644
 	Last   bool   // replace Path with the upload
 	Cancel bool   // discard the upload instead of writing
 }

@@ -205,6 +205,34 @@ func TestFiles(t *testing.T) {
 	wantReason(t, err, guest.FileError)
 }
 
+func TestArchiveAndRenameCallsCanBeRepeated(t *testing.T) {
+	c, _ := guesttest.Connect(t)
+	ctx := t.Context()
+	check(t, c.WriteFile(ctx, "from/f", 0, randomBytes(2*guest.MaxChunk), 0))
+	for chunk := (guest.Chunk{Upload: "up", Path: "to"}); !chunk.Last; chunk.Offset += guest.MaxChunk {
+		var err error
+		for range 2 {
+			chunk.Data, chunk.Last, err = c.ReadArchive(ctx, "down", "from", chunk.Offset)
+			check(t, err)
+		}
+		check(t, errors.Join(c.WriteArchive(ctx, chunk), c.WriteArchive(ctx, chunk)))
+	}
+	check(t, errors.Join(c.Rename(ctx, "r", "to", "moved"), c.Rename(ctx, "r", "to", "moved")))
+	_, _, err := c.ReadArchive(ctx, "down", "from", 0)
+	wantReason(t, err, guest.FileError)
+
+	// Neither a canceled nor a truncated archive damages the file.
+	part, _, err := c.ReadArchive(ctx, "again", "from", 0)
+	check(t, err)
+	check(t, c.WriteArchive(ctx, guest.Chunk{Upload: "a", Path: "moved", Data: part}))
+	check(t, c.WriteArchive(ctx, guest.Chunk{Upload: "a", Path: "moved", Cancel: true}))
+	wantReason(t, c.WriteArchive(ctx, guest.Chunk{Upload: "a", Path: "moved", Offset: guest.MaxChunk, Last: true}), guest.FileError)
+	wantReason(t, c.WriteArchive(ctx, guest.Chunk{Upload: "b", Path: "moved", Data: part, Last: true}), guest.FileError)
+	if stdout, stderr, code := run(t, c, shell("diff -r from moved"), nil); code != 0 {
+		t.Errorf("got %s%s, want equal directories", stdout, stderr)
+	}
+}
+
 func TestUploadReplacesOnlyWhenComplete(t *testing.T) {
 	c, g := guesttest.Connect(t)
 	ctx, dir := t.Context(), g.Root+guest.Home+"/dir"
@@ -352,12 +380,12 @@ func TestClosingATunnelStopsAnUpload(t *testing.T) {
 	}
 }
 
-func TestInitImportsOnlyThisPackage(t *testing.T) {
+func TestInitImportsFewPackages(t *testing.T) {
 	const module = "github.com/creto-systems/creto/"
 	out, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", module+"cmd/creto-sandbox-init").Output()
 	check(t, err)
 	want := []string{
-		module + "cmd/creto-sandbox-init", module + "internal/sandboxd/guest",
+		module + "cmd/creto-sandbox-init", module + "internal/sandboxd/guest", module + "internal/tartree",
 		"github.com/hashicorp/yamux", "golang.org/x/net/dns/dnsmessage", "golang.org/x/sys/unix",
 	}
 	if got := slices.Sorted(strings.FieldsSeq(string(out))); !slices.Equal(got, want) {

@@ -1,10 +1,13 @@
 package guest
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"os"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/yamux"
@@ -19,9 +22,12 @@ const helloTimeout = time.Minute
 
 type server struct {
 	Config
-	orphaned *time.Timer // closes the session unless the node finishes Connect
-	children *children
-	uploads  uploads
+	orphaned  *time.Timer // closes the session unless the node finishes Connect
+	children  *children
+	uploads   uploads
+	transfers transfers
+	renames   renames
+	workDir   atomic.Pointer[string] // nil means Home
 }
 
 // Serve runs the guest side until the channel closes, and then kills the running commands. It also
@@ -83,12 +89,34 @@ func (srv *server) serve(s *stream) {
 			return
 		}
 		failure = writeFile(srv.resolve(req.Path), req.Offset, data, req.Mode)
-	case opUpload:
+	case opUpload, opExtract:
 		var err error
 		if req.Chunk.Data, err = io.ReadAll(s); err != nil {
 			return
 		}
-		failure = srv.uploads.write(srv.resolve(req.Chunk.Path), req.Chunk)
+		if name := srv.resolve(req.Chunk.Path); req.Op == opUpload {
+			failure = srv.uploads.write(name, req.Chunk)
+		} else {
+			failure = changeError("write", name, srv.transfers.write(name, req.Chunk))
+		}
+	case opPack:
+		frames, failure = srv.readArchive(srv.resolve(req.Path), req.ID, req.Offset)
+	case opStat:
+		frames, failure = statFile(srv.resolve(req.Path))
+	case opMkdir:
+		name := srv.resolve(req.Path)
+		failure = changeError("create", name, os.MkdirAll(name, 0o755))
+	case opRemove:
+		failure = removeFile(srv.resolve(req.Path), req.Recursive)
+	case opRename:
+		failure = srv.renames.rename(req.ID, srv.resolve(req.Path), srv.resolve(req.NewPath))
+	case opChdir:
+		if req.Path != "" {
+			failure = srv.chdir(req.Path, req.NeedWrite)
+		}
+		if failure == nil {
+			frames = appendMessage(nil, reply{Path: srv.absolute("")})
+		}
 	case opList:
 		frames, failure = listFiles(srv.resolve(req.Path))
 	default:
@@ -103,17 +131,24 @@ func (srv *server) serve(s *stream) {
 	_ = s.send(frames)
 }
 
-// resolve makes a path absolute, and reads a leading "~" as Home. It leaves ".." to the kernel,
+// absolute makes a path absolute, and reads a leading "~" as Home. It leaves ".." to the kernel,
 // which knows about symbolic links.
-func (srv *server) resolve(name string) string {
+func (srv *server) absolute(name string) string {
+	dir := *cmp.Or(srv.workDir.Load(), new(Home))
 	switch {
 	case name == "":
-		name = Home
-	case strings.HasPrefix(name+"/", "~/"), strings.HasPrefix(name+"/", "./"):
-		name = Home + name[1:]
+		return dir
+	case strings.HasPrefix(name+"/", "~/"):
+		return Home + name[1:]
 	case !path.IsAbs(name):
-		name = Home + "/" + name
+		return strings.TrimSuffix(dir, "/") + "/" + strings.TrimPrefix(name, "./")
 	}
+	return name
+}
+
+// resolve returns the path to pass to the kernel.
+func (srv *server) resolve(name string) string {
+	name = srv.absolute(name)
 	if strings.HasPrefix(name+"/", Home+"/") || strings.HasPrefix(name+"/", RunDir+"/") {
 		return srv.Root + name
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // protocolVersion changes with every incompatible change to requests and replies.
-const protocolVersion = 1
+const protocolVersion = 2
 
 // A stream is a sequence of frames: a kind, a 32-bit big-endian length and a payload. The first
 // frame is a request. Closing the yamux stream ends both directions, so half-close is a frame.
@@ -27,7 +27,7 @@ const (
 	headerSize = 5
 	maxData    = 32 << 10
 	maxWrite   = headerSize + maxData // of one yamux frame
-	maxMessage = 16 << 10             // from the guest
+	maxMessage = 32 << 10             // from the guest
 	maxRequest = 4 << 20              // from the node
 )
 
@@ -40,6 +40,13 @@ const (
 	opWrite   = "write"
 	opUpload  = "upload"
 	opList    = "list"
+	opExtract = "extract"
+	opPack    = "pack"
+	opStat    = "stat"
+	opMkdir   = "mkdir"
+	opRemove  = "remove"
+	opRename  = "rename"
+	opChdir   = "chdir"
 	opResolve = "resolve"
 	opConnect = "connect"
 )
@@ -56,6 +63,11 @@ type request struct {
 	Chunk    Chunk     `json:",omitzero"`
 	Name     string    `json:",omitzero"`
 	Port     uint16    `json:",omitzero"`
+
+	ID        string `json:",omitzero"` // of a transfer or rename
+	NewPath   string `json:",omitzero"`
+	Recursive bool   `json:",omitzero"`
+	NeedWrite bool   `json:",omitzero"`
 }
 
 type reply struct {
@@ -65,6 +77,8 @@ type reply struct {
 	Count    int      `json:",omitzero"` // bytes or directory entries that follow
 	EOF      bool     `json:",omitzero"`
 	Allowed  bool     `json:",omitzero"`
+	File     File     `json:",omitzero"`
+	Path     string   `json:",omitzero"`
 	Ports    []uint16 `json:",omitzero"`
 }
 

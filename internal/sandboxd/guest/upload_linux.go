@@ -57,7 +57,7 @@ func (us *uploads) write(name string, c Chunk) *Error {
 			u.end(err)
 		}
 	}
-	return writeError(name, u.err)
+	return changeError("write", name, u.err)
 }
 
 func (us *uploads) add(id string, u *upload) {
@@ -88,7 +88,7 @@ func (u *upload) write(name string, c Chunk) error {
 	if !c.Last {
 		return nil
 	}
-	err := u.file.Chmod(cmp.Or(fs.FileMode(c.Mode).Perm(), 0o644))
+	err := u.file.Chmod(modeFor(u.target, fs.FileMode(c.Mode).Perm()))
 	// Close first: a program cannot be executed while it is open for writing.
 	if err := cmp.Or(err, u.file.Close()); err != nil {
 		return err

@@ -78,7 +78,7 @@ func gzipped(data []byte) []byte {
 
 func imageFor(platform string, layers ...[]byte) v1.Image {
 	goos, arch, _ := strings.Cut(cmp.Or(platform, "linux/"+runtime.GOARCH), "/")
-	img := must(mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: goos, Architecture: arch, Config: v1.Config{Env: []string{"A=b"}}}))
+	img := must(mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: goos, Architecture: arch, Config: v1.Config{Env: []string{"A=b"}, WorkingDir: "/app"}}))
 	for _, data := range layers {
 		img = must(mutate.AppendLayers(img, must(tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }))))
 	}

@@ -94,8 +94,11 @@ func readManifest(ctx context.Context, src source, h v1.Hash) (*manifest, error)
 type config struct {
 	OS           string `json:"os"`
 	Architecture string `json:"architecture"`
-	Config       struct{ Env []string }
-	RootFS       struct {
+	Config       struct {
+		Env        []string
+		WorkingDir string
+	}
+	RootFS struct {
 		DiffIDs []v1.Hash `json:"diff_ids"`
 	}
 }

@@ -207,6 +207,7 @@ func (s *Store) prepare(ctx context.Context, t *kind.TemplateBody) (*Prepared, e
 			return nil, err
 		}
 	}
+	p.Rootfs.WorkDir = loadWorkDir(ctx, dir, h, open)
 	env, err := os.ReadFile(filepath.Join(dir, "env.json"))
 	if err != nil {
 		return nil, err
@@ -301,7 +302,7 @@ func (s *Store) unpack(ctx context.Context, src source, h v1.Hash, u *unpacker, 
 		}
 	}
 	env, err := json.Marshal(c.Config.Env)
-	if err := errors.Join(err, os.WriteFile(filepath.Join(temp, "env.json"), env, 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(filepath.Join(temp, "env.json"), env, 0o600), saveWorkDir(temp, c)); err != nil {
 		return err
 	}
 	return syncTree(temp)

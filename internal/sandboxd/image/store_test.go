@@ -80,6 +80,18 @@ func TestSources(t *testing.T) {
 	}
 }
 
+func TestWorkDirOfAnImageFromAnEarlierRelease(t *testing.T) {
+	source := layoutOf(t, hello("world"))
+	store, template := openStore(t, Limits{}), templateOf(t, source)
+	saved := filepath.Join(prepare(t, store, template).Rootfs.Dir, "..", workDirFile)
+	for _, step := range []struct{ remove, want string }{{saved, "/app"}, {source, "/app"}, {saved, ""}} {
+		check(os.RemoveAll(step.remove))
+		if got := prepare(t, store, template).Rootfs.WorkDir; got != step.want {
+			t.Errorf("without %s: got %q, want %q", step.remove, got, step.want)
+		}
+	}
+}
+
 func TestRefusedImagesLeaveNothing(t *testing.T) {
 	img := imageFor("", tarOf("a=1", "b=2"), tarOf("big="+strings.Repeat("x", 100_000)))
 	m := must(img.Manifest())

@@ -244,6 +244,29 @@ http:
       body: "*"
     - selector: creto.v1.SandboxProcessService.ListSandboxFiles
       get: /v1/tenants/{tenant}/sandboxes/{claim}/files
+    - selector: creto.v1.SandboxSessionService.ListRunningSandboxes
+      get: /v1/tenants/{tenant}/running-sandboxes
+    - selector: creto.v1.SandboxProcessService.ConfigureSandbox
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/configure
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.ListProcesses
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/processes
+    - selector: creto.v1.SandboxProcessService.WriteSandboxArchive
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/archive
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.ReadSandboxArchive
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/archive
+    - selector: creto.v1.SandboxProcessService.StatSandboxFile
+      get: /v1/tenants/{tenant}/sandboxes/{claim}/file/stat
+    - selector: creto.v1.SandboxProcessService.RemoveSandboxFile
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/file/remove
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.RenameSandboxFile
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/file/rename
+      body: "*"
+    - selector: creto.v1.SandboxProcessService.MakeSandboxDirectory
+      post: /v1/tenants/{tenant}/sandboxes/{claim}/directory
+      body: "*"
 
     # Retention
     - selector: creto.v1.RetentionService.GetRetention

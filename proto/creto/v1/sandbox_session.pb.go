@@ -36,7 +36,8 @@ type CreateSandboxRequest struct {
 	Resources *SandboxResources `protobuf:"bytes,5,opt,name=resources,proto3" json:"resources,omitempty"`
 	// How long the sandbox may run unless it is extended. Default 600, at most 86,400.
 	TimeoutSeconds uint32 `protobuf:"varint,6,opt,name=timeout_seconds,json=timeoutSeconds,proto3" json:"timeout_seconds,omitempty"`
-	// Ends the sandbox after this long without a process or file call. 0 means never.
+	// Ends the sandbox after this long without a running command or a process or file call. 0 means
+	// never.
 	IdleTimeoutSeconds uint32 `protobuf:"varint,7,opt,name=idle_timeout_seconds,json=idleTimeoutSeconds,proto3" json:"idle_timeout_seconds,omitempty"`
 	// How long to wait for a node. Default 30, at most 50.
 	WaitSeconds uint32 `protobuf:"varint,8,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"`
@@ -1319,7 +1320,7 @@ type StartProcessRequest struct {
 	Command []string `protobuf:"bytes,4,rep,name=command,proto3" json:"command,omitempty"`
 	// Added to the image's environment.
 	Env map[string]string `protobuf:"bytes,5,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Working directory. Default: the sandbox's home directory.
+	// Default: the sandbox's working directory.
 	Directory string `protobuf:"bytes,6,opt,name=directory,proto3" json:"directory,omitempty"`
 	// Runs the command on a terminal. All output is then standard output.
 	Terminal *TerminalSize `protobuf:"bytes,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
@@ -1331,6 +1332,8 @@ type StartProcessRequest struct {
 	TimeoutMs uint32 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// How long to wait for output.
 	WaitMs uint32 `protobuf:"varint,11,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Lets the sandbox reach its idle timeout while the command runs.
+	Daemon bool `protobuf:"varint,12,opt,name=daemon,proto3" json:"daemon,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1442,6 +1445,13 @@ func (x *StartProcessRequest) GetWaitMs() uint32 {
 		return x.WaitMs
 	}
 	return 0
+}
+
+func (x *StartProcessRequest) GetDaemon() bool {
+	if x != nil {
+		return x.Daemon
+	}
+	return false
 }
 
 func (x *StartProcessRequest) GetTenantText() string {
@@ -1893,7 +1903,7 @@ type ReadSandboxFileRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
-	// Absolute, or relative to the sandbox's home directory.
+	// Absolute, or relative to the sandbox's working directory.
 	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	Offset        uint64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2018,7 +2028,7 @@ type WriteSandboxFileRequest struct {
 	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	Offset uint64                 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	Data   []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
-	// Permission bits. Default 0644.
+	// Permission bits. By default an existing file keeps its mode, and a new one gets 0644.
 	Mode uint32 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"`
 	// Chosen by the client, and unique in the sandbox. Calls with the same ID fill a temporary file in
 	// order. It is removed if a call fails, or after 10 minutes without a call.
@@ -2173,7 +2183,7 @@ type ListSandboxFilesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
-	// Default: the sandbox's home directory.
+	// Default: the sandbox's working directory.
 	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2344,6 +2354,1168 @@ func (x *SandboxFile) GetMode() uint32 {
 	return 0
 }
 
+type ListRunningSandboxesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRunningSandboxesRequest) Reset() {
+	*x = ListRunningSandboxesRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRunningSandboxesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRunningSandboxesRequest) ProtoMessage() {}
+
+func (x *ListRunningSandboxesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRunningSandboxesRequest.ProtoReflect.Descriptor instead.
+func (*ListRunningSandboxesRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ListRunningSandboxesRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+type ListRunningSandboxesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without their receipts, which GetSandbox returns.
+	Sandboxes     []*Sandbox `protobuf:"bytes,1,rep,name=sandboxes,proto3" json:"sandboxes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRunningSandboxesResponse) Reset() {
+	*x = ListRunningSandboxesResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRunningSandboxesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRunningSandboxesResponse) ProtoMessage() {}
+
+func (x *ListRunningSandboxesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRunningSandboxesResponse.ProtoReflect.Descriptor instead.
+func (*ListRunningSandboxesResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ListRunningSandboxesResponse) GetSandboxes() []*Sandbox {
+	if x != nil {
+		return x.Sandboxes
+	}
+	return nil
+}
+
+type ConfigureSandboxRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// Added to the variables of earlier calls. At most 256 variables and 1 MiB in total.
+	Env map[string]string `protobuf:"bytes,3,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// If set, it is created and becomes the working directory. Absolute, or relative to the home
+	// directory.
+	Directory string `protobuf:"bytes,4,opt,name=directory,proto3" json:"directory,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureSandboxRequest) Reset() {
+	*x = ConfigureSandboxRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureSandboxRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureSandboxRequest) ProtoMessage() {}
+
+func (x *ConfigureSandboxRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureSandboxRequest.ProtoReflect.Descriptor instead.
+func (*ConfigureSandboxRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ConfigureSandboxRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ConfigureSandboxRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *ConfigureSandboxRequest) GetEnv() map[string]string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *ConfigureSandboxRequest) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *ConfigureSandboxRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+type ConfigureSandboxResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The working directory. It starts as the image's if that is writable, or else the home directory.
+	Directory     string `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureSandboxResponse) Reset() {
+	*x = ConfigureSandboxResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureSandboxResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureSandboxResponse) ProtoMessage() {}
+
+func (x *ConfigureSandboxResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureSandboxResponse.ProtoReflect.Descriptor instead.
+func (*ConfigureSandboxResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *ConfigureSandboxResponse) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+type ListProcessesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim         uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProcessesRequest) Reset() {
+	*x = ListProcessesRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProcessesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProcessesRequest) ProtoMessage() {}
+
+func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
+func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *ListProcessesRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListProcessesRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+type ListProcessesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Processes     []*SandboxProcess      `protobuf:"bytes,1,rep,name=processes,proto3" json:"processes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProcessesResponse) Reset() {
+	*x = ListProcessesResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProcessesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProcessesResponse) ProtoMessage() {}
+
+func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
+func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ListProcessesResponse) GetProcesses() []*SandboxProcess {
+	if x != nil {
+		return x.Processes
+	}
+	return nil
+}
+
+type WriteSandboxArchiveRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// Chosen by the client, and unique in the sandbox. A transfer expires after 10 minutes without a call.
+	TransferId string `protobuf:"bytes,4,opt,name=transfer_id,json=transferId,proto3" json:"transfer_id,omitempty"`
+	Offset     uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
+	Data       []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// True if data reaches the end of the archive.
+	Last bool `protobuf:"varint,7,opt,name=last,proto3" json:"last,omitempty"`
+	// Stops the transfer, and writes nothing.
+	Cancel bool `protobuf:"varint,8,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteSandboxArchiveRequest) Reset() {
+	*x = WriteSandboxArchiveRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteSandboxArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteSandboxArchiveRequest) ProtoMessage() {}
+
+func (x *WriteSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteSandboxArchiveRequest.ProtoReflect.Descriptor instead.
+func (*WriteSandboxArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *WriteSandboxArchiveRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *WriteSandboxArchiveRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *WriteSandboxArchiveRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *WriteSandboxArchiveRequest) GetTransferId() string {
+	if x != nil {
+		return x.TransferId
+	}
+	return ""
+}
+
+func (x *WriteSandboxArchiveRequest) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *WriteSandboxArchiveRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *WriteSandboxArchiveRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *WriteSandboxArchiveRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+func (x *WriteSandboxArchiveRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+type WriteSandboxArchiveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteSandboxArchiveResponse) Reset() {
+	*x = WriteSandboxArchiveResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteSandboxArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteSandboxArchiveResponse) ProtoMessage() {}
+
+func (x *WriteSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteSandboxArchiveResponse.ProtoReflect.Descriptor instead.
+func (*WriteSandboxArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{40}
+}
+
+type ReadSandboxArchiveRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// Chosen by the client, and unique in the sandbox. A transfer expires after 10 minutes without a call.
+	TransferId string `protobuf:"bytes,4,opt,name=transfer_id,json=transferId,proto3" json:"transfer_id,omitempty"`
+	// Number of bytes received so far. Only the latest call can be repeated.
+	Offset        uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSandboxArchiveRequest) Reset() {
+	*x = ReadSandboxArchiveRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSandboxArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSandboxArchiveRequest) ProtoMessage() {}
+
+func (x *ReadSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSandboxArchiveRequest.ProtoReflect.Descriptor instead.
+func (*ReadSandboxArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ReadSandboxArchiveRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ReadSandboxArchiveRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *ReadSandboxArchiveRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ReadSandboxArchiveRequest) GetTransferId() string {
+	if x != nil {
+		return x.TransferId
+	}
+	return ""
+}
+
+func (x *ReadSandboxArchiveRequest) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+type ReadSandboxArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// True if data reaches the end of the archive.
+	Eof           bool `protobuf:"varint,2,opt,name=eof,proto3" json:"eof,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSandboxArchiveResponse) Reset() {
+	*x = ReadSandboxArchiveResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSandboxArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSandboxArchiveResponse) ProtoMessage() {}
+
+func (x *ReadSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSandboxArchiveResponse.ProtoReflect.Descriptor instead.
+func (*ReadSandboxArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ReadSandboxArchiveResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ReadSandboxArchiveResponse) GetEof() bool {
+	if x != nil {
+		return x.Eof
+	}
+	return false
+}
+
+type StatSandboxFileRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim         uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path          string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatSandboxFileRequest) Reset() {
+	*x = StatSandboxFileRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatSandboxFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatSandboxFileRequest) ProtoMessage() {}
+
+func (x *StatSandboxFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatSandboxFileRequest.ProtoReflect.Descriptor instead.
+func (*StatSandboxFileRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *StatSandboxFileRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *StatSandboxFileRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *StatSandboxFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type StatSandboxFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	File          *SandboxFile           `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatSandboxFileResponse) Reset() {
+	*x = StatSandboxFileResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatSandboxFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatSandboxFileResponse) ProtoMessage() {}
+
+func (x *StatSandboxFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatSandboxFileResponse.ProtoReflect.Descriptor instead.
+func (*StatSandboxFileResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *StatSandboxFileResponse) GetFile() *SandboxFile {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+type RemoveSandboxFileRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// Also removes a directory that is not empty.
+	Recursive bool `protobuf:"varint,4,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveSandboxFileRequest) Reset() {
+	*x = RemoveSandboxFileRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveSandboxFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveSandboxFileRequest) ProtoMessage() {}
+
+func (x *RemoveSandboxFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveSandboxFileRequest.ProtoReflect.Descriptor instead.
+func (*RemoveSandboxFileRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *RemoveSandboxFileRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *RemoveSandboxFileRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *RemoveSandboxFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *RemoveSandboxFileRequest) GetRecursive() bool {
+	if x != nil {
+		return x.Recursive
+	}
+	return false
+}
+
+func (x *RemoveSandboxFileRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+type RemoveSandboxFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveSandboxFileResponse) Reset() {
+	*x = RemoveSandboxFileResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveSandboxFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveSandboxFileResponse) ProtoMessage() {}
+
+func (x *RemoveSandboxFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveSandboxFileResponse.ProtoReflect.Descriptor instead.
+func (*RemoveSandboxFileResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{46}
+}
+
+type RenameSandboxFileRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Tenant  []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim   uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path    string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	NewPath string                 `protobuf:"bytes,4,opt,name=new_path,json=newPath,proto3" json:"new_path,omitempty"`
+	// Chosen by the client, and unique in the sandbox. A repeated request moves nothing.
+	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenameSandboxFileRequest) Reset() {
+	*x = RenameSandboxFileRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenameSandboxFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenameSandboxFileRequest) ProtoMessage() {}
+
+func (x *RenameSandboxFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenameSandboxFileRequest.ProtoReflect.Descriptor instead.
+func (*RenameSandboxFileRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *RenameSandboxFileRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *RenameSandboxFileRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *RenameSandboxFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *RenameSandboxFileRequest) GetNewPath() string {
+	if x != nil {
+		return x.NewPath
+	}
+	return ""
+}
+
+func (x *RenameSandboxFileRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RenameSandboxFileRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+type RenameSandboxFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenameSandboxFileResponse) Reset() {
+	*x = RenameSandboxFileResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenameSandboxFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenameSandboxFileResponse) ProtoMessage() {}
+
+func (x *RenameSandboxFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenameSandboxFileResponse.ProtoReflect.Descriptor instead.
+func (*RenameSandboxFileResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{48}
+}
+
+type MakeSandboxDirectoryRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MakeSandboxDirectoryRequest) Reset() {
+	*x = MakeSandboxDirectoryRequest{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MakeSandboxDirectoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MakeSandboxDirectoryRequest) ProtoMessage() {}
+
+func (x *MakeSandboxDirectoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MakeSandboxDirectoryRequest.ProtoReflect.Descriptor instead.
+func (*MakeSandboxDirectoryRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *MakeSandboxDirectoryRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *MakeSandboxDirectoryRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *MakeSandboxDirectoryRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *MakeSandboxDirectoryRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+type MakeSandboxDirectoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MakeSandboxDirectoryResponse) Reset() {
+	*x = MakeSandboxDirectoryResponse{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MakeSandboxDirectoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MakeSandboxDirectoryResponse) ProtoMessage() {}
+
+func (x *MakeSandboxDirectoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MakeSandboxDirectoryResponse.ProtoReflect.Descriptor instead.
+func (*MakeSandboxDirectoryResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{50}
+}
+
+// SandboxProcess is a command that was started with StartProcess.
+type SandboxProcess struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ProcessId string                 `protobuf:"bytes,1,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	// The first 4 KiB of the program and its arguments.
+	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
+	Running bool     `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	// -1 if the command is running, or if the sandbox ended first.
+	ExitCode  int32 `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	TimedOut  bool  `protobuf:"varint,5,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	Daemon    bool  `protobuf:"varint,6,opt,name=daemon,proto3" json:"daemon,omitempty"`
+	Terminal  bool  `protobuf:"varint,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	StartedNs int64 `protobuf:"varint,8,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
+	// The offsets at which ReadProcess and WriteProcess continue.
+	OutputOffset  uint64 `protobuf:"varint,9,opt,name=output_offset,json=outputOffset,proto3" json:"output_offset,omitempty"`
+	InputOffset   uint64 `protobuf:"varint,10,opt,name=input_offset,json=inputOffset,proto3" json:"input_offset,omitempty"`
+	InputClosed   bool   `protobuf:"varint,11,opt,name=input_closed,json=inputClosed,proto3" json:"input_closed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SandboxProcess) Reset() {
+	*x = SandboxProcess{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SandboxProcess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SandboxProcess) ProtoMessage() {}
+
+func (x *SandboxProcess) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SandboxProcess.ProtoReflect.Descriptor instead.
+func (*SandboxProcess) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *SandboxProcess) GetProcessId() string {
+	if x != nil {
+		return x.ProcessId
+	}
+	return ""
+}
+
+func (x *SandboxProcess) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *SandboxProcess) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *SandboxProcess) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *SandboxProcess) GetTimedOut() bool {
+	if x != nil {
+		return x.TimedOut
+	}
+	return false
+}
+
+func (x *SandboxProcess) GetDaemon() bool {
+	if x != nil {
+		return x.Daemon
+	}
+	return false
+}
+
+func (x *SandboxProcess) GetTerminal() bool {
+	if x != nil {
+		return x.Terminal
+	}
+	return false
+}
+
+func (x *SandboxProcess) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
+func (x *SandboxProcess) GetOutputOffset() uint64 {
+	if x != nil {
+		return x.OutputOffset
+	}
+	return 0
+}
+
+func (x *SandboxProcess) GetInputOffset() uint64 {
+	if x != nil {
+		return x.InputOffset
+	}
+	return 0
+}
+
+func (x *SandboxProcess) GetInputClosed() bool {
+	if x != nil {
+		return x.InputClosed
+	}
+	return false
+}
+
 var File_creto_v1_sandbox_session_proto protoreflect.FileDescriptor
 
 const file_creto_v1_sandbox_session_proto_rawDesc = "" +
@@ -2445,7 +3617,7 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\bproblems\x18\x05 \x03(\tR\bproblems\"V\n" +
 	"\fTerminalSize\x12\x1f\n" +
 	"\x04rows\x18\x01 \x01(\rB\v\xbaH\b*\x06\x18\xff\xff\x03(\x01R\x04rows\x12%\n" +
-	"\acolumns\x18\x02 \x01(\rB\v\xbaH\b*\x06\x18\xff\xff\x03(\x01R\acolumns\"\xb6\x04\n" +
+	"\acolumns\x18\x02 \x01(\rB\v\xbaH\b*\x06\x18\xff\xff\x03(\x01R\acolumns\"\xce\x04\n" +
 	"\x13StartProcessRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12;\n" +
@@ -2461,7 +3633,8 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18\n" +
 	" \x01(\rR\ttimeoutMs\x12\"\n" +
-	"\await_ms\x18\v \x01(\rB\t\xbaH\x06*\x04\x18\xa8\xc3\x01R\x06waitMs\x12(\n" +
+	"\await_ms\x18\v \x01(\rB\t\xbaH\x06*\x04\x18\xa8\xc3\x01R\x06waitMs\x12\x16\n" +
+	"\x06daemon\x18\f \x01(\bR\x06daemon\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
@@ -2539,15 +3712,114 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x12\n" +
-	"\x04mode\x18\x04 \x01(\rR\x04mode2\x9a\x05\n" +
+	"\x04mode\x18\x04 \x01(\rR\x04mode\">\n" +
+	"\x1bListRunningSandboxesRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"O\n" +
+	"\x1cListRunningSandboxesResponse\x12/\n" +
+	"\tsandboxes\x18\x01 \x03(\v2\x11.creto.v1.SandboxR\tsandboxes\"\xa3\x02\n" +
+	"\x17ConfigureSandboxRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12G\n" +
+	"\x03env\x18\x03 \x03(\v2*.creto.v1.ConfigureSandboxRequest.EnvEntryB\t\xbaH\x06\x9a\x01\x03\x10\x80\x02R\x03env\x12&\n" +
+	"\tdirectory\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80 R\tdirectory\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\x1a6\n" +
+	"\bEnvEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
+	"\x18ConfigureSandboxResponse\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\"M\n" +
+	"\x14ListProcessesRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\"O\n" +
+	"\x15ListProcessesResponse\x126\n" +
+	"\tprocesses\x18\x01 \x03(\v2\x18.creto.v1.SandboxProcessR\tprocesses\"\xbf\x02\n" +
+	"\x1aWriteSandboxArchiveRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12=\n" +
+	"\vtransfer_id\x18\x04 \x01(\tB\x1c\xbaH\x19r\x172\x15^[A-Za-z0-9_-]{1,64}$R\n" +
+	"transferId\x12\x16\n" +
+	"\x06offset\x18\x05 \x01(\x04R\x06offset\x12\x1d\n" +
+	"\x04data\x18\x06 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x10R\x04data\x12\x12\n" +
+	"\x04last\x18\a \x01(\bR\x04last\x12\x16\n" +
+	"\x06cancel\x18\b \x01(\bR\x06cancel\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\x1d\n" +
+	"\x1bWriteSandboxArchiveResponse\"\xc9\x01\n" +
+	"\x19ReadSandboxArchiveRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12=\n" +
+	"\vtransfer_id\x18\x04 \x01(\tB\x1c\xbaH\x19r\x172\x15^[A-Za-z0-9_-]{1,64}$R\n" +
+	"transferId\x12\x16\n" +
+	"\x06offset\x18\x05 \x01(\x04R\x06offset\"B\n" +
+	"\x1aReadSandboxArchiveResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x10\n" +
+	"\x03eof\x18\x02 \x01(\bR\x03eof\"o\n" +
+	"\x16StatSandboxFileRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\"D\n" +
+	"\x17StatSandboxFileResponse\x12)\n" +
+	"\x04file\x18\x01 \x01(\v2\x15.creto.v1.SandboxFileR\x04file\"\xb9\x01\n" +
+	"\x18RemoveSandboxFileRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12\x1c\n" +
+	"\trecursive\x18\x04 \x01(\bR\trecursive\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\x1b\n" +
+	"\x19RemoveSandboxFileResponse\"\xff\x01\n" +
+	"\x18RenameSandboxFileRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12%\n" +
+	"\bnew_path\x18\x04 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\anewPath\x12;\n" +
+	"\n" +
+	"request_id\x18\x05 \x01(\tB\x1c\xbaH\x19r\x172\x15^[A-Za-z0-9_-]{1,64}$R\trequestId\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\x1b\n" +
+	"\x19RenameSandboxFileResponse\"\x9e\x01\n" +
+	"\x1bMakeSandboxDirectoryRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x04path\x18\x03 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01(\x80 R\x04path\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\x1e\n" +
+	"\x1cMakeSandboxDirectoryResponse\"\xdb\x02\n" +
+	"\x0eSandboxProcess\x12\x1d\n" +
+	"\n" +
+	"process_id\x18\x01 \x01(\tR\tprocessId\x12\x18\n" +
+	"\acommand\x18\x02 \x03(\tR\acommand\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\bR\arunning\x12\x1b\n" +
+	"\texit_code\x18\x04 \x01(\x05R\bexitCode\x12\x1b\n" +
+	"\ttimed_out\x18\x05 \x01(\bR\btimedOut\x12\x16\n" +
+	"\x06daemon\x18\x06 \x01(\bR\x06daemon\x12\x1a\n" +
+	"\bterminal\x18\a \x01(\bR\bterminal\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\b \x01(\x03R\tstartedNs\x12#\n" +
+	"\routput_offset\x18\t \x01(\x04R\foutputOffset\x12!\n" +
+	"\finput_offset\x18\n" +
+	" \x01(\x04R\vinputOffset\x12!\n" +
+	"\finput_closed\x18\v \x01(\bR\vinputClosed2\x81\x06\n" +
 	"\x15SandboxSessionService\x12P\n" +
 	"\rCreateSandbox\x12\x1e.creto.v1.CreateSandboxRequest\x1a\x1f.creto.v1.CreateSandboxResponse\x12P\n" +
 	"\rExtendSandbox\x12\x1e.creto.v1.ExtendSandboxRequest\x1a\x1f.creto.v1.ExtendSandboxResponse\x12J\n" +
-	"\vKillSandbox\x12\x1c.creto.v1.KillSandboxRequest\x1a\x1d.creto.v1.KillSandboxResponse\x12_\n" +
+	"\vKillSandbox\x12\x1c.creto.v1.KillSandboxRequest\x1a\x1d.creto.v1.KillSandboxResponse\x12e\n" +
+	"\x14ListRunningSandboxes\x12%.creto.v1.ListRunningSandboxesRequest\x1a&.creto.v1.ListRunningSandboxesResponse\x12_\n" +
 	"\x12ListSandboxSamples\x12#.creto.v1.ListSandboxSamplesRequest\x1a$.creto.v1.ListSandboxSamplesResponse\x12_\n" +
 	"\x12SetSandboxTemplate\x12#.creto.v1.SetSandboxTemplateRequest\x1a$.creto.v1.SetSandboxTemplateResponse\x12h\n" +
 	"\x15DeleteSandboxTemplate\x12&.creto.v1.DeleteSandboxTemplateRequest\x1a'.creto.v1.DeleteSandboxTemplateResponse\x12e\n" +
-	"\x14ListSandboxTemplates\x12%.creto.v1.ListSandboxTemplatesRequest\x1a&.creto.v1.ListSandboxTemplatesResponse2\xd4\x04\n" +
+	"\x14ListSandboxTemplates\x12%.creto.v1.ListSandboxTemplatesRequest\x1a&.creto.v1.ListSandboxTemplatesResponse2\xc1\n" +
+	"\n" +
 	"\x15SandboxProcessService\x12F\n" +
 	"\fStartProcess\x12\x1d.creto.v1.StartProcessRequest\x1a\x17.creto.v1.ProcessOutput\x12D\n" +
 	"\vReadProcess\x12\x1c.creto.v1.ReadProcessRequest\x1a\x17.creto.v1.ProcessOutput\x12M\n" +
@@ -2555,7 +3827,15 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\rSignalProcess\x12\x1e.creto.v1.SignalProcessRequest\x1a\x1f.creto.v1.SignalProcessResponse\x12V\n" +
 	"\x0fReadSandboxFile\x12 .creto.v1.ReadSandboxFileRequest\x1a!.creto.v1.ReadSandboxFileResponse\x12Y\n" +
 	"\x10WriteSandboxFile\x12!.creto.v1.WriteSandboxFileRequest\x1a\".creto.v1.WriteSandboxFileResponse\x12Y\n" +
-	"\x10ListSandboxFiles\x12!.creto.v1.ListSandboxFilesRequest\x1a\".creto.v1.ListSandboxFilesResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x10ListSandboxFiles\x12!.creto.v1.ListSandboxFilesRequest\x1a\".creto.v1.ListSandboxFilesResponse\x12Y\n" +
+	"\x10ConfigureSandbox\x12!.creto.v1.ConfigureSandboxRequest\x1a\".creto.v1.ConfigureSandboxResponse\x12P\n" +
+	"\rListProcesses\x12\x1e.creto.v1.ListProcessesRequest\x1a\x1f.creto.v1.ListProcessesResponse\x12b\n" +
+	"\x13WriteSandboxArchive\x12$.creto.v1.WriteSandboxArchiveRequest\x1a%.creto.v1.WriteSandboxArchiveResponse\x12_\n" +
+	"\x12ReadSandboxArchive\x12#.creto.v1.ReadSandboxArchiveRequest\x1a$.creto.v1.ReadSandboxArchiveResponse\x12V\n" +
+	"\x0fStatSandboxFile\x12 .creto.v1.StatSandboxFileRequest\x1a!.creto.v1.StatSandboxFileResponse\x12\\\n" +
+	"\x11RemoveSandboxFile\x12\".creto.v1.RemoveSandboxFileRequest\x1a#.creto.v1.RemoveSandboxFileResponse\x12\\\n" +
+	"\x11RenameSandboxFile\x12\".creto.v1.RenameSandboxFileRequest\x1a#.creto.v1.RenameSandboxFileResponse\x12e\n" +
+	"\x14MakeSandboxDirectory\x12%.creto.v1.MakeSandboxDirectoryRequest\x1a&.creto.v1.MakeSandboxDirectoryResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_sandbox_session_proto_rawDescOnce sync.Once
@@ -2569,7 +3849,7 @@ func file_creto_v1_sandbox_session_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_session_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_session_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_creto_v1_sandbox_session_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_creto_v1_sandbox_session_proto_goTypes = []any{
 	(*CreateSandboxRequest)(nil),          // 0: creto.v1.CreateSandboxRequest
 	(*CreateSandboxResponse)(nil),         // 1: creto.v1.CreateSandboxResponse
@@ -2604,64 +3884,106 @@ var file_creto_v1_sandbox_session_proto_goTypes = []any{
 	(*ListSandboxFilesRequest)(nil),       // 30: creto.v1.ListSandboxFilesRequest
 	(*ListSandboxFilesResponse)(nil),      // 31: creto.v1.ListSandboxFilesResponse
 	(*SandboxFile)(nil),                   // 32: creto.v1.SandboxFile
-	nil,                                   // 33: creto.v1.StartProcessRequest.EnvEntry
-	(*SandboxResources)(nil),              // 34: creto.v1.SandboxResources
-	(*Sandbox)(nil),                       // 35: creto.v1.Sandbox
-	(*ReadInfo)(nil),                      // 36: creto.v1.ReadInfo
-	(*Quantity)(nil),                      // 37: creto.v1.Quantity
+	(*ListRunningSandboxesRequest)(nil),   // 33: creto.v1.ListRunningSandboxesRequest
+	(*ListRunningSandboxesResponse)(nil),  // 34: creto.v1.ListRunningSandboxesResponse
+	(*ConfigureSandboxRequest)(nil),       // 35: creto.v1.ConfigureSandboxRequest
+	(*ConfigureSandboxResponse)(nil),      // 36: creto.v1.ConfigureSandboxResponse
+	(*ListProcessesRequest)(nil),          // 37: creto.v1.ListProcessesRequest
+	(*ListProcessesResponse)(nil),         // 38: creto.v1.ListProcessesResponse
+	(*WriteSandboxArchiveRequest)(nil),    // 39: creto.v1.WriteSandboxArchiveRequest
+	(*WriteSandboxArchiveResponse)(nil),   // 40: creto.v1.WriteSandboxArchiveResponse
+	(*ReadSandboxArchiveRequest)(nil),     // 41: creto.v1.ReadSandboxArchiveRequest
+	(*ReadSandboxArchiveResponse)(nil),    // 42: creto.v1.ReadSandboxArchiveResponse
+	(*StatSandboxFileRequest)(nil),        // 43: creto.v1.StatSandboxFileRequest
+	(*StatSandboxFileResponse)(nil),       // 44: creto.v1.StatSandboxFileResponse
+	(*RemoveSandboxFileRequest)(nil),      // 45: creto.v1.RemoveSandboxFileRequest
+	(*RemoveSandboxFileResponse)(nil),     // 46: creto.v1.RemoveSandboxFileResponse
+	(*RenameSandboxFileRequest)(nil),      // 47: creto.v1.RenameSandboxFileRequest
+	(*RenameSandboxFileResponse)(nil),     // 48: creto.v1.RenameSandboxFileResponse
+	(*MakeSandboxDirectoryRequest)(nil),   // 49: creto.v1.MakeSandboxDirectoryRequest
+	(*MakeSandboxDirectoryResponse)(nil),  // 50: creto.v1.MakeSandboxDirectoryResponse
+	(*SandboxProcess)(nil),                // 51: creto.v1.SandboxProcess
+	nil,                                   // 52: creto.v1.StartProcessRequest.EnvEntry
+	nil,                                   // 53: creto.v1.ConfigureSandboxRequest.EnvEntry
+	(*SandboxResources)(nil),              // 54: creto.v1.SandboxResources
+	(*Sandbox)(nil),                       // 55: creto.v1.Sandbox
+	(*ReadInfo)(nil),                      // 56: creto.v1.ReadInfo
+	(*Quantity)(nil),                      // 57: creto.v1.Quantity
 }
 var file_creto_v1_sandbox_session_proto_depIdxs = []int32{
-	34, // 0: creto.v1.CreateSandboxRequest.resources:type_name -> creto.v1.SandboxResources
-	35, // 1: creto.v1.CreateSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	35, // 2: creto.v1.ExtendSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	35, // 3: creto.v1.KillSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	54, // 0: creto.v1.CreateSandboxRequest.resources:type_name -> creto.v1.SandboxResources
+	55, // 1: creto.v1.CreateSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	55, // 2: creto.v1.ExtendSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	55, // 3: creto.v1.KillSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
 	8,  // 4: creto.v1.ListSandboxSamplesResponse.samples:type_name -> creto.v1.SandboxSample
-	36, // 5: creto.v1.ListSandboxSamplesResponse.read:type_name -> creto.v1.ReadInfo
-	37, // 6: creto.v1.SandboxSample.usage:type_name -> creto.v1.Quantity
+	56, // 5: creto.v1.ListSandboxSamplesResponse.read:type_name -> creto.v1.ReadInfo
+	57, // 6: creto.v1.SandboxSample.usage:type_name -> creto.v1.Quantity
 	9,  // 7: creto.v1.SandboxSample.flows:type_name -> creto.v1.SandboxFlow
-	34, // 8: creto.v1.SandboxTemplate.resources:type_name -> creto.v1.SandboxResources
+	54, // 8: creto.v1.SandboxTemplate.resources:type_name -> creto.v1.SandboxResources
 	10, // 9: creto.v1.SetSandboxTemplateRequest.template:type_name -> creto.v1.SandboxTemplate
 	10, // 10: creto.v1.SetSandboxTemplateResponse.template:type_name -> creto.v1.SandboxTemplate
 	17, // 11: creto.v1.ListSandboxTemplatesResponse.pools:type_name -> creto.v1.SandboxPool
-	36, // 12: creto.v1.ListSandboxTemplatesResponse.read:type_name -> creto.v1.ReadInfo
+	56, // 12: creto.v1.ListSandboxTemplatesResponse.read:type_name -> creto.v1.ReadInfo
 	10, // 13: creto.v1.SandboxPool.template:type_name -> creto.v1.SandboxTemplate
-	33, // 14: creto.v1.StartProcessRequest.env:type_name -> creto.v1.StartProcessRequest.EnvEntry
+	52, // 14: creto.v1.StartProcessRequest.env:type_name -> creto.v1.StartProcessRequest.EnvEntry
 	18, // 15: creto.v1.StartProcessRequest.terminal:type_name -> creto.v1.TerminalSize
 	18, // 16: creto.v1.SignalProcessRequest.terminal:type_name -> creto.v1.TerminalSize
 	32, // 17: creto.v1.ListSandboxFilesResponse.files:type_name -> creto.v1.SandboxFile
-	0,  // 18: creto.v1.SandboxSessionService.CreateSandbox:input_type -> creto.v1.CreateSandboxRequest
-	2,  // 19: creto.v1.SandboxSessionService.ExtendSandbox:input_type -> creto.v1.ExtendSandboxRequest
-	4,  // 20: creto.v1.SandboxSessionService.KillSandbox:input_type -> creto.v1.KillSandboxRequest
-	6,  // 21: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
-	11, // 22: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
-	13, // 23: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
-	15, // 24: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
-	19, // 25: creto.v1.SandboxProcessService.StartProcess:input_type -> creto.v1.StartProcessRequest
-	20, // 26: creto.v1.SandboxProcessService.ReadProcess:input_type -> creto.v1.ReadProcessRequest
-	22, // 27: creto.v1.SandboxProcessService.WriteProcess:input_type -> creto.v1.WriteProcessRequest
-	24, // 28: creto.v1.SandboxProcessService.SignalProcess:input_type -> creto.v1.SignalProcessRequest
-	26, // 29: creto.v1.SandboxProcessService.ReadSandboxFile:input_type -> creto.v1.ReadSandboxFileRequest
-	28, // 30: creto.v1.SandboxProcessService.WriteSandboxFile:input_type -> creto.v1.WriteSandboxFileRequest
-	30, // 31: creto.v1.SandboxProcessService.ListSandboxFiles:input_type -> creto.v1.ListSandboxFilesRequest
-	1,  // 32: creto.v1.SandboxSessionService.CreateSandbox:output_type -> creto.v1.CreateSandboxResponse
-	3,  // 33: creto.v1.SandboxSessionService.ExtendSandbox:output_type -> creto.v1.ExtendSandboxResponse
-	5,  // 34: creto.v1.SandboxSessionService.KillSandbox:output_type -> creto.v1.KillSandboxResponse
-	7,  // 35: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
-	12, // 36: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
-	14, // 37: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
-	16, // 38: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
-	21, // 39: creto.v1.SandboxProcessService.StartProcess:output_type -> creto.v1.ProcessOutput
-	21, // 40: creto.v1.SandboxProcessService.ReadProcess:output_type -> creto.v1.ProcessOutput
-	23, // 41: creto.v1.SandboxProcessService.WriteProcess:output_type -> creto.v1.WriteProcessResponse
-	25, // 42: creto.v1.SandboxProcessService.SignalProcess:output_type -> creto.v1.SignalProcessResponse
-	27, // 43: creto.v1.SandboxProcessService.ReadSandboxFile:output_type -> creto.v1.ReadSandboxFileResponse
-	29, // 44: creto.v1.SandboxProcessService.WriteSandboxFile:output_type -> creto.v1.WriteSandboxFileResponse
-	31, // 45: creto.v1.SandboxProcessService.ListSandboxFiles:output_type -> creto.v1.ListSandboxFilesResponse
-	32, // [32:46] is the sub-list for method output_type
-	18, // [18:32] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	55, // 18: creto.v1.ListRunningSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
+	53, // 19: creto.v1.ConfigureSandboxRequest.env:type_name -> creto.v1.ConfigureSandboxRequest.EnvEntry
+	51, // 20: creto.v1.ListProcessesResponse.processes:type_name -> creto.v1.SandboxProcess
+	32, // 21: creto.v1.StatSandboxFileResponse.file:type_name -> creto.v1.SandboxFile
+	0,  // 22: creto.v1.SandboxSessionService.CreateSandbox:input_type -> creto.v1.CreateSandboxRequest
+	2,  // 23: creto.v1.SandboxSessionService.ExtendSandbox:input_type -> creto.v1.ExtendSandboxRequest
+	4,  // 24: creto.v1.SandboxSessionService.KillSandbox:input_type -> creto.v1.KillSandboxRequest
+	33, // 25: creto.v1.SandboxSessionService.ListRunningSandboxes:input_type -> creto.v1.ListRunningSandboxesRequest
+	6,  // 26: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
+	11, // 27: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
+	13, // 28: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
+	15, // 29: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
+	19, // 30: creto.v1.SandboxProcessService.StartProcess:input_type -> creto.v1.StartProcessRequest
+	20, // 31: creto.v1.SandboxProcessService.ReadProcess:input_type -> creto.v1.ReadProcessRequest
+	22, // 32: creto.v1.SandboxProcessService.WriteProcess:input_type -> creto.v1.WriteProcessRequest
+	24, // 33: creto.v1.SandboxProcessService.SignalProcess:input_type -> creto.v1.SignalProcessRequest
+	26, // 34: creto.v1.SandboxProcessService.ReadSandboxFile:input_type -> creto.v1.ReadSandboxFileRequest
+	28, // 35: creto.v1.SandboxProcessService.WriteSandboxFile:input_type -> creto.v1.WriteSandboxFileRequest
+	30, // 36: creto.v1.SandboxProcessService.ListSandboxFiles:input_type -> creto.v1.ListSandboxFilesRequest
+	35, // 37: creto.v1.SandboxProcessService.ConfigureSandbox:input_type -> creto.v1.ConfigureSandboxRequest
+	37, // 38: creto.v1.SandboxProcessService.ListProcesses:input_type -> creto.v1.ListProcessesRequest
+	39, // 39: creto.v1.SandboxProcessService.WriteSandboxArchive:input_type -> creto.v1.WriteSandboxArchiveRequest
+	41, // 40: creto.v1.SandboxProcessService.ReadSandboxArchive:input_type -> creto.v1.ReadSandboxArchiveRequest
+	43, // 41: creto.v1.SandboxProcessService.StatSandboxFile:input_type -> creto.v1.StatSandboxFileRequest
+	45, // 42: creto.v1.SandboxProcessService.RemoveSandboxFile:input_type -> creto.v1.RemoveSandboxFileRequest
+	47, // 43: creto.v1.SandboxProcessService.RenameSandboxFile:input_type -> creto.v1.RenameSandboxFileRequest
+	49, // 44: creto.v1.SandboxProcessService.MakeSandboxDirectory:input_type -> creto.v1.MakeSandboxDirectoryRequest
+	1,  // 45: creto.v1.SandboxSessionService.CreateSandbox:output_type -> creto.v1.CreateSandboxResponse
+	3,  // 46: creto.v1.SandboxSessionService.ExtendSandbox:output_type -> creto.v1.ExtendSandboxResponse
+	5,  // 47: creto.v1.SandboxSessionService.KillSandbox:output_type -> creto.v1.KillSandboxResponse
+	34, // 48: creto.v1.SandboxSessionService.ListRunningSandboxes:output_type -> creto.v1.ListRunningSandboxesResponse
+	7,  // 49: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
+	12, // 50: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
+	14, // 51: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
+	16, // 52: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
+	21, // 53: creto.v1.SandboxProcessService.StartProcess:output_type -> creto.v1.ProcessOutput
+	21, // 54: creto.v1.SandboxProcessService.ReadProcess:output_type -> creto.v1.ProcessOutput
+	23, // 55: creto.v1.SandboxProcessService.WriteProcess:output_type -> creto.v1.WriteProcessResponse
+	25, // 56: creto.v1.SandboxProcessService.SignalProcess:output_type -> creto.v1.SignalProcessResponse
+	27, // 57: creto.v1.SandboxProcessService.ReadSandboxFile:output_type -> creto.v1.ReadSandboxFileResponse
+	29, // 58: creto.v1.SandboxProcessService.WriteSandboxFile:output_type -> creto.v1.WriteSandboxFileResponse
+	31, // 59: creto.v1.SandboxProcessService.ListSandboxFiles:output_type -> creto.v1.ListSandboxFilesResponse
+	36, // 60: creto.v1.SandboxProcessService.ConfigureSandbox:output_type -> creto.v1.ConfigureSandboxResponse
+	38, // 61: creto.v1.SandboxProcessService.ListProcesses:output_type -> creto.v1.ListProcessesResponse
+	40, // 62: creto.v1.SandboxProcessService.WriteSandboxArchive:output_type -> creto.v1.WriteSandboxArchiveResponse
+	42, // 63: creto.v1.SandboxProcessService.ReadSandboxArchive:output_type -> creto.v1.ReadSandboxArchiveResponse
+	44, // 64: creto.v1.SandboxProcessService.StatSandboxFile:output_type -> creto.v1.StatSandboxFileResponse
+	46, // 65: creto.v1.SandboxProcessService.RemoveSandboxFile:output_type -> creto.v1.RemoveSandboxFileResponse
+	48, // 66: creto.v1.SandboxProcessService.RenameSandboxFile:output_type -> creto.v1.RenameSandboxFileResponse
+	50, // 67: creto.v1.SandboxProcessService.MakeSandboxDirectory:output_type -> creto.v1.MakeSandboxDirectoryResponse
+	45, // [45:68] is the sub-list for method output_type
+	22, // [22:45] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_sandbox_session_proto_init() }
@@ -2677,7 +3999,7 @@ func file_creto_v1_sandbox_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_session_proto_rawDesc), len(file_creto_v1_sandbox_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -22,6 +22,7 @@ const (
 	SandboxSessionService_CreateSandbox_FullMethodName         = "/creto.v1.SandboxSessionService/CreateSandbox"
 	SandboxSessionService_ExtendSandbox_FullMethodName         = "/creto.v1.SandboxSessionService/ExtendSandbox"
 	SandboxSessionService_KillSandbox_FullMethodName           = "/creto.v1.SandboxSessionService/KillSandbox"
+	SandboxSessionService_ListRunningSandboxes_FullMethodName  = "/creto.v1.SandboxSessionService/ListRunningSandboxes"
 	SandboxSessionService_ListSandboxSamples_FullMethodName    = "/creto.v1.SandboxSessionService/ListSandboxSamples"
 	SandboxSessionService_SetSandboxTemplate_FullMethodName    = "/creto.v1.SandboxSessionService/SetSandboxTemplate"
 	SandboxSessionService_DeleteSandboxTemplate_FullMethodName = "/creto.v1.SandboxSessionService/DeleteSandboxTemplate"
@@ -43,6 +44,8 @@ type SandboxSessionServiceClient interface {
 	ExtendSandbox(ctx context.Context, in *ExtendSandboxRequest, opts ...grpc.CallOption) (*ExtendSandboxResponse, error)
 	// KillSandbox ends a sandbox and waits up to 10 seconds for its final usage. It can be repeated.
 	KillSandbox(ctx context.Context, in *KillSandboxRequest, opts ...grpc.CallOption) (*KillSandboxResponse, error)
+	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
+	ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error)
 	// ListSandboxSamples returns what a sandbox's node recorded: usage, commands and egress decisions.
 	ListSandboxSamples(ctx context.Context, in *ListSandboxSamplesRequest, opts ...grpc.CallOption) (*ListSandboxSamplesResponse, error)
 	// SetSandboxTemplate creates or replaces a template. Running sandboxes keep the old one.
@@ -85,6 +88,16 @@ func (c *sandboxSessionServiceClient) KillSandbox(ctx context.Context, in *KillS
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(KillSandboxResponse)
 	err := c.cc.Invoke(ctx, SandboxSessionService_KillSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxSessionServiceClient) ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRunningSandboxesResponse)
+	err := c.cc.Invoke(ctx, SandboxSessionService_ListRunningSandboxes_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -146,6 +159,8 @@ type SandboxSessionServiceServer interface {
 	ExtendSandbox(context.Context, *ExtendSandboxRequest) (*ExtendSandboxResponse, error)
 	// KillSandbox ends a sandbox and waits up to 10 seconds for its final usage. It can be repeated.
 	KillSandbox(context.Context, *KillSandboxRequest) (*KillSandboxResponse, error)
+	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
+	ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error)
 	// ListSandboxSamples returns what a sandbox's node recorded: usage, commands and egress decisions.
 	ListSandboxSamples(context.Context, *ListSandboxSamplesRequest) (*ListSandboxSamplesResponse, error)
 	// SetSandboxTemplate creates or replaces a template. Running sandboxes keep the old one.
@@ -172,6 +187,9 @@ func (UnimplementedSandboxSessionServiceServer) ExtendSandbox(context.Context, *
 }
 func (UnimplementedSandboxSessionServiceServer) KillSandbox(context.Context, *KillSandboxRequest) (*KillSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillSandbox not implemented")
+}
+func (UnimplementedSandboxSessionServiceServer) ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRunningSandboxes not implemented")
 }
 func (UnimplementedSandboxSessionServiceServer) ListSandboxSamples(context.Context, *ListSandboxSamplesRequest) (*ListSandboxSamplesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxSamples not implemented")
@@ -256,6 +274,24 @@ func _SandboxSessionService_KillSandbox_Handler(srv interface{}, ctx context.Con
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SandboxSessionServiceServer).KillSandbox(ctx, req.(*KillSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxSessionService_ListRunningSandboxes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRunningSandboxesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxSessionServiceServer).ListRunningSandboxes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxSessionService_ListRunningSandboxes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxSessionServiceServer).ListRunningSandboxes(ctx, req.(*ListRunningSandboxesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -352,6 +388,10 @@ var SandboxSessionService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _SandboxSessionService_KillSandbox_Handler,
 		},
 		{
+			MethodName: "ListRunningSandboxes",
+			Handler:    _SandboxSessionService_ListRunningSandboxes_Handler,
+		},
+		{
 			MethodName: "ListSandboxSamples",
 			Handler:    _SandboxSessionService_ListSandboxSamples_Handler,
 		},
@@ -373,13 +413,21 @@ var SandboxSessionService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	SandboxProcessService_StartProcess_FullMethodName     = "/creto.v1.SandboxProcessService/StartProcess"
-	SandboxProcessService_ReadProcess_FullMethodName      = "/creto.v1.SandboxProcessService/ReadProcess"
-	SandboxProcessService_WriteProcess_FullMethodName     = "/creto.v1.SandboxProcessService/WriteProcess"
-	SandboxProcessService_SignalProcess_FullMethodName    = "/creto.v1.SandboxProcessService/SignalProcess"
-	SandboxProcessService_ReadSandboxFile_FullMethodName  = "/creto.v1.SandboxProcessService/ReadSandboxFile"
-	SandboxProcessService_WriteSandboxFile_FullMethodName = "/creto.v1.SandboxProcessService/WriteSandboxFile"
-	SandboxProcessService_ListSandboxFiles_FullMethodName = "/creto.v1.SandboxProcessService/ListSandboxFiles"
+	SandboxProcessService_StartProcess_FullMethodName         = "/creto.v1.SandboxProcessService/StartProcess"
+	SandboxProcessService_ReadProcess_FullMethodName          = "/creto.v1.SandboxProcessService/ReadProcess"
+	SandboxProcessService_WriteProcess_FullMethodName         = "/creto.v1.SandboxProcessService/WriteProcess"
+	SandboxProcessService_SignalProcess_FullMethodName        = "/creto.v1.SandboxProcessService/SignalProcess"
+	SandboxProcessService_ReadSandboxFile_FullMethodName      = "/creto.v1.SandboxProcessService/ReadSandboxFile"
+	SandboxProcessService_WriteSandboxFile_FullMethodName     = "/creto.v1.SandboxProcessService/WriteSandboxFile"
+	SandboxProcessService_ListSandboxFiles_FullMethodName     = "/creto.v1.SandboxProcessService/ListSandboxFiles"
+	SandboxProcessService_ConfigureSandbox_FullMethodName     = "/creto.v1.SandboxProcessService/ConfigureSandbox"
+	SandboxProcessService_ListProcesses_FullMethodName        = "/creto.v1.SandboxProcessService/ListProcesses"
+	SandboxProcessService_WriteSandboxArchive_FullMethodName  = "/creto.v1.SandboxProcessService/WriteSandboxArchive"
+	SandboxProcessService_ReadSandboxArchive_FullMethodName   = "/creto.v1.SandboxProcessService/ReadSandboxArchive"
+	SandboxProcessService_StatSandboxFile_FullMethodName      = "/creto.v1.SandboxProcessService/StatSandboxFile"
+	SandboxProcessService_RemoveSandboxFile_FullMethodName    = "/creto.v1.SandboxProcessService/RemoveSandboxFile"
+	SandboxProcessService_RenameSandboxFile_FullMethodName    = "/creto.v1.SandboxProcessService/RenameSandboxFile"
+	SandboxProcessService_MakeSandboxDirectory_FullMethodName = "/creto.v1.SandboxProcessService/MakeSandboxDirectory"
 )
 
 // SandboxProcessServiceClient is the client API for SandboxProcessService service.
@@ -388,12 +436,14 @@ const (
 //
 // SandboxProcessService runs commands and transfers files in a sandbox, for the agent that created
 // it. Any server relays the calls to the sandbox's node and stores nothing. Every call can be
-// repeated after a lost response.
+// repeated after a lost response. While the node is unreachable, calls fail with UNAVAILABLE and the
+// reason node_unreachable; when its lease ends, the reason becomes node_lost.
 type SandboxProcessServiceClient interface {
 	// StartProcess starts a command and returns its first output. Repeating it with the same process
 	// ID starts nothing.
 	StartProcess(ctx context.Context, in *StartProcessRequest, opts ...grpc.CallOption) (*ProcessOutput, error)
-	// ReadProcess returns output from an offset on, and discards the output before it.
+	// ReadProcess returns output from an offset on, and discards the output before it. Unread output
+	// remains available for up to 10 minutes after the sandbox has ended.
 	ReadProcess(ctx context.Context, in *ReadProcessRequest, opts ...grpc.CallOption) (*ProcessOutput, error)
 	// WriteProcess writes to a command's standard input.
 	WriteProcess(ctx context.Context, in *WriteProcessRequest, opts ...grpc.CallOption) (*WriteProcessResponse, error)
@@ -407,6 +457,26 @@ type SandboxProcessServiceClient interface {
 	WriteSandboxFile(ctx context.Context, in *WriteSandboxFileRequest, opts ...grpc.CallOption) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(ctx context.Context, in *ListSandboxFilesRequest, opts ...grpc.CallOption) (*ListSandboxFilesResponse, error)
+	// ConfigureSandbox sets environment variables and the working directory for later calls. The
+	// node keeps them in memory; they are not recorded in the log.
+	ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error)
+	// ListProcesses returns up to 128 running and ended commands, oldest first.
+	ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error)
+	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
+	// which it creates. It replaces existing files. After a failure, complete files remain.
+	WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error)
+	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
+	// sandbox creates the archive, so treat it as untrusted.
+	ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error)
+	// StatSandboxFile describes a file, directory or symbolic link.
+	StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error)
+	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
+	RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error)
+	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
+	// directories. It replaces an existing file.
+	RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error)
+	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
+	MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error)
 }
 
 type sandboxProcessServiceClient struct {
@@ -487,18 +557,100 @@ func (c *sandboxProcessServiceClient) ListSandboxFiles(ctx context.Context, in *
 	return out, nil
 }
 
+func (c *sandboxProcessServiceClient) ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfigureSandboxResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_ConfigureSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListProcessesResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_ListProcesses_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteSandboxArchiveResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_WriteSandboxArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadSandboxArchiveResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_ReadSandboxArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StatSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_StatSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_RemoveSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RenameSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_RenameSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxProcessServiceClient) MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MakeSandboxDirectoryResponse)
+	err := c.cc.Invoke(ctx, SandboxProcessService_MakeSandboxDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SandboxProcessServiceServer is the server API for SandboxProcessService service.
 // All implementations must embed UnimplementedSandboxProcessServiceServer
 // for forward compatibility.
 //
 // SandboxProcessService runs commands and transfers files in a sandbox, for the agent that created
 // it. Any server relays the calls to the sandbox's node and stores nothing. Every call can be
-// repeated after a lost response.
+// repeated after a lost response. While the node is unreachable, calls fail with UNAVAILABLE and the
+// reason node_unreachable; when its lease ends, the reason becomes node_lost.
 type SandboxProcessServiceServer interface {
 	// StartProcess starts a command and returns its first output. Repeating it with the same process
 	// ID starts nothing.
 	StartProcess(context.Context, *StartProcessRequest) (*ProcessOutput, error)
-	// ReadProcess returns output from an offset on, and discards the output before it.
+	// ReadProcess returns output from an offset on, and discards the output before it. Unread output
+	// remains available for up to 10 minutes after the sandbox has ended.
 	ReadProcess(context.Context, *ReadProcessRequest) (*ProcessOutput, error)
 	// WriteProcess writes to a command's standard input.
 	WriteProcess(context.Context, *WriteProcessRequest) (*WriteProcessResponse, error)
@@ -512,6 +664,26 @@ type SandboxProcessServiceServer interface {
 	WriteSandboxFile(context.Context, *WriteSandboxFileRequest) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(context.Context, *ListSandboxFilesRequest) (*ListSandboxFilesResponse, error)
+	// ConfigureSandbox sets environment variables and the working directory for later calls. The
+	// node keeps them in memory; they are not recorded in the log.
+	ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error)
+	// ListProcesses returns up to 128 running and ended commands, oldest first.
+	ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error)
+	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
+	// which it creates. It replaces existing files. After a failure, complete files remain.
+	WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error)
+	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
+	// sandbox creates the archive, so treat it as untrusted.
+	ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error)
+	// StatSandboxFile describes a file, directory or symbolic link.
+	StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error)
+	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
+	RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error)
+	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
+	// directories. It replaces an existing file.
+	RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error)
+	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
+	MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error)
 	mustEmbedUnimplementedSandboxProcessServiceServer()
 }
 
@@ -542,6 +714,30 @@ func (UnimplementedSandboxProcessServiceServer) WriteSandboxFile(context.Context
 }
 func (UnimplementedSandboxProcessServiceServer) ListSandboxFiles(context.Context, *ListSandboxFilesRequest) (*ListSandboxFilesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxFiles not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfigureSandbox not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListProcesses not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteSandboxArchive not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadSandboxArchive not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StatSandboxFile not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveSandboxFile not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenameSandboxFile not implemented")
+}
+func (UnimplementedSandboxProcessServiceServer) MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MakeSandboxDirectory not implemented")
 }
 func (UnimplementedSandboxProcessServiceServer) mustEmbedUnimplementedSandboxProcessServiceServer() {}
 func (UnimplementedSandboxProcessServiceServer) testEmbeddedByValue()                               {}
@@ -690,6 +886,150 @@ func _SandboxProcessService_ListSandboxFiles_Handler(srv interface{}, ctx contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SandboxProcessService_ConfigureSandbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfigureSandboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).ConfigureSandbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_ConfigureSandbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).ConfigureSandbox(ctx, req.(*ConfigureSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_ListProcesses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListProcessesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).ListProcesses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_ListProcesses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).ListProcesses(ctx, req.(*ListProcessesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_WriteSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteSandboxArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).WriteSandboxArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_WriteSandboxArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).WriteSandboxArchive(ctx, req.(*WriteSandboxArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_ReadSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadSandboxArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).ReadSandboxArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_ReadSandboxArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).ReadSandboxArchive(ctx, req.(*ReadSandboxArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_StatSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).StatSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_StatSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).StatSandboxFile(ctx, req.(*StatSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_RemoveSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).RemoveSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_RemoveSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).RemoveSandboxFile(ctx, req.(*RemoveSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_RenameSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenameSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).RenameSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_RenameSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).RenameSandboxFile(ctx, req.(*RenameSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxProcessService_MakeSandboxDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MakeSandboxDirectoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxProcessServiceServer).MakeSandboxDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxProcessService_MakeSandboxDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxProcessServiceServer).MakeSandboxDirectory(ctx, req.(*MakeSandboxDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SandboxProcessService_ServiceDesc is the grpc.ServiceDesc for SandboxProcessService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -724,6 +1064,38 @@ var SandboxProcessService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSandboxFiles",
 			Handler:    _SandboxProcessService_ListSandboxFiles_Handler,
+		},
+		{
+			MethodName: "ConfigureSandbox",
+			Handler:    _SandboxProcessService_ConfigureSandbox_Handler,
+		},
+		{
+			MethodName: "ListProcesses",
+			Handler:    _SandboxProcessService_ListProcesses_Handler,
+		},
+		{
+			MethodName: "WriteSandboxArchive",
+			Handler:    _SandboxProcessService_WriteSandboxArchive_Handler,
+		},
+		{
+			MethodName: "ReadSandboxArchive",
+			Handler:    _SandboxProcessService_ReadSandboxArchive_Handler,
+		},
+		{
+			MethodName: "StatSandboxFile",
+			Handler:    _SandboxProcessService_StatSandboxFile_Handler,
+		},
+		{
+			MethodName: "RemoveSandboxFile",
+			Handler:    _SandboxProcessService_RemoveSandboxFile_Handler,
+		},
+		{
+			MethodName: "RenameSandboxFile",
+			Handler:    _SandboxProcessService_RenameSandboxFile_Handler,
+		},
+		{
+			MethodName: "MakeSandboxDirectory",
+			Handler:    _SandboxProcessService_MakeSandboxDirectory_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
