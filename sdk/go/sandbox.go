@@ -35,8 +35,8 @@ func (c *Client) Sandboxes() (*Sandboxes, error) {
 		return nil, ErrNoSandboxToken
 	}
 	return &Sandboxes{
-		tenant: tenant, reads: cretov1.NewSandboxServiceClient(c), sessions: cretov1.NewSandboxSessionServiceClient(c),
-		processes: cretov1.NewSandboxProcessServiceClient(c),
+		tenant: tenant, reads: cretov1.NewSandboxServiceClient(c), sessions: cretov1.NewSandboxSessionServiceClient(sandboxConn{c}),
+		processes: cretov1.NewSandboxProcessServiceClient(sandboxConn{c}),
 	}, nil
 }
 
@@ -56,11 +56,17 @@ type SandboxOptions struct {
 	Resources *cretov1.SandboxResources
 
 	Timeout     time.Duration // until the sandbox ends unless it is extended; default 10m, at most 24h
-	IdleTimeout time.Duration // without a process or file call; 0 means never
+	IdleTimeout time.Duration // without a running command or a call; 0 means never
 	Wait        time.Duration // for a node with free capacity; default 30s, at most 50s
 
 	Network string   // policy (default), inference or none
 	Secrets []string // names of the node's secrets that the sandbox may use
+
+	// Env is added to the environment of every command. It is not recorded in the log.
+	Env map[string]string
+	// Dir is created and becomes the working directory for commands and relative paths. The default
+	// is the image's if that is writable, or else the home directory.
+	Dir string
 }
 
 // Sandbox is a handle to a long-lived sandbox. It is safe for concurrent use.
@@ -86,7 +92,25 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 	if err != nil {
 		return nil, sandboxError(err)
 	}
-	return s.Attach(resp.GetSandbox().GetClaim()), nil
+	sandbox := s.Attach(resp.GetSandbox().GetClaim())
+	if len(o.Env) == 0 && o.Dir == "" {
+		return sandbox, nil
+	}
+	if _, err := sandbox.configure(ctx, o.Env, o.Dir); err != nil {
+		if o.Key == "" { // with a key, the sandbox can be an earlier call's
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), killTimeout)
+			defer cancel()
+			_, _ = sandbox.Kill(ctx) // otherwise it ends at its timeout
+		}
+		return nil, fmt.Errorf("configure sandbox %d: %w", sandbox.id, err)
+	}
+	return sandbox, nil
+}
+
+// List returns the running sandboxes that the token can use, newest first and without receipts.
+func (s *Sandboxes) List(ctx context.Context) ([]*cretov1.Sandbox, error) {
+	resp, err := s.sessions.ListRunningSandboxes(ctx, &cretov1.ListRunningSandboxesRequest{Tenant: s.tenant[:]})
+	return resp.GetSandboxes(), sandboxError(err)
 }
 
 // inUnits converts a duration, rounding up so that a short one does not become the default.
@@ -107,6 +131,14 @@ func (s *Sandbox) ID() uint64 { return s.id }
 func (s *Sandbox) Info(ctx context.Context) (*cretov1.Sandbox, error) {
 	resp, err := s.api.reads.GetSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: s.api.tenant[:], Claim: s.id})
 	return resp.GetSandbox(), sandboxError(err)
+}
+
+// Dir returns the sandbox's working directory.
+func (s *Sandbox) Dir(ctx context.Context) (string, error) { return s.configure(ctx, nil, "") }
+
+func (s *Sandbox) configure(ctx context.Context, env map[string]string, dir string) (string, error) {
+	resp, err := s.api.processes.ConfigureSandbox(ctx, &cretov1.ConfigureSandboxRequest{Tenant: s.api.tenant[:], Claim: s.id, Env: env, Directory: dir})
+	return resp.GetDirectory(), sandboxError(err)
 }
 
 // Extend sets the sandbox to end after timeout, counted from now.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"syscall"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 // Command is a program to run in a sandbox.
 type Command struct {
 	Args    []string          // the program, which is looked up in PATH, and its arguments
-	Env     map[string]string // added to the image's environment
-	Dir     string            // default: the sandbox's home directory
+	Env     map[string]string // added to the sandbox's environment
+	Dir     string            // default: the sandbox's working directory
 	Timeout time.Duration     // kills the command with ErrCommandTimeout; 0 means no limit
 
 	// Stdin is read in another goroutine. A Read that blocks can outlast the command. Nil is empty.
@@ -38,13 +39,18 @@ type Command struct {
 	Stdout, Stderr io.Writer
 	// Terminal runs the command on a terminal of this size. All output then goes to Stdout.
 	Terminal *cretov1.TerminalSize
+	// Daemon lets the sandbox reach its idle timeout while the command runs and nobody reads its
+	// output. Use it with StartDetached.
+	Daemon bool
 }
 
 // Process is a command that was started in a sandbox. It is safe for concurrent use.
 type Process struct {
-	sandbox *Sandbox
-	id      string
-	offset  uint64 // of the next output
+	sandbox     *Sandbox
+	id          string
+	offset      uint64 // of the next output
+	inputOffset uint64 // where this client's input begins
+	attached    bool   // another caller started the command, so this one does not kill it
 
 	done chan struct{}
 	code int
@@ -94,21 +100,79 @@ func (s *Sandbox) Exec(ctx context.Context, c Command) (exitCode int, err error)
 func (s *Sandbox) Start(ctx context.Context, c Command) (*Process, error) { return s.start(ctx, &c, 0) }
 
 func (s *Sandbox) start(ctx context.Context, c *Command, waitMs uint32) (*Process, error) {
+	p, first, err := s.launch(ctx, c, waitMs)
+	if err == nil {
+		p.stream(ctx, c, first)
+	}
+	return p, err
+}
+
+// StartDetached starts a command that outlives ctx, and returns its ID for AttachProcess. Its
+// streams must be nil. The command has no input, and blocks while 1 MiB of its output is unread.
+func (s *Sandbox) StartDetached(ctx context.Context, c Command) (id string, err error) {
+	if c.Stdin != nil || c.Stdout != nil || c.Stderr != nil {
+		return "", errors.New("start command: a detached command has no streams; read its output with AttachProcess")
+	}
+	p, _, err := s.launch(ctx, &c, 0)
+	if err != nil {
+		return "", err
+	}
+	return p.id, nil
+}
+
+// Processes returns up to 128 running and ended commands, oldest first.
+func (s *Sandbox) Processes(ctx context.Context) ([]*cretov1.SandboxProcess, error) {
+	resp, err := s.api.processes.ListProcesses(ctx, &cretov1.ListProcessesRequest{Tenant: s.api.tenant[:], Claim: s.id})
+	return resp.GetProcesses(), sandboxError(err)
+}
+
+// AttachProcess streams a command's unread output, also for up to 10 minutes after the sandbox has
+// ended. A command can have one reader at a time. A nil stdin leaves its input as it is. If ctx
+// ends, the command keeps running.
+func (s *Sandbox) AttachProcess(ctx context.Context, id string, stdin io.Reader, stdout, stderr io.Writer) (*Process, error) {
+	list, err := s.Processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(list, func(p *cretov1.SandboxProcess) bool { return p.GetProcessId() == id })
+	if i < 0 {
+		return nil, &SandboxError{Reason: ErrNoProcess, Message: fmt.Sprintf("sandbox %d has no process %q", s.id, id)}
+	}
+	p := &Process{sandbox: s, id: id, inputOffset: list[i].GetInputOffset(), attached: true, done: make(chan struct{})}
+	p.stream(ctx, &Command{Stdin: stdin, Stdout: stdout, Stderr: stderr}, &cretov1.ProcessOutput{NextOffset: list[i].GetOutputOffset()})
+	return p, nil
+}
+
+// SignalProcess is Process.Signal for a command's ID.
+func (s *Sandbox) SignalProcess(ctx context.Context, id string, signal syscall.Signal) error {
+	return (&Process{sandbox: s, id: id}).Signal(ctx, signal)
+}
+
+// launch starts a command and returns its first output.
+func (s *Sandbox) launch(ctx context.Context, c *Command, waitMs uint32) (*Process, *cretov1.ProcessOutput, error) {
 	timeout, err := inUnits("timeout", c.Timeout, maxSandboxTime, time.Millisecond)
 	if err != nil {
-		return nil, fmt.Errorf("start command: %w", err)
+		return nil, nil, fmt.Errorf("start command: %w", err)
 	}
 	p := &Process{sandbox: s, id: rand.Text(), done: make(chan struct{})}
 	first, err := s.api.processes.StartProcess(ctx, &cretov1.StartProcessRequest{
 		Tenant: s.api.tenant[:], Claim: s.id, ProcessId: p.id, Command: c.Args, Env: c.Env, Directory: c.Dir,
-		Terminal: c.Terminal, KeepStdin: c.Stdin != nil, TimeoutMs: timeout, WaitMs: waitMs,
+		Terminal: c.Terminal, KeepStdin: c.Stdin != nil, TimeoutMs: timeout, WaitMs: waitMs, Daemon: c.Daemon,
 	})
 	if err != nil {
 		if ctx.Err() != nil || Unavailable(err) { // the command may have started
 			p.kill(ctx)
 		}
-		return nil, cmp.Or(ctx.Err(), sandboxError(err))
+		return nil, nil, cmp.Or(ctx.Err(), sandboxError(err))
 	}
+	return p, first, nil
+}
+
+// ID returns the command's ID, which is unique in its sandbox.
+func (p *Process) ID() string { return p.id }
+
+// stream copies the command's input and output in the background.
+func (p *Process) stream(ctx context.Context, c *Command, first *cretov1.ProcessOutput) {
 	streams, stop := context.WithCancelCause(ctx)
 	if c.Stdin != nil && !first.GetExited() {
 		go func() {
@@ -123,15 +187,20 @@ func (s *Sandbox) start(ctx context.Context, c *Command, waitMs uint32) (*Proces
 		last, err := p.copyOutput(streams, c, first)
 		if err != nil {
 			p.code, p.err = -1, cmp.Or(ctx.Err(), context.Cause(streams), err)
-			p.kill(ctx)
+			if !p.attached {
+				p.kill(ctx)
+			}
 			return
 		}
 		p.code = int(last.GetExitCode())
 		if last.GetTimedOut() {
-			p.err = &SandboxError{Reason: ErrCommandTimeout, Message: fmt.Sprintf("the command was killed after %s", c.Timeout)}
+			limit := c.Timeout.String()
+			if p.attached {
+				limit = "its timeout"
+			}
+			p.err = &SandboxError{Reason: ErrCommandTimeout, Message: "the command was killed after " + limit}
 		}
 	}()
-	return p, nil
 }
 
 // copyOutput writes out and all later output, and returns the last response.
@@ -162,7 +231,7 @@ func writeOutput(w io.Writer, data []byte) error {
 // copyInput sends r to the command until either ends.
 func (p *Process) copyInput(ctx context.Context, r io.Reader) error {
 	buf := make([]byte, sandboxChunk)
-	for offset := uint64(0); ctx.Err() == nil; {
+	for offset := p.inputOffset; ctx.Err() == nil; {
 		n, err := r.Read(buf)
 		eof := err == io.EOF
 		if err != nil && !eof {
