@@ -21,7 +21,7 @@ func TestSandboxGuide(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for _, want := range []string{`"stdout": "42\n"`, "(memory_limit)", "(timed_out)", "(killed)", "(quota_exhausted)"} {
+	for _, want := range []string{`"stdout": "42\n"`, "out of memory", "(timed_out)", "(killed)", "(quota_exhausted)"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %s:\n%s", want, out)
 		}

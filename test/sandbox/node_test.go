@@ -93,7 +93,7 @@ func TestSandbox18NodeEnforcesItsLease(t *testing.T) {
 	t.Parallel()
 	c := sandboxtest.Start(t, sandboxtest.Options{Config: allowHostImage + "lease: 8s", NoNode: true})
 	c.SetTemplate(t, kind.TemplateBody{Warm: 1})
-	startNode(t, c, 1)
+	node := startNode(t, c, 1)
 	agent := c.Agent(t)
 	s := agent.Create(t, creto.SandboxOptions{})
 	host := footprintOf(t, c, s)
@@ -113,6 +113,18 @@ func TestSandbox18NodeEnforcesItsLease(t *testing.T) {
 		return err
 	})
 	sandboxtest.Shell(t, s, "true")
+
+	// A command learns that its node is lost, even if that takes longer than the client's retries.
+	client, err := creto.Dial(t.Context(), creto.Options{Addrs: c.Ready.GRPC, CA: c.Ready.CA, Token: agent.Token, Attempts: 2})
+	must(t, err)
+	defer client.Close()
+	sandboxes, err := client.Sandboxes()
+	must(t, err)
+	p := sleep(t, sandboxes.Attach(s.ID()))
+	node.Crash()
+	_, err = p.Wait()
+	wantReason(t, err, creto.ErrNodeLost)
+	startNode(t, c, 1) // removes what the crash left on the host
 }
 
 func TestDevRestartsAndCleansUp(t *testing.T) {

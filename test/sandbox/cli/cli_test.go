@@ -165,7 +165,7 @@ func TestCLIFilesAndKill(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(to, "bin", "a\tb")); err != nil || string(got) != script {
 		t.Errorf("got %d of %d bytes back, %v", len(got), len(script), err)
 	}
-	checkInvalidNames(t, a, id)
+	checkUnusualFiles(t, a, id)
 	checkInterruptedUpload(t, a, id)
 	expect(t, 6, "creto sandbox log "+id, "", "exec", id, "--agent", a.Name, "--", "sh", "-c", "echo no route >&2; exit 6")
 	expect(t, 2, "(read_only)", "x", "upload", id, "-", "/usr/x", "--agent", a.Name)
@@ -176,17 +176,22 @@ func TestCLIFilesAndKill(t *testing.T) {
 	expect(t, 2, "(killed)", "", "ls", id, "--agent", a.Name)
 }
 
-func checkInvalidNames(t *testing.T, a *sandboxtest.Agent, id string) {
+func checkUnusualFiles(t *testing.T, a *sandboxtest.Agent, id string) {
 	from, to := t.TempDir(), t.TempDir()
-	must(t, os.WriteFile(filepath.Join(from, "a"), nil, 0o600))
 	must(t, os.WriteFile(filepath.Join(from, "b\xff"), nil, 0o600))
-	expect(t, 1, `b\xff" is not valid UTF-8`, "", "upload", id, "-r", from, "names", "--agent", a.Name)
+	must(t, os.Symlink("../outside", filepath.Join(from, "a")))
+	expect(t, 0, "", "", "upload", id, "-r", from, "names", "--agent", a.Name)
+	expect(t, 0, "", "", "exec", id, "--agent", a.Name, "--", "mkfifo", "names/pipe")
 
-	const script = `mkdir names && cd names && touch "$(printf 'a\377')" z && mkdir "$(printf 'b\377')"`
-	expect(t, 0, "", "", "exec", id, "--agent", a.Name, "--", "sh", "-c", script)
-	expect(t, 2, "[\"a\uFFFD\" \"b\uFFFD\"], whose names are not valid UTF-8", "", "download", id, "-r", "~/names", to, "--agent", a.Name)
-	if files, err := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "z" {
-		t.Errorf("got %v, %v; want only z", files, err)
+	download := []string{"download", id, "-r", "~/names", to, "--agent", a.Name}
+	expect(t, 1, "--external-links", "", download...)
+	if files, err := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "b\xff" {
+		t.Errorf("got %v, %v; want only the regular file", files, err)
+	}
+	expect(t, 1, "pass --force", "", download...)
+	expect(t, 0, `skipped "pipe"`, "", append(download, "--external-links", "--force")...)
+	if got, err := os.Readlink(filepath.Join(to, "a")); got != "../outside" {
+		t.Errorf("got %q, %v; want the link", got, err)
 	}
 }
 

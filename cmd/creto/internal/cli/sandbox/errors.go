@@ -38,9 +38,9 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrProcessLimit:         "end other commands, or raise --processes with `creto sandbox template set`",
 	creto.ErrDiskLimit:            "delete files, or raise --disk with `creto sandbox template set`",
 	creto.ErrNoProgram:            "the program must be in the image's PATH; for shell syntax, run sh -c '...'",
-	creto.ErrNoProcess:            "the command has ended; run it again",
-	creto.ErrNoFile:               "paths are relative to /home/sandbox; `creto sandbox ls` lists a directory",
-	creto.ErrReadOnly:             "only /home/sandbox, /tmp and /dev/shm are writable",
+	creto.ErrNoProcess:            "`creto sandbox ps` lists the commands",
+	creto.ErrNoFile:               "paths are relative to the working directory; `creto sandbox ls` lists a directory",
+	creto.ErrReadOnly:             "write below /home/sandbox or /tmp",
 	creto.ErrFile:                 "check the path; pass --recursive to copy a directory, and end the path with / to upload into one",
 }
 
@@ -55,6 +55,10 @@ func hintFor(e *creto.SandboxError, err error) string {
 	switch e.Reason {
 	case creto.ErrSandboxDenied, creto.ErrNoCapacity: // the server knows which of their causes applies
 		return cmp.Or(refusal.HintOf(err), reasonHints[e.Reason])
+	case creto.ErrFile:
+		if !strings.Contains(e.Message, "not a regular file") {
+			return "the sandbox is still running; fix the cause and try again"
+		}
 	case creto.ErrStartFailed:
 		for _, h := range startHints {
 			if strings.Contains(e.Message, h.message) {

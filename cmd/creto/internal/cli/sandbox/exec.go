@@ -38,7 +38,7 @@ type commandOptions struct {
 func (o *commandOptions) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringArrayVarP(&o.env, "env", "e", nil, "environment variable of the command, as NAME=VALUE; repeatable")
-	f.StringVarP(&o.dir, "workdir", "w", "", "working directory of the command (default: the sandbox's home directory)")
+	f.StringVarP(&o.dir, "workdir", "w", "", "working directory of the command (default: the sandbox's)")
 	f.BoolVarP(&o.tty, "tty", "t", false, "run the command on a terminal")
 }
 
@@ -66,6 +66,7 @@ func (o *commandOptions) parse(env *cmdenv.Env, args []string) (creto.Command, e
 func newExecCmd(env *cmdenv.Env) *cobra.Command {
 	var o commandOptions
 	var timeout time.Duration
+	var detach, daemon bool
 	c := &cobra.Command{
 		Use: "exec ID -- PROGRAM [ARG…]", Short: "Run a command in an existing sandbox",
 		Long: `Run a command in an existing sandbox. No shell interprets the arguments. Standard input and output
@@ -78,10 +79,16 @@ the captured output instead. Ctrl-C kills the command and leaves the sandbox run
 			if err != nil {
 				return err
 			}
-			command.Timeout = timeout
+			if daemon && !detach || detach && o.tty {
+				return cmdenv.UsageError(errors.New("--daemon requires --detach, and --detach cannot be combined with --tty"))
+			}
+			command.Timeout, command.Daemon = timeout, daemon
 			stderr := &watchedWriter{Writer: command.Stderr}
 			command.Stderr = stderr
 			return withSandbox(c.Context(), env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
+				if detach {
+					return startDetached(c.Context(), env, s, command)
+				}
 				err := execute(c.Context(), env, s, command)
 				// Denials are recorded late and name no command, so exec can only point to them. A
 				// command that fails silently, such as test or grep, stays silent.
@@ -94,6 +101,8 @@ the captured output instead. Ctrl-C kills the command and leaves the sandbox run
 	}
 	o.flags(c)
 	c.Flags().DurationVar(&timeout, "timeout", 0, "kill the command after this long (default: no limit)")
+	c.Flags().BoolVar(&detach, "detach", false, "start the command without input, and print its ID for attach and signal")
+	c.Flags().BoolVar(&daemon, "daemon", false, "with --detach: let the sandbox reach its idle timeout while the command runs")
 	return c
 }
 
@@ -163,6 +172,11 @@ func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Com
 	default:
 		code, err = execCaptured(ctx, env, s, c)
 	}
+	return exitWith(ctx, code, err)
+}
+
+// exitWith converts the result of a command to that of creto.
+func exitWith(ctx context.Context, code int, err error) error {
 	switch {
 	case cmdenv.Interrupted(ctx, err):
 		return &cmdenv.Failure{Code: exitInterrupted, Err: errors.New("interrupted")}

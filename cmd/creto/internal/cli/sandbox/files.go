@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +29,7 @@ func (f fileView) QuietID() string { return f.Name.String() }
 func newLsCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls ID [DIRECTORY]", Short: "List files in a sandbox",
-		Long:    "List a directory of up to 10,000 entries. The default is the sandbox's home directory.",
+		Long:    "List a directory of up to 10,000 entries. The default is the sandbox's working directory.",
 		Example: "  creto sandbox ls 120 /tmp --agent bot",
 		Args:    argsBetween(1, "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -66,9 +64,9 @@ func newUploadCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Copy a file into a sandbox. A file of that name is replaced only when the copy is complete.
 LOCAL "-" reads standard input.
 
-REMOTE is absolute, or relative to the sandbox's home directory. If it is omitted or ends with "/",
-the copy keeps its name. With --recursive, REMOTE becomes a copy of the directory LOCAL, without
-symbolic links and empty directories.`,
+REMOTE is absolute, or relative to the sandbox's working directory. If it is omitted or ends with "/",
+the copy keeps its name. With --recursive, the contents of the directory LOCAL are copied into REMOTE,
+with empty directories, symbolic links and modes.`,
 		Example: "  creto sandbox upload 120 main.py --agent bot\n  creto sandbox upload 120 -r src project --agent bot",
 		Args:    argsBetween(1, "ID", "LOCAL"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -92,7 +90,7 @@ symbolic links and empty directories.`,
 				case !recursive:
 					return cmdenv.UsageError(fmt.Errorf("%s is a directory", local), "pass --recursive")
 				}
-				return uploadTree(ctx, env, s, local, remote)
+				return s.UploadDir(ctx, local, cmp.Or(remote, "."), creto.UploadDirOptions{Skipped: warnSkipped(env)})
 			})
 		},
 	}
@@ -121,32 +119,8 @@ func interruptible(ctx context.Context, r io.Reader) io.Reader {
 	return pr
 }
 
-// uploadTree checks all names before it copies a file.
-func uploadTree(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, local, remote string) error {
-	var names []string
-	err := fs.WalkDir(os.DirFS(local), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case !entry.IsDir() && !entry.Type().IsRegular():
-			env.Infof("warning: skipped %q, which is not a regular file", name)
-		case !utf8.ValidString(name):
-			return cmdenv.LocalError(fmt.Errorf("the name of %q is not valid UTF-8; nothing was copied", filepath.Join(local, name)),
-				"rename it, or upload an archive of the directory")
-		case !entry.IsDir():
-			names = append(names, name)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := uploadFile(ctx, s, filepath.Join(local, name), joinRemote(remote, name)); err != nil {
-			return err
-		}
-	}
-	return nil
+func warnSkipped(env *cmdenv.Env) func(name string) {
+	return func(name string) { env.Infof("warning: skipped %q, which is a socket, FIFO or device", name) }
 }
 
 func uploadFile(ctx context.Context, s *creto.Sandbox, local, remote string) error {

@@ -61,6 +61,7 @@ var errNoTemplateFlag = cmdenv.UsageError(errors.New("--template is required"), 
 func newCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var o creto.SandboxOptions
 	var limits sandboxspec.Template
+	var defaults commandOptions
 	c := &cobra.Command{
 		Use: "create --template NAME", Short: "Create a sandbox",
 		Long: `Create a sandbox for an agent. It runs until it is killed or reaches a timeout, and its usage is
@@ -76,6 +77,11 @@ Limits can be lower than the template's. Such a sandbox is not taken from the wa
 			if err := cmp.Or(checkLifetime("--timeout", o.Timeout), setLimits(&o, &limits)); err != nil {
 				return err
 			}
+			command, err := defaults.parse(env, nil)
+			if err != nil {
+				return err
+			}
+			o.Env, o.Dir = command.Env, command.Dir
 			return asAgent(c.Context(), env, func(a *agentClient) error {
 				s, err := a.create(c.Context(), o)
 				if err != nil {
@@ -92,9 +98,11 @@ Limits can be lower than the template's. Such a sandbox is not taken from the wa
 	f := c.Flags()
 	f.StringVar(&o.Template, "template", "", "name of the template")
 	f.DurationVar(&o.Timeout, "timeout", 10*time.Minute, "end the sandbox after this long, unless it is extended")
-	f.DurationVar(&o.IdleTimeout, "idle-timeout", 0, "end the sandbox after this long without a command or file transfer (default: never)")
+	f.DurationVar(&o.IdleTimeout, "idle-timeout", 0, "end the sandbox after this long without a running command or a file transfer (default: never)")
 	f.DurationVar(&o.Wait, "wait", 30*time.Second, "how long to wait for a node with free capacity, at most 50s")
 	f.StringVar(&o.Key, "idempotency-key", "", "return the same sandbox if the command is repeated with this key")
+	f.StringArrayVarP(&defaults.env, "env", "e", nil, "environment variable of every command, as NAME=VALUE; repeatable; not recorded in the log")
+	f.StringVarP(&defaults.dir, "workdir", "w", "", "working directory, which is created (default: the image's if it is writable, or else the home directory)")
 	accessFlags(c, &o)
 	limitFlags(c, &limits, func(string) string { return " (default: the template's)" })
 	return c

@@ -17,6 +17,7 @@ func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
 		newSandboxRunCmd(env), newCreateCmd(env), newSandboxListCmd(env), newTemplateCmd(env), newDoctorCmd(env))
 	for _, verb := range []*cobra.Command{
 		newExecCmd(env), newShellCmd(env), newUploadCmd(env), newDownloadCmd(env), newLsCmd(env),
+		newPsCmd(env), newAttachCmd(env), newSignalCmd(env),
 		newExtendCmd(env), newKillCmd(env), newSandboxShowCmd(env), newLogCmd(env), newSandboxEvidenceCmd(env),
 	} {
 		c.AddCommand(env.CompleteFirst(verb, cmdenv.CompleteSandboxes))

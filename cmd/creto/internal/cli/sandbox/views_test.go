@@ -8,6 +8,6 @@ import (
 
 func TestJSONFields(t *testing.T) {
 	clitest.CheckJSONFields(t,
-		diagnosisView{}, sandboxView{}, resultView{}, fileView{}, flowView{}, templateView{}, evidenceView{},
+		diagnosisView{}, sandboxView{}, resultView{}, fileView{}, flowView{}, templateView{}, evidenceView{}, processView{},
 	)
 }
