@@ -174,7 +174,7 @@ func (s *session) start(ctx context.Context) (err error) {
 func (s *session) openEgress() (err error) {
 	n := s.node
 	hooks := egress.Hooks{
-		Flush: s.sampleSoon,
+		Flush: s.sampleSoon, IssueToken: s.issueToken,
 		Approve: func(ctx context.Context, r *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
 			r.Tenant = n.Tenant[:]
 			return cretov1.NewSandboxNodeServiceClient(n.Cluster).ApproveEgress(ctx, r)

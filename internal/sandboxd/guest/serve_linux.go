@@ -16,8 +16,8 @@ import (
 // helloTimeout is how long the guest waits for the node to finish Connect. The node's own limit
 // for a start is no longer, and begins earlier.
 //
-// A runtime can miss that the node died during the boot: ctr ignores an end of input that comes
-// before it has created the task.
+// A runtime can miss that the node died during the boot: a containerd shim keeps the input open
+// until the node has started the task.
 const helloTimeout = time.Minute
 
 type server struct {

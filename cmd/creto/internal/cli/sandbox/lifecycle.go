@@ -24,7 +24,7 @@ var isolations = []string{"container", "userspace-kernel", "vm", "confidential"}
 func accessFlags(c *cobra.Command, o *creto.SandboxOptions) {
 	c.Flags().StringVar(&o.Network, "network", "", "what the sandbox can reach: policy (what egress policies permit; the default), inference or none")
 	cmdenv.OneOf(c, "network", "policy", "inference", "none")
-	c.Flags().StringSliceVar(&o.Secrets, "secret", nil, "name of a node's secret that the sandbox may use; repeatable")
+	c.Flags().StringSliceVar(&o.Secrets, "secret", nil, "name of a node's secret that the sandbox may use, or creto.inference to call models as the agent; repeatable")
 }
 
 // limitFlags adds the flags for resource limits. defaults describes the default of each.
