@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -30,6 +31,7 @@ type Cgroup struct {
 	// group folders by controller; with version 2 there is one, under "".
 	dirs   map[string]string
 	root   string
+	base   string // the group that holds cgroupParent
 	memory uint64 // limit
 }
 
@@ -45,11 +47,12 @@ func newCgroup(root, name string, memory uint64, pids int) (*Cgroup, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("control group: bad name %q", name)
 	}
-	g := &Cgroup{name: name, root: root, memory: memory, dirs: make(map[string]string)}
+	tree := cgroups.Locate(root)
+	g := &Cgroup{name: name, root: root, base: tree.Base, memory: memory, dirs: make(map[string]string)}
 	var err error
-	if _, serr := os.Stat(filepath.Join(root, "cgroup.controllers")); serr == nil {
+	if tree.V2 {
 		g.from = kind.FromCgroup2
-		err = g.make2(memory, pids)
+		err = g.make2(tree, memory, pids)
 	} else {
 		g.from = kind.FromCgroup1
 		err = g.make1(memory, pids)
@@ -81,17 +84,11 @@ func (g *Cgroup) make1(memory uint64, pids int) error {
 	return g.write("pids", "pids.max", strconv.Itoa(pids))
 }
 
-func (g *Cgroup) make2(memory uint64, pids int) error {
-	parent := filepath.Join(g.root, cgroupParent)
-	if err := os.MkdirAll(parent, 0o755); err != nil {
+func (g *Cgroup) make2(tree cgroups.Tree, memory uint64, pids int) error {
+	if err := tree.CreateParent(cgroupParent); err != nil {
 		return err
 	}
-	for _, dir := range []string{g.root, parent} {
-		if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+cpu +memory +pids"), 0); err != nil {
-			return err
-		}
-	}
-	g.dirs[""] = filepath.Join(parent, g.name)
+	g.dirs[""] = filepath.Join(g.root, g.base, cgroupParent, g.name)
 	if err := os.MkdirAll(g.dirs[""], 0o755); err != nil {
 		return err
 	}
@@ -105,12 +102,12 @@ func (g *Cgroup) make2(memory uint64, pids int) error {
 }
 
 func (g *Cgroup) write(controller, file, value string) error {
-	return os.WriteFile(filepath.Join(g.dirs[controller], file), []byte(value), 0)
+	return cgroups.Write(filepath.Join(g.dirs[controller], file), value)
 }
 
 // Path is the group as OCI runtimes name it, with one more level below, which they make and remove: its parent keeps the
 // counters.
-func (g *Cgroup) Path() string { return "/" + cgroupParent + "/" + g.name + "/run" }
+func (g *Cgroup) Path() string { return filepath.Join("/", g.base, cgroupParent, g.name, "run") }
 
 // Add moves a process into the group; what it starts from then on is in it too.
 func (g *Cgroup) Add(pid int) error {
@@ -125,8 +122,8 @@ func (g *Cgroup) Add(pid int) error {
 // Sample is what a group has counted.
 type Sample struct {
 	CPU        time.Duration
-	MemoryPeak uint64
-	MemoryFull bool // the memory limit was hit
+	MemoryPeak uint64 // 0 with cgroup v2 before Linux 5.19, which does not record it
+	MemoryFull bool   // the memory limit was hit
 	From       string
 }
 
@@ -138,7 +135,7 @@ func (g *Cgroup) Sample() (Sample, error) {
 		if err != nil {
 			return s, err
 		}
-		if s.MemoryPeak, err = g.number("", "memory.peak"); err != nil {
+		if s.MemoryPeak, err = g.number("", "memory.peak"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return s, err
 		}
 		kills, err := g.field("", "memory.events", "oom_kill")
@@ -263,13 +260,15 @@ func sweep(ctx context.Context, root, prefix string) error {
 	}
 	var errs []error
 	one, err1 := filepath.Glob(filepath.Join(root, v1Controllers[0], cgroupParent, prefix+"*"))
-	two, err2 := filepath.Glob(filepath.Join(root, cgroupParent, prefix+"*"))
+	parent := filepath.Join(root, cgroups.Locate(root).Base, cgroupParent)
+	two, err2 := fs.Glob(os.DirFS(parent), prefix+"*")
 	errs = append(errs, err1, err2)
 	for _, dir := range one {
 		g := &Cgroup{name: filepath.Base(dir), root: root, from: kind.FromCgroup1, dirs: map[string]string{v1Controllers[0]: dir}}
 		errs = append(errs, g.Close(ctx))
 	}
-	for _, dir := range two {
+	for _, name := range two {
+		dir := filepath.Join(parent, name)
 		g := &Cgroup{name: filepath.Base(dir), root: root, from: kind.FromCgroup2, dirs: map[string]string{"": dir}}
 		errs = append(errs, g.Close(ctx))
 	}

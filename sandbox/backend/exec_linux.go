@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,7 +96,7 @@ func (e *Exec) Run(ctx context.Context) (*Result, error) {
 	full := false
 	if e.Cgroup != nil {
 		if s, err := e.Cgroup.Sample(); err == nil {
-			r.CPU, r.MemoryPeak, r.MeasuredFrom, full = s.CPU, s.MemoryPeak, s.From, s.MemoryFull
+			r.CPU, r.MemoryPeak, r.MeasuredFrom, full = s.CPU, cmp.Or(s.MemoryPeak, r.MemoryPeak), s.From, s.MemoryFull
 		}
 	}
 	code := int64(state.ExitCode())

@@ -40,6 +40,7 @@ var Rooms = []Room{
 	{Path: "ledger/level", Own: []string{}, External: []string{}},
 	// Key, PIN and certificate files are read below the application layer.
 	{Path: "internal/tartree", Own: []string{}, External: []string{}},
+	{Path: "internal/cgroups", Own: []string{}, External: []string{}},
 	{Path: "internal/textfile", Own: []string{}, External: []string{}},
 
 	{Path: "nhi", Own: []string{}, External: identity},
@@ -95,12 +96,12 @@ var Rooms = []Room{
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},
 	{Path: "oversight", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
-	{Path: "sandbox", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
+	{Path: "sandbox", Own: []string{"internal/cgroups", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
 	{Path: "sdk", Own: []string{"internal/messaging/ratchet", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/cgroups", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package cgroups
+
+func delegated(string) bool { return false }
