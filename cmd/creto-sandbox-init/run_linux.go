@@ -11,7 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 )
 
-func run(fd int, processes uint64) error {
+func run(fd, oomFD int, processes uint64) error {
 	if os.Getpid() != 1 {
 		return errors.New("this program runs only as the first process of a sandbox; start one with `creto sandbox run`")
 	}
@@ -26,6 +26,16 @@ func run(fd int, processes uint64) error {
 			return err
 		}
 	}
+	if oomFD != 0 {
+		monitor, err := openChannel(oomFD)
+		if err != nil {
+			return err
+		}
+		if err := guest.ServeOOM(monitor); err != nil {
+			return err
+		}
+	}
+	_ = syscall.Unlink(guest.TmpPlaceholder) // absent where /tmp is a mount
 	address := net.ParseIP(guest.Nameserver)
 	udp, err := net.ListenUDP("udp4", &net.UDPAddr{IP: address, Port: 53})
 	if err != nil {

@@ -16,9 +16,10 @@ import (
 
 var smallMemory = &cretov1.SandboxResources{MemoryBytes: 128 << 20}
 
+// exhaustMemory ends a sandbox. It allocates in one system call, which a kill cannot interrupt.
 func exhaustMemory(t *testing.T, s *creto.Sandbox) {
 	t.Helper()
-	_, err := s.Run(t.Context(), creto.Command{Args: []string{"python3", "-c", "data = b'x' * (400 << 20)"}})
+	_, err := s.Run(t.Context(), creto.Command{Args: []string{"dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1"}})
 	wantReason(t, err, creto.ErrMemoryLimit)
 }
 
@@ -41,6 +42,9 @@ func TestSandbox16CrashAndMemoryLimit(t *testing.T) {
 
 	s = agent.Create(t, creto.SandboxOptions{Resources: smallMemory})
 	host = footprintOf(t, c, s)
+	if got := sandboxtest.Shell(t, s, `echo kept >work; { python3 -c 'b"x" * 2**30'; } 2>/dev/null; echo $? $(cat work)`); got != "137 kept" {
+		t.Errorf("got %q, want exit code 137 and the file from before", got)
+	}
 	exhaustMemory(t, s)
 	awaitEnd(t, c, s, kind.EndMemory)
 	must(t, host.gone())

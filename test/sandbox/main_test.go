@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/creto-systems/creto/internal/cgroups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -147,7 +148,7 @@ func (f footprint) bundles() []string {
 
 func (f footprint) cgroups() []string {
 	v1, _ := filepath.Glob("/sys/fs/cgroup/*/creto-sandbox/" + string(f))
-	v2, _ := filepath.Glob("/sys/fs/cgroup/creto-sandbox/" + string(f))
+	v2, _ := filepath.Glob(filepath.Join(cgroups.Mount, cgroups.Host().Base, "creto-sandbox", string(f)))
 	return append(v1, v2...)
 }
 

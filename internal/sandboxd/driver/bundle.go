@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"github.com/creto-systems/creto/internal/cgroups"
 )
 
 // bundleRoot is short, because runsc creates a Unix socket in each bundle.
@@ -20,7 +22,7 @@ var instanceName = regexp.MustCompile(`^[a-z0-9-]{1,64}$`)
 // Bundle is what an instance occupies on the host.
 type Bundle struct {
 	Dir    string // a private tmpfs, for the runtime's configuration and state
-	Rootfs string // a read-only view of the image, with mount points and files in /etc added
+	Rootfs string // the image, with mount points and files in /etc added; read-only until MakeWritable
 	Cgroup *Cgroup
 }
 
@@ -31,7 +33,7 @@ func ownerPrefix(owner string) string {
 
 func openBundle(name string) *Bundle {
 	dir := filepath.Join(bundleRoot, name)
-	return &Bundle{Dir: dir, Rootfs: filepath.Join(dir, "rootfs"), Cgroup: openCgroup(cgroupRoot, name)}
+	return &Bundle{Dir: dir, Rootfs: filepath.Join(dir, "rootfs"), Cgroup: openCgroup(cgroups.Host(), name)}
 }
 
 // NewBundle prepares the host for an instance. owner is any text that identifies the driver and its
@@ -52,7 +54,7 @@ func NewBundle(owner string, spec Spec) (*Bundle, error) {
 	}
 	if err := b.create(spec); err != nil {
 		_ = b.unmount()
-		dirs, _ := filepath.Glob(b.Cgroup.dir("*"))
+		dirs := glob(b.Cgroup.dir("*"))
 		for _, dir := range dirs {
 			_ = os.Remove(dir) // no process has joined
 		}
@@ -66,11 +68,11 @@ func (b *Bundle) create(spec Spec) error {
 		return err
 	}
 	err := b.Cgroup.create(spec.Resources)
-	if err == nil && !b.Cgroup.v2 {
+	if err == nil && !b.Cgroup.tree.V2 {
 		err = b.Cgroup.watchOOM()
 	}
 	if err != nil {
-		return fmt.Errorf("create a cgroup: %w; sandboxes need the cpu, memory and pids controllers, writable below %s", err, cgroupRoot)
+		return fmt.Errorf("create a cgroup: %w; sandboxes need the cpu, memory and pids controllers, writable below %s", err, cgroups.Mount)
 	}
 	return nil
 }
@@ -94,8 +96,8 @@ func (b *Bundle) unmount() error {
 // Sweep destroys all bundles of an owner.
 func Sweep(ctx context.Context, owner string) error {
 	pattern := ownerPrefix(owner) + "*"
-	dirs, _ := filepath.Glob(filepath.Join(bundleRoot, pattern))
-	groups, _ := filepath.Glob(openCgroup(cgroupRoot, pattern).dir("*"))
+	dirs := glob(filepath.Join(bundleRoot, pattern))
+	groups := glob(openCgroup(cgroups.Host(), pattern).dir("*"))
 	var names []string
 	for _, path := range append(dirs, groups...) {
 		names = append(names, filepath.Base(path))

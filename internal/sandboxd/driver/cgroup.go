@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -14,11 +15,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 const (
-	cgroupRoot    = "/sys/fs/cgroup"
 	cgroupParent  = "creto-sandbox"
 	removeTimeout = 30 * time.Second
 )
@@ -26,22 +27,20 @@ const (
 // Cgroup limits and measures one instance, with cgroup v1 or v2. The node creates it before the
 // runtime joins it, so that the counters outlive the instance. It is safe for concurrent use.
 type Cgroup struct {
-	root, name string
-	v2         bool
-	oomEvents  io.Closer // v1 only
-	oomKilled  atomic.Bool
+	tree      cgroups.Tree
+	name      string
+	oomEvents io.Closer // v1 only
+	oomKilled atomic.Bool
+	killAll   atomic.Bool // v1 only: see KillAllOnOOM
 
 	mu   sync.Mutex
 	last Usage
 }
 
-func openCgroup(root, name string) *Cgroup {
-	_, err := os.Stat(filepath.Join(root, "cgroup.controllers"))
-	return &Cgroup{root: root, name: name, v2: err == nil}
-}
+func openCgroup(tree cgroups.Tree, name string) *Cgroup { return &Cgroup{tree: tree, name: name} }
 
 // Path returns the group's name for linux.cgroupsPath.
-func (g *Cgroup) Path() string { return "/" + cgroupParent + "/" + g.name }
+func (g *Cgroup) Path() string { return path.Join(g.tree.Base, cgroupParent, g.name) }
 
 // file returns the path of a control file, whose name starts with its controller's.
 func (g *Cgroup) file(name string) string {
@@ -50,20 +49,16 @@ func (g *Cgroup) file(name string) string {
 }
 
 func (g *Cgroup) dir(controller string) string {
-	if g.v2 {
+	if g.tree.V2 {
 		controller = ""
 	}
-	return filepath.Join(g.root, controller, g.Path())
+	return filepath.Join(g.tree.Mount, controller, g.Path())
 }
 
-// writeControl writes to a control file without creating it.
-func writeControl(path string, value any) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprint(f, value)
-	return errors.Join(err, f.Close())
+// glob treats backslashes literally, because systemd uses them in the names of groups.
+func glob(pattern string) []string {
+	matches, _ := filepath.Glob(strings.ReplaceAll(pattern, `\`, `\\`))
+	return matches
 }
 
 // create creates the group with its limits. After an error the caller removes it.
@@ -74,20 +69,18 @@ func (g *Cgroup) create(r kind.Resources) error {
 	}
 	var settings []setting
 	var swap, burst setting
-	if g.v2 {
+	if g.tree.V2 {
+		if err := g.tree.CreateParent(cgroupParent); err != nil {
+			return err
+		}
 		if err := os.MkdirAll(g.dir(""), 0o755); err != nil {
 			return err
 		}
-		for _, dir := range []string{g.root, filepath.Join(g.root, cgroupParent)} {
-			if err := writeControl(filepath.Join(dir, "cgroup.subtree_control"), "+cpu +memory +pids"); err != nil {
-				return err
-			}
-		}
-		settings = []setting{{"cpu.max", fmt.Sprint(cpuQuota(r), cpuPeriod)}, {"memory.max", r.Memory}, {"memory.oom.group", 1}}
+		settings = []setting{{"cpu.max", fmt.Sprint(cpuQuota(r), cpuPeriod)}, {"memory.max", r.Memory}}
 		swap, burst = setting{"memory.swap.max", 0}, setting{"cpu.max.burst", cpuQuota(r)}
 	} else {
 		for _, controller := range []string{"cpu", "cpuacct", "memory", "pids"} {
-			if _, err := os.Stat(filepath.Join(g.root, controller, "cgroup.procs")); err != nil {
+			if _, err := os.Stat(filepath.Join(g.tree.Mount, controller, "cgroup.procs")); err != nil {
 				return fmt.Errorf("the %s controller is not mounted", controller)
 			}
 			if err := os.MkdirAll(g.dir(controller), 0o755); err != nil {
@@ -101,15 +94,15 @@ func (g *Cgroup) create(r kind.Resources) error {
 		swap, burst = setting{"memory.memsw.limit_in_bytes", r.Memory}, setting{"cpu.cfs_burst_us", cpuQuota(r)}
 	}
 	for _, s := range append(settings, setting{"pids.max", hostTasks(r)}) {
-		if err := writeControl(g.file(s.file), s.value); err != nil {
+		if err := cgroups.Write(g.file(s.file), s.value); err != nil {
 			return err
 		}
 	}
 	// One period of unused quota can be saved, so that starting a command is not throttled. Kernels
 	// before 5.14 lack the file.
-	_ = writeControl(g.file(burst.file), burst.value)
+	_ = cgroups.Write(g.file(burst.file), burst.value)
 	// A kernel without swap accounting lacks the file.
-	if err := writeControl(g.file(swap.file), swap.value); !errors.Is(err, fs.ErrNotExist) {
+	if err := cgroups.Write(g.file(swap.file), swap.value); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -118,6 +111,10 @@ func (g *Cgroup) create(r kind.Resources) error {
 // number returns the value after key in a control file, or the only value if key is empty.
 func (g *Cgroup) number(file, key string) (uint64, bool) {
 	raw, _ := os.ReadFile(g.file(file))
+	return findNumber(raw, key)
+}
+
+func findNumber(raw []byte, key string) (uint64, bool) {
 	for line := range strings.Lines(string(raw)) {
 		if value, ok := strings.CutPrefix(line, key); ok {
 			if n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 64); err == nil {
@@ -135,7 +132,7 @@ func (g *Cgroup) Usage() Usage {
 	defer g.mu.Unlock()
 	var cpu, memory, inactive uint64
 	var hasMemory bool
-	if g.v2 {
+	if g.tree.V2 {
 		cpu, _ = g.number("cpu.stat", "usage_usec ")
 		cpu *= 1000
 		memory, hasMemory = g.number("memory.current", "")
@@ -152,10 +149,56 @@ func (g *Cgroup) Usage() Usage {
 	return g.last
 }
 
-// OOMKilled reports whether the group ran out of memory, which kills all of its processes.
+// UnreclaimableMemory returns the bytes in use, without the caches that the kernel can drop.
+func (g *Cgroup) UnreclaimableMemory() uint64 {
+	file, prefix := "memory.usage_in_bytes", "total_"
+	if g.tree.V2 {
+		file, prefix = "memory.current", ""
+	}
+	before, _ := g.number(file, "")
+	stat, _ := os.ReadFile(g.file("memory.stat"))
+	after, _ := g.number(file, "")
+	active, _ := findNumber(stat, prefix+"active_file ")
+	inactive, _ := findNumber(stat, prefix+"inactive_file ")
+	// Walking an image fills the inode caches. Version 1 does not tell them from other kernel memory.
+	inodes, ok := findNumber(stat, "slab_reclaimable ")
+	if !ok {
+		inodes, _ = g.number("memory.kmem.usage_in_bytes", "")
+	}
+	used := min(before, after) // the cache can grow or shrink between the reads
+	return used - min(used, active+inactive+inodes)
+}
+
+// RaiseMemoryLimit replaces the group's memory limit with a higher one.
+func (g *Cgroup) RaiseMemoryLimit(bytes uint64) error {
+	if g.tree.V2 {
+		return cgroups.Write(g.file("memory.max"), bytes)
+	}
+	if err := cgroups.Write(g.file("memory.memsw.limit_in_bytes"), bytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return cgroups.Write(g.file("memory.limit_in_bytes"), bytes)
+}
+
+// KillAllOnOOM makes the group's memory limit kill all of its processes instead of the largest.
+func (g *Cgroup) KillAllOnOOM() error {
+	if g.tree.V2 {
+		return cgroups.Write(g.file("memory.oom.group"), 1)
+	}
+	g.killAll.Store(true)
+	return nil
+}
+
+// KillForMemory kills the group's processes, and makes OOMKilled report true.
+func (g *Cgroup) KillForMemory() {
+	g.oomKilled.Store(true)
+	g.Kill()
+}
+
+// OOMKilled reports whether a process was killed because the group ran out of memory.
 func (g *Cgroup) OOMKilled() bool {
 	file := "memory.oom_control"
-	if g.v2 {
+	if g.tree.V2 {
 		file = "memory.events"
 	}
 	if kills, _ := g.number(file, "oom_kill "); kills > 0 {
@@ -166,11 +209,11 @@ func (g *Cgroup) OOMKilled() bool {
 
 // Kill kills the group's processes. With v1, one that is being forked can need another call.
 func (g *Cgroup) Kill() {
-	if g.v2 && writeControl(g.file("cgroup.kill"), 1) == nil {
+	if g.tree.V2 && cgroups.Write(g.file("cgroup.kill"), 1) == nil {
 		return
 	}
-	_ = writeControl(g.file("pids.max"), 0)
-	lists, _ := filepath.Glob(filepath.Join(g.dir("pids"), "*", "cgroup.procs")) // of a runtime's subgroups
+	_ = cgroups.Write(g.file("pids.max"), 0)
+	lists := glob(filepath.Join(g.dir("pids"), "*", "cgroup.procs")) // of a runtime's subgroups
 	var raw []byte
 	for _, list := range append(lists, filepath.Join(g.dir("pids"), "cgroup.procs")) {
 		pids, _ := os.ReadFile(list)
@@ -198,7 +241,7 @@ func (g *Cgroup) remove(ctx context.Context) error {
 			g.oomEvents.Close() // removal would look like an event
 		}
 		// With v1 a runtime creates the group under the other controllers as well.
-		dirs, _ := filepath.Glob(g.dir("*"))
+		dirs := glob(g.dir("*"))
 		var errs []error
 		for _, dir := range dirs {
 			entries, _ := os.ReadDir(dir)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -37,11 +38,17 @@ func TestCgroupV2(t *testing.T) {
 	}
 	writeFiles(t, dir, map[string]string{
 		"../../cgroup.controllers": "cpu memory pids\n", "cpu.stat": "usage_usec 1500\nuser_usec 1000\n", "memory.current": "9000\n",
-		"memory.stat": "anon 1\ninactive_file 2000\nactive_file 5\n", "memory.events": "oom 0\noom_kill 0\noom_group_kill 0\n",
+		"memory.stat": "anon 1\ninactive_file 2000\nactive_file 5\nslab_reclaimable 90\n", "memory.events": "oom 0\noom_kill 0\noom_group_kill 0\n",
 	})
-	g := openCgroup(root, "one")
+	g := openCgroup(cgroups.Locate(root), "one")
 	if err := g.create(kind.Resources{CPU: 250, Memory: 64 << 20, Processes: 16}); err != nil {
 		t.Fatal(err)
+	}
+	if err := g.KillAllOnOOM(); err != nil {
+		t.Fatal(err)
+	}
+	if got := g.UnreclaimableMemory(); got != 6905 {
+		t.Errorf("got %d unreclaimable bytes, want 6905", got)
 	}
 	g.Kill()
 	for name, want := range want {
@@ -68,7 +75,7 @@ func TestCgroupV2(t *testing.T) {
 }
 
 func TestMissingCgroupsAreRefused(t *testing.T) {
-	err := openCgroup(t.TempDir(), "one").create(kind.DefaultResources())
+	err := openCgroup(cgroups.Locate(t.TempDir()), "one").create(kind.DefaultResources())
 	if err == nil || !strings.Contains(err.Error(), "cpu controller is not mounted") {
 		t.Errorf("got %v, want an error about the cpu controller", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"strconv"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
@@ -14,14 +13,15 @@ import (
 )
 
 const (
-	initPath   = "/.creto-init"
-	hostname   = "sandbox"
-	runDirSize = 8 << 20
-	openFiles  = 16384
-	cpuPeriod  = 100_000 // microseconds
+	initPath  = "/.creto-init"
+	hostname  = "sandbox"
+	openFiles = 16384
+	cpuPeriod = 100_000 // microseconds
 
 	// initThreads is the part of RLIMIT_NPROC that creto-sandbox-init withholds from commands.
 	initThreads = 64
+	// oomScoreAdj makes a host that is out of memory kill a sandbox before the node.
+	oomScoreAdj = 1000
 )
 
 // OCIOptions is what a driver adds to a Spec.
@@ -34,6 +34,10 @@ type OCIOptions struct {
 	// SharedKernel says that the instance runs on the host's kernel, where RLIMIT_NPROC would count
 	// the processes of all instances together. The cgroup then enforces the process limit.
 	SharedKernel bool
+	// WritableRoot says that the driver has put a private layer of DiskSize bytes over the image.
+	WritableRoot bool
+	// OOMFD, if not 0, is the descriptor on which the first process runs guest.ServeOOM.
+	OOMFD int
 }
 
 // OCISpec returns the runtime configuration of an instance. It has no annotations and takes
@@ -48,25 +52,24 @@ func OCISpec(spec Spec, o OCIOptions) *specs.Spec {
 		rlimits = append(rlimits, specs.POSIXRlimit{Type: "RLIMIT_NPROC", Soft: r.Processes + initThreads, Hard: r.Processes + initThreads})
 		tasks = hostTasks(r)
 	}
-	private := []string{"mode=0700", fmt.Sprint("uid=", guest.UID), fmt.Sprint("gid=", guest.UID)}
+	if o.OOMFD != 0 {
+		args = append(args, "-oom-fd", strconv.Itoa(o.OOMFD))
+	}
 	mounts := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: []string{"nosuid", "noexec", "nodev"}},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "mode=0755", "size=65536"}},
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
-		tmpfs("/dev/shm", r.Disk, "mode=1777"),
-		tmpfs("/tmp", r.Disk, "mode=1777"),
-		tmpfs(guest.Home, r.Disk, private...),
-		tmpfs(guest.RunDir, runDirSize, private...),
 		readOnlyBind(o.Init, initPath),
 	}
+	mounts = append(mounts, scratchMounts(r, o.WritableRoot)...)
 	for _, dir := range spec.Rootfs.HostDirs {
 		mounts = append(mounts, readOnlyBind(dir, dir))
 	}
 	return &specs.Spec{
 		Version:  "1.1.0",
 		Hostname: hostname,
-		Root:     &specs.Root{Path: o.Rootfs, Readonly: true},
+		Root:     &specs.Root{Path: o.Rootfs, Readonly: !o.WritableRoot},
 		Mounts:   mounts,
 		Process: &specs.Process{
 			Args: args, Cwd: "/", Env: []string{"HOME=" + guest.Home},
@@ -74,6 +77,7 @@ func OCISpec(spec Spec, o OCIOptions) *specs.Spec {
 			Capabilities:    &specs.LinuxCapabilities{},
 			NoNewPrivileges: true,
 			Rlimits:         rlimits,
+			OOMScoreAdj:     new(oomScoreAdj),
 		},
 		Linux: &specs.Linux{
 			CgroupsPath: o.Cgroup,
@@ -95,13 +99,6 @@ func OCISpec(spec Spec, o OCIOptions) *specs.Spec {
 			},
 			ReadonlyPaths: []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
 		},
-	}
-}
-
-func tmpfs(destination string, size uint64, options ...string) specs.Mount {
-	return specs.Mount{
-		Destination: destination, Type: "tmpfs", Source: "tmpfs",
-		Options: append([]string{"nosuid", "nodev", fmt.Sprint("size=", size)}, options...),
 	}
 }
 

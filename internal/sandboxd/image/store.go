@@ -202,6 +202,9 @@ func (s *Store) prepare(ctx context.Context, t *kind.TemplateBody) (*Prepared, e
 			return nil, err
 		}
 	}
+	if err := setOwner(dir); err != nil {
+		return nil, err
+	}
 	if fetched != nil {
 		if err := os.WriteFile(saved, fetched, 0o600); err != nil { // a torn file is fetched again
 			return nil, err
@@ -255,6 +258,9 @@ func (s *Store) prepareHost(ctx context.Context, t *kind.TemplateBody) (*Prepare
 		if err := s.build(dir, func(u *unpacker, _ string) error { return host.build(u) }); err != nil {
 			return nil, err
 		}
+	}
+	if err := setOwner(dir); err != nil {
+		return nil, err
 	}
 	return &Prepared{Rootfs: driver.Rootfs{Dir: filepath.Join(dir, "rootfs"), Env: host.env(), HostDirs: host.dirs}}, nil
 }

@@ -41,7 +41,7 @@ func (n *node) path() string {
 // layer's files from lower ones, and to resolve symbolic links as they resolve in the sandbox.
 // All writes also go through os.Root.
 //
-// Files belong to the node's user and are readable by everyone, because sandboxes run as one fixed
+// Files lose their owners and are readable by everyone, because sandboxes run as one fixed
 // user. Devices, pipes, extended attributes and the setuid, setgid and sticky bits are dropped.
 type unpacker struct {
 	root          *os.Root

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cgroups"
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -59,6 +60,7 @@ func Rootfs(t testing.TB) driver.Rootfs {
 			check(t, os.Symlink("busybox", filepath.Join(dir, "bin", applet)))
 		}
 	}
+	check(t, os.Chown(filepath.Join(dir, "bin"), guest.UID, guest.UID)) // as in the image store
 	return driver.Rootfs{Dir: dir}
 }
 
@@ -119,13 +121,13 @@ func (s *Sandbox) AwaitEnd(t testing.TB) (kind.End, string) {
 // Leftovers lists the directories, cgroups, mounts and processes that have an instance's name.
 func Leftovers(name string) []string {
 	var found []string
-	for _, pattern := range []string{"/run/creto-sandbox/*", "/sys/fs/cgroup/*/*", "/sys/fs/cgroup/*/*/*"} {
+	for _, pattern := range []string{"/run/creto-sandbox/*", filepath.Join(cgroups.Mount, cgroups.Host().Base, "*/*"), "/sys/fs/cgroup/*/*/*"} {
 		paths, _ := filepath.Glob(pattern + name)
 		found = append(found, paths...)
 	}
-	cgroups, _ := filepath.Glob("/proc/[0-9]*/cgroup")
+	memberships, _ := filepath.Glob("/proc/[0-9]*/cgroup")
 	commands, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, file := range append(append(cgroups, commands...), "/proc/self/mounts") {
+	for _, file := range append(append(memberships, commands...), "/proc/self/mounts") {
 		status, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "status"))
 		if raw, _ := os.ReadFile(file); strings.Contains(string(raw), name) && !strings.Contains(string(status), "(zombie)") {
 			found = append(found, file)

@@ -34,6 +34,8 @@ func Run(t *testing.T, d driver.Driver) {
 		testMemoryLimit(t, Start(t, d, rootfs, kind.Resources{Memory: 64 << 20}))
 		s.Expect(t, "echo neighbour", "neighbour")
 	})
+	t.Run("FullDisk", func(t *testing.T) { testFullDisk(t, d, rootfs) })
+	t.Run("ImageChanges", func(t *testing.T) { testImageChanges(t, d, rootfs, s) })
 	t.Run("CPULimit", func(t *testing.T) { testCPULimit(t, Start(t, d, rootfs, kind.Resources{CPU: 500})) })
 	t.Run("NodeCrashDuringOutput", func(t *testing.T) { testCrashDuringOutput(t, d, rootfs) })
 	t.Run("Destroy", func(t *testing.T) { testDestroy(t, s) })
@@ -108,9 +110,6 @@ func testFiles(t *testing.T, s *Sandbox) {
 		wantReason(t, s.Client.WriteFile(ctx, dir+"/big", 0, make([]byte, 3<<20), 0), guest.DiskLimit)
 		s.Expect(t, "rm "+dir+"/big", "")
 	}
-	for _, path := range []string{"/new", "/bin/new", "/new/dir/file", "/etc/hosts"} {
-		wantReason(t, s.Client.WriteFile(ctx, path, 0, nil, 0), guest.ReadOnly)
-	}
 	for _, value := range []string{"first", "second"} {
 		check(t, s.Client.WriteFile(ctx, guest.RunDir+"/secrets/key", 0, []byte(value), 0o400))
 		s.Expect(t, "stat -c %a /run/creto/secrets/key; cat /run/creto/secrets/key", "400\n"+value)
@@ -168,13 +167,6 @@ func testProcessLimit(t *testing.T, s, neighbour *Sandbox) {
 		t.Errorf("got %q from a loop that starts 100 processes, want an error", out)
 	}
 	check(t, s.Client.WriteFile(t.Context(), "still-working", 0, nil, 0))
-}
-
-func testMemoryLimit(t *testing.T, s *Sandbox) {
-	_, _ = s.Client.Start(t.Context(), guest.Command{Args: []string{"dd", "if=/dev/zero", "of=/dev/null", "bs=200M", "count=1"}})
-	if end, detail := s.AwaitEnd(t); end != kind.EndMemory {
-		t.Errorf("got %v (%s), want %v", end, detail, kind.EndMemory)
-	}
 }
 
 // testCPULimit asserts only an upper bound on CPU time, which a busy machine cannot break.

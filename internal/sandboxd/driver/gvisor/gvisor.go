@@ -3,11 +3,7 @@ package gvisor
 
 import (
 	"context"
-	"debug/buildinfo"
-	"errors"
 	"fmt"
-	"os/exec"
-	"strings"
 	"sync"
 
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
@@ -22,72 +18,54 @@ type Config struct {
 }
 
 // flags decide the isolation. Safe defaults are repeated, so that another runsc cannot change them.
-var flags = []string{
-	"--platform=systrap",
-	"--network=none",
-	"--net-raw=false",
-	"--overlay2=none", // the default overlay keeps the guest's files on the host's disk
-	"--host-uds=none",
-	"--host-fifo=none",
-	"--allow-suid=false",
-	"--allow-flag-override=false",
-	"--file-access-mounts=exclusive", // mounts are read-only, so their metadata can be cached
-	"--gofer-network-namespace=new",
-}
-
-// programs are the binaries that the driver runs.
-type programs struct {
-	runsc, init string
-	version     string   // of runsc
-	identity    []string // their digests, and the flags
+func flags(r kind.Resources) []string {
+	return []string{
+		"--platform=systrap",
+		"--network=none",
+		"--net-raw=false",
+		// The default overlay keeps the guest's files on the host's disk.
+		fmt.Sprint("--overlay2=root:memory,size=", driver.DiskSize(r)),
+		"--host-uds=none",
+		"--host-fifo=none",
+		"--allow-suid=false",
+		"--allow-flag-override=false",
+		"--file-access-mounts=exclusive", // mounts are read-only, so their metadata can be cached
+		"--gofer-network-namespace=new",
+	}
 }
 
 type gvisor struct {
-	owner    string
-	programs func() (*programs, error)
+	owner  string
+	config Config
+
+	mu     sync.Mutex
+	hashed *programs
 }
 
 // New returns the gVisor driver. Its Probe method reports problems with the configuration.
 func New(config Config) driver.Driver {
-	return &gvisor{owner: "gvisor/" + config.Node, programs: sync.OnceValues(config.inspect)}
+	return &gvisor{owner: "gvisor/" + config.Node, config: config}
 }
 
 func (*gvisor) Class() kind.Class { return kind.UserspaceKernel }
 
-func (d *gvisor) Probe(ctx context.Context) error { return driver.Boot(ctx, d) }
+func (d *gvisor) Probe(ctx context.Context) error {
+	p, err := d.programs()
+	if err != nil {
+		return err
+	}
+	return p.explain(driver.Boot(ctx, d))
+}
 
 func (d *gvisor) Sweep(ctx context.Context) error { return driver.Sweep(ctx, d.owner) }
 
-func (c Config) inspect() (*programs, error) {
-	init, hostErr := driver.CheckHost(c.Init)
-	runsc, runscErr := driver.FindStatic(c.Runsc, "runsc")
-	if runscErr != nil {
-		runscErr = fmt.Errorf("%w; install gVisor's runsc with `make tools`", runscErr)
+// programs hashes the binaries again after an upgrade, so that a receipt describes what has run.
+func (d *gvisor) programs() (*programs, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var err error
+	if d.hashed == nil || d.hashed.changed() {
+		d.hashed, err = d.config.inspect()
 	}
-	if err := errors.Join(hostErr, runscErr); err != nil {
-		return nil, err
-	}
-	p := &programs{runsc: runsc, init: init, version: version(runsc)}
-	for _, path := range []string{runsc, init} {
-		sum, err := driver.FileDigest(path)
-		if err != nil {
-			return nil, err
-		}
-		p.identity = append(p.identity, sum)
-	}
-	p.identity = append(p.identity, flags...)
-	return p, nil
-}
-
-// version prefers the module version, because a runsc from `go install` prints none.
-func version(runsc string) string {
-	if info, err := buildinfo.ReadFile(runsc); err == nil && strings.HasPrefix(info.Main.Version, "v") {
-		return info.Main.Version
-	}
-	out, _ := exec.Command(runsc, "--version").Output()
-	line, _, _ := strings.Cut(string(out), "\n")
-	if version, ok := strings.CutPrefix(line, "runsc version "); ok {
-		return version
-	}
-	return "unknown"
+	return d.hashed, err
 }

@@ -64,6 +64,22 @@ func TestSandbox20Conformance(t *testing.T) {
 	drivertest.Run(t, New(testConfig(t)))
 }
 
+func TestMemoryMonitorInSandbox(t *testing.T) {
+	lane.System(t)
+	s := drivertest.Start(t, New(testConfig(t)), drivertest.Rootfs(t), kind.Resources{Memory: 128 << 20})
+	s.Expect(t, "awk '/MemTotal/ { print $2 / 1024 }' /proc/meminfo", "128")
+	if out, code := s.Shell(t, drivertest.ExhaustMemory); code != 137 || !strings.Contains(out, "out of memory") {
+		t.Errorf("got %q and exit code %d, want a message about memory and 137", out, code)
+	}
+	s.Expect(t, "for i in 1 2 3; do "+drivertest.ExhaustMemory+" 2>/dev/null & done; wait 2>/dev/null; echo alive", "alive")
+
+	// gVisor cannot interrupt this one system call, so the cgroup's limit ends the sandbox.
+	_, _ = s.Client.Start(t.Context(), guest.Command{Args: []string{"dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1"}})
+	if end, detail := s.AwaitEnd(t); end != kind.EndMemory {
+		t.Errorf("got %v (%s), want %v", end, detail, kind.EndMemory)
+	}
+}
+
 func TestSandbox04FileSystemIsolation(t *testing.T) {
 	lane.System(t)
 	d := New(testConfig(t))
@@ -87,21 +103,22 @@ func TestSandbox04FileSystemIsolation(t *testing.T) {
 	s.Expect(t, "dmesg | grep -c 'Starting gVisor'", "1")
 	s.Expect(t, "ls "+host+"; cat "+shared+"/file", "shared\nshared")
 	s.Expect(t, "cut -d: -f1 /etc/passwd; head -1 /etc/resolv.conf", "app\nsandbox\nnameserver "+guest.Nameserver)
-	s.Expect(t, "touch /new /dev/new "+shared+"/new 2>&1 | wc -l; touch mine /tmp/mine /dev/shm/mine /run/creto/mine", "3")
-	other.Expect(t, "find . /tmp /dev/shm /run/creto -type f", "")
+	s.Expect(t, "touch /dev/new "+shared+"/new 2>&1 | wc -l; touch /mine /etc/mine mine /tmp/mine /dev/shm/mine /run/creto/mine", "2")
+	other.Expect(t, "find . /tmp /dev/shm /run/creto -type f; find / -xdev -name mine", "")
 	for dir, want := range map[string]int{rootfs.Dir: 3, rootfs.Dir + "/etc": 2, shared: 1} {
 		if entries, err := os.ReadDir(dir); err != nil || len(entries) != want {
 			t.Errorf("%s: got %v, %v, want the %d entries from before", dir, entries, err, want)
 		}
 	}
-	if s.Runtime() != other.Runtime() || !strings.HasPrefix(s.Runtime().Version, "v0.0.0-") {
-		t.Errorf("got runtimes %+v and %+v, want equal ones with runsc's module version", s.Runtime(), other.Runtime())
+	if s.Runtime() != other.Runtime() || s.Runtime().Version == "unknown" {
+		t.Errorf("got runtimes %+v and %+v, want equal ones with runsc's version", s.Runtime(), other.Runtime())
 	}
 }
 
 func TestSandbox05LeastPrivilege(t *testing.T) {
+	flags := flags(kind.DefaultResources())
 	for _, want := range []string{
-		"--platform=systrap", "--network=none", "--net-raw=false", "--overlay2=none",
+		"--platform=systrap", "--network=none", "--net-raw=false", "--overlay2=root:memory,size=268435456",
 		"--host-uds=none", "--host-fifo=none", "--allow-suid=false", "--allow-flag-override=false",
 	} {
 		if !slices.Contains(flags, want) {

@@ -21,6 +21,7 @@ import (
 
 const (
 	channelFD = 3
+	oomFD     = 4
 	// containerID is short to fit the path of runsc's socket. Each instance has its own state.
 	containerID = "c"
 	// exitGrace is how long runsc may take to reap the killed sandbox before it is killed too.
@@ -54,17 +55,23 @@ func (d *gvisor) Start(ctx context.Context, spec driver.Spec) (driver.Instance, 
 	if err != nil {
 		return nil, err
 	}
-	options := driver.OCIOptions{Rootfs: bundle.Rootfs, Init: p.init, Cgroup: bundle.Cgroup.Path(), ChannelFD: channelFD}
+	options := driver.OCIOptions{
+		Rootfs: bundle.Rootfs, Init: p.init, Cgroup: bundle.Cgroup.Path(), ChannelFD: channelFD, OOMFD: oomFD, WritableRoot: true,
+	}
+	identity := slices.Concat(p.digests, flags(spec.Resources))
 	i := &instance{
 		bundle: bundle, done: make(chan struct{}),
-		runtime: kind.Runtime{Name: "runsc", Version: p.version, Config: driver.ConfigDigest(spec, options, p.identity...)},
+		runtime: kind.Runtime{Name: "runsc", Version: p.version, Config: driver.ConfigDigest(spec, options, identity...)},
 	}
 	config, err := json.Marshal(driver.OCISpec(spec, options))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(bundle.Dir, "config.json"), config, 0o600)
 	}
 	if err == nil {
-		err = i.start(p.runsc)
+		err = bundle.Cgroup.KillAllOnOOM()
+	}
+	if err == nil {
+		err = i.start(p.runsc, spec.Resources)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start runsc: %w", err), bundle.Destroy(context.WithoutCancel(ctx)))
@@ -72,20 +79,35 @@ func (d *gvisor) Start(ctx context.Context, spec driver.Spec) (driver.Instance, 
 	return i, nil
 }
 
-func (i *instance) start(runsc string) error {
+func socketPair() (near, far *os.File, err error) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	return os.NewFile(uintptr(pair[0]), "channel"), os.NewFile(uintptr(pair[1]), "channel"), nil
+}
+
+func (i *instance) start(runsc string, limits kind.Resources) error {
+	channel, far, err := socketPair()
 	if err != nil {
 		return err
 	}
-	i.channel = os.NewFile(uintptr(pair[0]), "channel")
-	far := os.NewFile(uintptr(pair[1]), "channel")
 	defer far.Close()
+	// The OOM killer has its own socket, so that its requests never wait behind a file transfer.
+	killer, farKiller, err := socketPair()
+	if err != nil {
+		channel.Close()
+		return err
+	}
+	defer farKiller.Close()
 
-	i.runsc = exec.Command(runsc, slices.Concat(flags, []string{
-		"--root=" + i.bundle.Dir, "run", "--bundle=" + i.bundle.Dir, fmt.Sprintf("--pass-fd=3:%d", channelFD), containerID,
-	})...)
+	i.channel = channel
+	i.runsc = exec.Command(runsc, append(flags(limits),
+		"--root="+i.bundle.Dir, "run", "--bundle="+i.bundle.Dir,
+		fmt.Sprint("--pass-fd=3:", channelFD), fmt.Sprint("--pass-fd=4:", oomFD), containerID,
+	)...)
 	stderr := &driver.Stderr{}
-	i.runsc.Stderr, i.runsc.ExtraFiles = stderr, []*os.File{far}
+	i.runsc.Stderr, i.runsc.ExtraFiles = stderr, []*os.File{far, farKiller}
 	i.runsc.Env, i.runsc.Dir = []string{}, "/" // the node's environment can hold credentials
 	i.runsc.WaitDelay = exitGrace
 	// runsc stays attached and passes the death signal on to the sandbox. The session keeps a
@@ -94,6 +116,7 @@ func (i *instance) start(runsc string) error {
 
 	started := make(chan error)
 	go func() {
+		defer killer.Close()
 		// The death signal is sent when the thread that started runsc exits.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
@@ -103,7 +126,7 @@ func (i *instance) start(runsc string) error {
 		}
 		_ = i.runsc.Wait() // ProcessState has the result
 		i.bundle.Cgroup.Kill()
-		i.end, i.detail = kind.EndMemory, "the kernel killed it"
+		i.end, i.detail = kind.EndMemory, "killing a process did not free memory in time"
 		if !i.bundle.Cgroup.OOMKilled() {
 			i.end, i.detail = kind.EndCrashed, stderr.DescribeExit("runsc", i.runsc.ProcessState)
 		}
@@ -113,6 +136,8 @@ func (i *instance) start(runsc string) error {
 		i.channel.Close()
 		return err
 	}
+	monitor := &memoryMonitor{group: i.bundle.Cgroup, limits: limits, killer: killer, done: i.done}
+	go monitor.run()
 	return nil
 }
 
