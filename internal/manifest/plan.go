@@ -113,6 +113,7 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if spec.Policy != nil {
 		p.Warnings = append(p.Warnings, spec.Policy.source.Lint()...)
 	}
+	p.Warnings = append(p.Warnings, sandboxTemplateWarnings(spec)...)
 	// The policy comes last, because it can forbid the other changes.
 	p.Changes = slices.Concat(accounts, meters, quotas, customers, prices, planClosings(spec, spec.IDs, current), channels, templates, signIn, policy)
 	return p, nil

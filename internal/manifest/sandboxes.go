@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -65,6 +66,18 @@ func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 		}
 	}
 	return plan, nil
+}
+
+// sandboxTemplateWarnings lists the templates whose disk does not fit in their memory.
+func sandboxTemplateWarnings(spec *Manifest) (warnings []string) {
+	for _, name := range slices.Sorted(maps.Keys(spec.SandboxTemplates)) {
+		if body, err := spec.SandboxTemplates[name].Body(name); err == nil {
+			if err := driver.CheckDisk(body.Resources); err != nil {
+				warnings = append(warnings, fmt.Sprintf("sandbox template %s: %v", name, err))
+			}
+		}
+	}
+	return warnings
 }
 
 func sandboxTemplateText(b *kind.TemplateBody) string {

@@ -215,8 +215,9 @@ func checkInterruptedUpload(t *testing.T, a *sandboxtest.Agent, id string) {
 func TestCLITemplates(t *testing.T) {
 	lane.System(t)
 	c := sandboxtest.Shared(t)
-	expect(t, 0, "", "", "template", "set", "cli", "--image", "host", "--cpu", "0.5", "--memory", "128MiB")
+	expect(t, 0, "only 72MiB of the 256MiB disk", "", "template", "set", "cli", "--image", "host", "--cpu", "0.5", "--memory", "128MiB")
 	defer expect(t, 0, "", "", "template", "delete", "cli")
+	expect(t, 1, "raise memory to 2763MiB", "", "template", "set", "cli", "--disk", "2GiB")
 	changed := expect(t, 0, "", "", "template", "set", "cli", "--disk", "8MiB", "--wait", "0", "-o", "jsonl")
 	if !strings.Contains(changed, `"cpu":0.5,"memory":134217728,"processes":128,"disk":8388608`) {
 		t.Errorf("got %s, want the earlier limits and the new one", changed)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
+	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -125,7 +126,7 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 				if err != nil {
 					return err
 				}
-				body, err := templateBody(args[0], current, &given, c.Flags())
+				body, err := templateBody(env, args[0], current, &given, c.Flags())
 				if err != nil {
 					return cmdenv.UsageError(err)
 				}
@@ -175,7 +176,7 @@ func resolveFlags(ctx context.Context, env *cmdenv.Env, t *sandboxspec.Template)
 }
 
 // templateBody applies the flags that were given to the current template, which can be nil.
-func templateBody(name string, current *cretov1.SandboxPool, given *sandboxspec.Template, flags *pflag.FlagSet) ([]byte, error) {
+func templateBody(env *cmdenv.Env, name string, current *cretov1.SandboxPool, given *sandboxspec.Template, flags *pflag.FlagSet) ([]byte, error) {
 	t := given
 	if current != nil {
 		t = sandboxspec.FromAPI(current.GetTemplate())
@@ -202,6 +203,12 @@ func templateBody(name string, current *cretov1.SandboxPool, given *sandboxspec.
 		if err := image.CheckBuilderKey(body.BuilderKey); err != nil {
 			return nil, fmt.Errorf("--provenance-key: %w", err)
 		}
+	}
+	if err := driver.CheckDisk(body.Resources); err != nil {
+		if flags.Changed("disk") && body.Resources.Disk > body.Resources.Memory {
+			return nil, fmt.Errorf("--disk: %w", err)
+		}
+		env.Infof("warning: %v", err)
 	}
 	return body.Encode()
 }
