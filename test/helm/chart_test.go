@@ -74,6 +74,18 @@ func TestVaultTokenIsMountedDirectly(t *testing.T) {
 	}
 }
 
+func TestGVisorHelpersAreMounted(t *testing.T) {
+	lane.System(t)
+	for set, hostPath := range map[string]string{"sandbox.runsc=/opt/gvisor/runsc": "/opt/gvisor/gvisor-bin", "sandbox.gvisorBin=/opt/helpers": "/opt/helpers"} {
+		out, err := exec.Command(program(t, "helm"), "template", chart, "--namespace=creto", "--values=testdata/full.yaml", "--set="+set, "--show-only=templates/sandbox.yaml").CombinedOutput()
+		for _, want := range []string{"mountPath: /usr/bin/runsc,", "mountPath: /usr/bin/gvisor-bin,", fmt.Sprintf("hostPath: {path: %q,", hostPath)} {
+			if err != nil || !strings.Contains(string(out), want) {
+				t.Errorf("%s: want %s, got %v and\n%s", set, want, err, out)
+			}
+		}
+	}
+}
+
 func TestGatewayCloudIdentity(t *testing.T) {
 	lane.System(t)
 	const account, egress = "gateway.serviceAccount=", `networkPolicy.gatewayEgress=[{"ports":[{"port":8443}]}]`

@@ -168,10 +168,14 @@ sandbox:
   # Programs on the host.
   runsc: /usr/local/bin/runsc
   init: /usr/bin/creto-sandbox-init
+  # gVisor's helper programs on the host. The default is gvisor-bin beside runsc. Set it if runsc is
+  # a symbolic link, or if that directory is missing and cannot be created.
+  gvisorBin: ""
   # Holds the node's keys and unpacked images.
   storage:
     size: 50Gi
     storageClass: ""
+  # With cgroup v2, these include the pod's sandboxes.
   resources: {}
   podLabels: {}
   podAnnotations: {}

@@ -70,6 +70,7 @@ spec:
             - {name: bundles, mountPath: /run/creto-sandbox}
             - {name: cgroups, mountPath: /sys/fs/cgroup}
             - {name: runsc, mountPath: /usr/bin/runsc, readOnly: true}
+            - {name: gvisor-bin, mountPath: /usr/bin/gvisor-bin, readOnly: true}
             - {name: init, mountPath: /usr/bin/creto-sandbox-init, readOnly: true}
             {{- with $v.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -93,6 +94,9 @@ spec:
           hostPath: {path: /sys/fs/cgroup, type: Directory}
         - name: runsc
           hostPath: {path: {{ quote $v.runsc }}, type: File}
+        # Older gVisor builds have no helper programs, and accept an empty directory.
+        - name: gvisor-bin
+          hostPath: {path: {{ $v.gvisorBin | default (printf "%s/gvisor-bin" (dir $v.runsc)) | quote }}, type: DirectoryOrCreate}
         - name: init
           hostPath: {path: {{ quote $v.init }}, type: File}
   volumeClaimTemplates:
