@@ -35,13 +35,20 @@ build: ## build bin/creto and bin/creto-sandbox-init, static and reproducible (d
 	$(GO) build -ldflags=-w -o bin/creto ./cmd/creto
 	$(GO) build -ldflags='-s -w' -o bin/creto-sandbox-init ./cmd/creto-sandbox-init
 
-# Later versions of runsc need helper programs that `go install` does not build.
+# Later versions need helper programs that `go install` does not build. To use or test one, set
+# GVISOR to a directory that holds its runsc and gvisor-bin.
 RUNSC_VERSION := v0.0.0-20260905035102-160fafc42237
 
 .PHONY: tools
 tools: ## install gVisor's runsc in bin/tools, for sandboxes (Linux); the first build takes minutes
 	@[[ $$($(GO) env GOOS) == linux ]] || { echo "gVisor runs only on Linux" >&2; exit 1; }
+	@rm -rf bin/tools/gvisor-bin
+ifdef GVISOR
+	@install -D -t bin/tools '$(GVISOR)/runsc'
+	@install -D -t bin/tools/gvisor-bin '$(GVISOR)'/gvisor-bin/*
+else
 	@tools/pinned.sh go-install gvisor.dev/gvisor/runsc@$(RUNSC_VERSION)
+endif
 
 wasm: ## build bin/verify.html, the offline browser verifier
 	@mkdir -p bin
@@ -163,6 +170,7 @@ KUBERNETES_DIR    ?= $(CACHE)/kubernetes
 MAILPIT_DIR       ?= $(CACHE)/mailpit
 VAULT_DIR         ?= $(CACHE)/vault
 VDE_DIR           ?= $(CACHE)/vde
+VM_KERNEL_DIR     ?= $(CACHE)/vm-kernel
 CRETO_LLAMA       ?= $(CACHE)/llama
 
 $(GATE_TARGETS): export PATH := $(CURDIR)/bin/tools:$(PATH):$(MAILPIT_DIR)/bin:$(VAULT_DIR)/bin:$(VDE_DIR)/bin
@@ -183,6 +191,7 @@ $(GATE_TARGETS) clients: export CRETO_MODEL_CLIENTS = $(CURDIR)/bin/models
 $(GATE_TARGETS) clients: export CRETO_NODE_MODULES = $(CURDIR)/bin/clients
 $(GATE_TARGETS) clients: export CRETO_PYTHON_CLIENTS = $(CURDIR)/bin/clients/python
 $(GATE_TARGETS) clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schemathesis
+$(GATE_TARGETS): export CRETO_VM_KERNEL = $(VM_KERNEL_DIR)
 
 .PHONY: unit-deps e2e-deps system-deps system-tools long-deps
 unit-deps: python-env
@@ -197,16 +206,16 @@ system-deps: build wasm sandbox-controller python-env system-tools
 
 # Nothing here depends on Creto's code, so .ci/run installs it while the other lanes run.
 system-tools: tools usage-clients model-clients message-peer python-frameworks browser-env typescript-env \
-	host-packages mailpit kubernetes helm idp mcp-packages
+	host-packages mailpit kubernetes helm idp mcp-packages sandbox-kernel
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 
-long-deps: build tools model-clients coding-agents host-packages kubernetes llama vault vde
+long-deps: build tools model-clients coding-agents host-packages kubernetes llama vault vde vm-kernel
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 
 .PHONY: python-env python-frameworks browser-env typescript-env usage-clients model-clients message-peer \
-	coding-agents host-packages mailpit kubernetes helm llama idp mcp-packages vault vde
+	coding-agents host-packages mailpit kubernetes helm llama idp mcp-packages vault vde vm-kernel sandbox-kernel
 
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
@@ -273,6 +282,14 @@ helm:
 # Debian's wirefilter, for the delay between the sites of the multi-site test.
 vde:
 	-@test/hosts/install-vde.sh '$(VDE_DIR)'
+
+# ipykernel and matplotlib, for the SDKs' run_code.
+sandbox-kernel:
+	-@tools/pinned.sh venv bin/clients/kernel test/sandboxsdk/testdata/kernel.txt
+
+# Debian's Linux kernel, for the cgroup v2 test. That test also needs the package qemu-system-x86.
+vm-kernel:
+	-@test/sandbox/cgroupv2/testdata/install-kernel.sh '$(VM_KERNEL_DIR)'
 
 # llama.cpp and its model take 1.2 GB.
 llama:
