@@ -42,7 +42,7 @@ type machine struct {
 }
 
 func testNodes(t *testing.T) {
-	c := sandboxtest.Start(t, sandboxtest.Options{NoNode: true})
+	c := sandboxtest.Start(t, sandboxtest.Options{NoNode: true, DevArgs: []string{"--nodes", "1"}})
 	m := machine{c, c.Agent(t)}
 	image := busyboxImage(t, "/images/busybox")
 	c.SetTemplate(t, kind.TemplateBody{Image: image, Resources: kind.Resources{Memory: 128 << 20, Disk: 8 << 20}})

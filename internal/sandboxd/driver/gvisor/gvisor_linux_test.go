@@ -257,6 +257,10 @@ func TestSandbox17SweepAfterNodeDeath(t *testing.T) {
 	running := hostProcesses(name)
 	if strings.HasPrefix(name, "test-") {
 		for _, dir := range running {
+			// This helper of newer releases gets no death signal. It waits for the sandbox, and then exits.
+			if program, _ := os.Readlink(dir + "/exe"); filepath.Base(program) == "runsc-fd-parking" {
+				continue
+			}
 			pid, _ := strconv.Atoi(filepath.Base(dir))
 			syscall.Kill(pid, syscall.SIGSTOP)
 		}
