@@ -16,10 +16,11 @@ import (
 // testedSeparately lists the guides that TestGuides leaves to other tests.
 var testedSeparately = []string{
 	billingGuide, cloudsGuide, codingAgentsGuide, frameworksGuide, grpcGuide, inferenceGuide, sandboxGuide, signInGuide, supervisedGuide,
-	"docs/guides/deploy.md",             // test/deploy
-	"docs/guides/kubernetes.md",         // test/helm
-	"docs/guides/sandbox-kubernetes.md", // deploy/kubernetes
-	"docs/guides/sandbox-secrets.md",    // test/sandbox/secrets
+	"docs/guides/deploy.md",                // test/deploy
+	"docs/guides/kubernetes.md",            // test/helm
+	"docs/guides/sandbox-coding-agents.md", // test/sandbox/egress
+	"docs/guides/sandbox-kubernetes.md",    // deploy/kubernetes
+	"docs/guides/sandbox-secrets.md",       // test/sandbox/secrets
 }
 
 // optionalProgram matches the programs that guides use and a machine may lack.

@@ -144,7 +144,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{guides + "install.md"}, []string{"test/packages"}},
 	{[]string{guides + "kubernetes.md", "deploy/helm"}, []string{"test/helm"}},
 	{[]string{guides + "messaging-sdks.md"}, []string{"test/typescript"}},
-	{[]string{guides + "sandbox*.md"}, []string{"test/docs/sandbox_guide_test.go", "test/{sandbox/secrets,sandboxsdk}", "deploy/kubernetes"}},
+	{[]string{guides + "sandbox*.md"}, []string{"test/docs/sandbox_guide_test.go", "test/{sandbox/egress,sandbox/secrets,sandboxsdk}", "deploy/kubernetes"}},
 	{[]string{"deploy/{grafana,packages,prometheus,systemd}", ".goreleaser.yaml"}, []string{"test/{deploy,ops,packages}"}},
 	{[]string{"deploy/kubernetes"}, []string{"deploy/kubernetes"}},
 	{[]string{"sdk/python", "ruff.toml"}, []string{

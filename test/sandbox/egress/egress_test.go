@@ -19,6 +19,15 @@ import (
 
 func TestMain(m *testing.M) { sandboxtest.Main(m) }
 
+const guides = "../../../docs/guides/"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // request sends each "METHOD URL" with the secret's placeholder, and prints the status and body.
 const request = `
 import os, sys, urllib.error, urllib.request

@@ -3,17 +3,12 @@
 package secrets
 
 import (
-	"context"
 	"encoding/pem"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/sandboxd/attest/attesttest"
@@ -34,20 +29,9 @@ func must(t *testing.T, err error) {
 // The guide permits egress, so it runs in this package's network namespace and not in test/docs.
 func TestSecretsGuide(t *testing.T) {
 	lane.System(t)
-	page, err := os.ReadFile("../../../docs/guides/sandbox-secrets.md")
-	must(t, err)
-	script := "trap 'creto dev stop --all; kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
-	for _, fence := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(page, -1) {
-		script += string(fence[1])
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-veuo", "pipefail", "-c", script)
-	cmd.Dir, cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Setpgid: true}
-	cmd.Env = []string{"PATH=" + filepath.Dir(sandboxtest.Binary(t)) + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "TMPDIR=" + t.TempDir()}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "\nhunter2\n") {
-		t.Fatalf("got %v, want the guide to run to its end:\n%s", err, out)
+	out := sandboxtest.RunScript(t, t.TempDir(), sandboxtest.Guide(t, "../../../docs/guides/sandbox-secrets.md", "sh"))
+	if !strings.Contains(out, "\nhunter2\n") {
+		t.Fatalf("the output lacks the secret that was delivered in memory:\n%s", out)
 	}
 }
 
