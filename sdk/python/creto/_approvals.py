@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import dataclasses
-import inspect
 import logging
 import math
 import time
@@ -19,6 +18,7 @@ from ._execution import Execution, approval_error, refusal
 from ._hold import Hold
 from ._operations import Operations, _idempotent
 from ._responses import JSON
+from ._steps import resolve
 from ._transport import Steps
 from ._values import Money
 from ._writer import Grant, Unit
@@ -242,7 +242,7 @@ class Approvals(Operations):
         for comment in approval.comments:
             if comment.from_agent or comment.index <= asked[approval.id]:
                 continue
-            if text := (yield from _resolve(on_question(comment, approval))):
+            if text := (yield from resolve(on_question(comment, approval))):
                 key = f"answer/{comment.index}"
                 try:
                     yield from self.comment_on_approval(approval, text, idempotency_key=key)
@@ -526,16 +526,3 @@ def _approval(detail: JSON) -> Approval:
         _text=action["parameters"],
         _suggested_text=detail["suggested_parameters"],
     )
-
-
-def _resolve(result: str | Awaitable[str | None] | None) -> Steps[str | None]:
-    """Return the result of a callback that may be async."""
-    if not inspect.isawaitable(result):
-        return result
-    results: list[str | None] = []
-
-    async def finish() -> None:
-        results.append(await result)
-
-    yield finish
-    return results[0]

@@ -41,8 +41,9 @@ class Command:
     def __init__(self, nodes: Nodes, sandbox: str, request: JSON, stdin: bytes | None) -> None:
         """`stdin` is all of the input, or None to keep the input open."""
         self._nodes, self._sandbox = nodes, sandbox
-        self._request = {**request, "process_id": uuid.uuid4().hex}
-        self._path = f"{sandbox}/processes/{self._request['process_id']}"
+        self._request = {"process_id": uuid.uuid4().hex, **request}
+        self.id: str = self._request["process_id"]
+        self._path = f"{sandbox}/processes/{self.id}"
         self._lock = threading.Lock()
         self._input, self._input_offset = bytearray(stdin or b""), 0
         self._closing, self._closed = stdin is not None, False
@@ -50,8 +51,17 @@ class Command:
         self._output: deque[CommandOutput] = deque()
         self._output_size = self._output_offset = 0
         self._decoders = {s: codecs.getincrementaldecoder("utf-8")("replace") for s in _STREAMS}
-        self._timed_out = False
+        self.timed_out = False
         self.exit_code: int | None = None
+
+    @classmethod
+    def attach(cls, nodes: Nodes, sandbox: str, listed: JSON) -> Command:
+        """Continue where the last reader and writer of a listed command stopped."""
+        command = cls(nodes, sandbox, {"process_id": listed["process_id"]}, None)
+        command._output_offset = int(listed["output_offset"])
+        command._input_offset = int(listed["input_offset"])
+        command._closing = command._closed = listed["input_closed"]
+        return command
 
     @property
     def has_input(self) -> bool:
@@ -68,7 +78,7 @@ class Command:
             "wait_ms": seconds * 1000,
         }
         path = f"{self._sandbox}/processes"
-        self._receive(0, (yield from self._nodes.call("POST", path, body=body, wait=seconds)))
+        yield from self._fetch(0, self._nodes.call("POST", path, body=body, wait=seconds))
         self._acknowledge(len(first))
 
     def write(self, data: str | bytes) -> Steps[None]:
@@ -126,23 +136,15 @@ class Command:
         values.quantity("max_output", max_output)
         while self.exit_code is None and self._output_size <= max_output:
             yield from self._poll()
-            if self._input_error:
-                raise self._input_error
-        stdout, stderr = ([o for o in self._output if o.stream == s] for s in _STREAMS)
-        result = CommandResult(
-            "".join(o.text for o in stdout),
-            "".join(o.text for o in stderr),
-            -1 if self.exit_code is None else self.exit_code,
-            b"".join(o.data for o in stdout),
-            b"".join(o.data for o in stderr),
-        )
+        result = self._result()
         error: errors.CommandError
         if self._output_size > max_output:
             error = errors.OutputLimitError(f"the command wrote more than {max_output} bytes")
             error.kind, error.hint = "output_limit", "raise max_output, or stream the output"
-        elif self._timed_out:
-            seconds = self._request["timeout_ms"] / 1000
-            error = errors.CommandTimeoutError(f"the command was killed after {seconds:g} s")
+        elif self.timed_out:
+            limit = self._request.get("timeout_ms")  # unknown after attaching
+            after = f"{limit / 1000:g} s" if limit else "its timeout"
+            error = errors.CommandTimeoutError(f"the command was killed after {after}")
             error.kind = "timed_out"
         elif check and result.exit_code:
             cause = f": {result.stderr[-1000:].strip()}" if result.stderr else ""
@@ -157,6 +159,8 @@ class Command:
         """Send the remaining input while `wait` runs. `wait` raises this one's error."""
         try:
             yield from self._flush()
+        except errors.SandboxEndedError:
+            pass  # the reader gets the remaining output, and then this error
         except errors.CretoError as error:
             self._input_error = error
             yield from self.abandon(error)
@@ -195,7 +199,27 @@ class Command:
         offset = self._output_offset
         params = {"offset": offset, "wait_ms": _POLL * 1000}
         path = f"{self._path}/output"
-        self._receive(offset, (yield from self._nodes.call("GET", path, params=params, wait=_POLL)))
+        yield from self._fetch(offset, self._nodes.call("GET", path, params=params, wait=_POLL))
+        if self._input_error:
+            raise self._input_error
+
+    def _fetch(self, offset: int, call: Steps[JSON]) -> Steps[None]:
+        try:
+            self._receive(offset, (yield from call))
+        except errors.SandboxEndedError as error:
+            error.result = self._result()
+            raise
+
+    def _result(self) -> CommandResult:
+        with self._lock:
+            stdout, stderr = ([o for o in self._output if o.stream == s] for s in _STREAMS)
+        return CommandResult(
+            "".join(o.text for o in stdout),
+            "".join(o.text for o in stderr),
+            -1 if self.exit_code is None else self.exit_code,
+            b"".join(o.data for o in stdout),
+            b"".join(o.data for o in stderr),
+        )
 
     def _receive(self, offset: int, answer: JSON) -> None:
         with self._lock:
@@ -209,4 +233,4 @@ class Command:
                     self._output_size += len(data)
             self._output_offset = int(answer["next_offset"])
             if answer["exited"]:
-                self.exit_code, self._timed_out = answer["exit_code"], answer["timed_out"]
+                self.exit_code, self.timed_out = answer["exit_code"], answer["timed_out"]

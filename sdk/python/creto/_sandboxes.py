@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import base64
-import io
 import logging
-import os
-import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
-from typing import BinaryIO, Literal
+from typing import Generic, Literal, TypeVar
 
 from . import _values as values
 from . import errors
+from ._code import Cell, bridge_command, bridge_source
 from ._command import MAX_OUTPUT, Command, terminal_size
-from ._config import StrPath
+from ._files import Files
 from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._transport import Nodes, Steps
-from ._upload import Upload
-from .models import CommandResult, FileInfo, SandboxInfo
+from .models import CodeExecution, CodeResult, CommandResult, ProcessInfo, SandboxInfo
+
+T = TypeVar("T")
 
 _log = logging.getLogger("creto")
 
@@ -35,6 +33,8 @@ class Sandboxes(Operations):
         *,
         timeout: int = 600,
         idle_timeout: int | None = None,
+        env: Mapping[str, str] | None = None,
+        cwd: str | None = None,
         network: Literal["policy", "inference", "none"] = "policy",
         secrets: Sequence[str] = (),
         isolation: str | None = None,
@@ -50,7 +50,10 @@ class Sandboxes(Operations):
         Args:
             template: The name of a sandbox template.
             timeout: Seconds until the sandbox ends unless it is extended, at most a day.
-            idle_timeout: End the sandbox after this many seconds without a command or file call.
+            idle_timeout: End the sandbox after this many seconds without a call or running command.
+            env: Variables for all commands. They are not written to the log.
+            cwd: The working directory of commands and relative paths, which is created. Default:
+                the image's if it is writable, otherwise the home directory.
             network: What egress policies permit, only the inference gateway, or nothing.
             secrets: The names of the node's secrets that the sandbox may use.
             isolation: The weakest acceptable isolation, if the template's is too weak.
@@ -60,6 +63,7 @@ class Sandboxes(Operations):
             idempotency_key: The same key returns the same sandbox. Default: random.
         """
         self._check_token_client()
+        settings = _settings(env, cwd)
         resources = {
             f"{name}_bytes": values.integer(name, n, 1, 2**53, "bytes")
             for name, n in (("memory", memory), ("disk", disk))
@@ -85,7 +89,20 @@ class Sandboxes(Operations):
         with _idempotent(idempotency_key) as key:
             body["idempotency_key"] = key
             answer = yield from self._nodes.call("POST", path, body=body, wait=wait)
-        return Session(self._nodes, path, int(answer["sandbox"]["claim"]))
+        session = Session(self._nodes, path, int(answer["sandbox"]["claim"]))
+        if env or cwd:
+            try:
+                yield from session.configure(settings)
+            except errors.CretoError as error:
+                if idempotency_key is None:  # otherwise a retry continues with this sandbox
+                    yield from session.exit(error)
+                raise
+        return session
+
+    def list_sandboxes(self) -> Steps[list[SandboxInfo]]:
+        """Return the running sandboxes that this agent can attach to, newest first."""
+        answer = yield from self._nodes.call("GET", f"{self._tenant}/running-sandboxes")
+        return [_info({"sandbox": sandbox}) for sandbox in answer["sandboxes"]]
 
     def attach_sandbox(self, sandbox_id: int) -> Steps[Session]:
         """Return a sandbox that this agent created. Leaving its `with` block kills it."""
@@ -105,18 +122,26 @@ class Sandboxes(Operations):
 
 
 @dataclass(frozen=True)
-class Run:
+class Run(Generic[T]):
     """A command that is not started yet, and the steps that wait for its result."""
 
     command: Command
-    result: Steps[CommandResult]
+    result: Steps[T]
 
 
-class Session:
+class Session(Files):
     def __init__(self, nodes: Nodes, collection: str, sandbox_id: int) -> None:
+        super().__init__(nodes, f"{collection}/{sandbox_id}")
         self.id = sandbox_id
-        self._nodes, self._path = nodes, f"{collection}/{sandbox_id}"
         self._killed = False
+
+    def configure(self, settings: JSON) -> Steps[str]:
+        answer = yield from self._nodes.call("POST", f"{self._path}/configure", body=settings)
+        return str(answer["directory"])
+
+    def working_directory(self) -> Steps[str]:
+        """Return the directory in which commands and relative paths start."""
+        return self.configure({})
 
     def info(self) -> Steps[SandboxInfo]:
         """Return the sandbox's state and its recorded usage, also after it has ended."""
@@ -156,14 +181,14 @@ class Session:
         timeout: float | None = None,
         check: bool = False,
         max_output: int = MAX_OUTPUT,
-    ) -> Run:
+    ) -> Run[CommandResult]:
         """Run a command and return its output and exit code. An interrupted call kills it.
 
         Args:
             command: A program and its arguments, or a string for `/bin/sh -c`.
             stdin: All of standard input.
-            env: Variables to add to the image's.
-            cwd: The working directory. Default: the sandbox's home directory.
+            env: Variables to add to the sandbox's.
+            cwd: The working directory. Default: the sandbox's.
             timeout: Seconds until the command is killed and CommandTimeoutError is raised.
             check: Raise CommandError if the exit code is not 0.
             max_output: Bytes of stdout and stderr together beyond which the command is killed and
@@ -182,78 +207,85 @@ class Session:
         cwd: str | None = None,
         timeout: float | None = None,
         terminal: tuple[int, int] | None = None,
+        daemon: bool = False,
     ) -> Steps[Command]:
         """Start a command with open standard input. The arguments are those of `run`.
 
-        With `terminal=(rows, columns)`, it runs on a terminal and all output is stdout.
+        With `terminal=(rows, columns)`, it runs on a terminal and all output is stdout. With
+        `daemon=True`, it does not keep the sandbox from reaching its idle timeout.
         """
         request = _start_request(command, env, cwd, timeout)
+        if daemon:
+            request["daemon"] = True
         if terminal is not None:
             request["terminal"] = terminal_size(terminal)
         process = Command(self._nodes, self._path, request, None)
         yield from process.begin(wait=False)
         return process
 
-    def read_file(self, path: str, *, max_bytes: int = 64 << 20) -> Steps[bytes]:
-        """Return a file's content. Relative paths start in the sandbox's home directory."""
-        content = io.BytesIO()
-        yield from self._read(path, content.write, max_bytes)
-        return content.getvalue()
+    def list_processes(self) -> Steps[list[ProcessInfo]]:
+        """Return up to 128 running and ended commands, oldest first."""
+        answer = yield from self._nodes.call("GET", f"{self._path}/processes")
+        return [
+            ProcessInfo(
+                id=listed["process_id"],
+                command=listed["command"],
+                running=listed["running"],
+                exit_code=None if listed["exit_code"] < 0 else listed["exit_code"],
+                started_at=values.optional_time(listed["started_ns"]),
+            )
+            for listed in answer["processes"]
+        ]
 
-    def write_file(self, path: str, data: str | bytes, *, mode: int = 0o644) -> Upload:
-        """Create or replace a file, and create its parent directories. Text is UTF-8.
+    def attach_process(self, process_id: str) -> Steps[Command]:
+        """Rejoin a command. Its previous reader must have stopped.
 
-        The file is replaced only when all data has arrived.
+        The output continues where that reader stopped, and can repeat its last read.
         """
-        content = io.BytesIO(values.data("data", data))
-        return Upload(self._nodes, self._path, path, lambda: (content, mode))
+        values.text("process_id", process_id, 1, 64)
+        answer = yield from self._nodes.call("GET", f"{self._path}/processes")
+        for listed in answer["processes"]:
+            if listed["process_id"] == process_id:
+                return Command.attach(self._nodes, self._path, listed)
+        error = errors.NotFoundError(f"sandbox {self.id} has no process {process_id!r}")
+        error.kind = "no_process"
+        raise error
 
-    def upload(self, local: StrPath, path: str) -> Upload:
-        """Copy a local file, with its permission bits. Only a complete copy replaces `path`."""
+    def run_code(
+        self,
+        code: str,
+        *,
+        context: str = "default",
+        timeout: float | None = 300,
+        max_output: int = MAX_OUTPUT,
+        on_stdout: Callable[[str], object] | None = None,
+        on_stderr: Callable[[str], object] | None = None,
+        on_result: Callable[[CodeResult], object] | None = None,
+    ) -> Run[CodeExecution]:
+        """Run Python code as a notebook cell. The sandbox's `python3` needs ipykernel.
 
-        def open_local() -> tuple[BinaryIO, int]:
-            mode = os.stat(local).st_mode & 0o777
-            return open(local, "rb"), mode
+        An exception in the code is returned as `error`. A timeout, too much output or an
+        interrupted call interrupts the code, and the context keeps its variables.
 
-        return Upload(self._nodes, self._path, path, open_local)
+        Args:
+            context: Calls with the same name share variables and run one at a time.
+            timeout: Seconds until CommandTimeoutError, including any wait for the kernel.
+            max_output: Bytes of output and results, as JSON, until OutputLimitError.
+            on_stdout: Receives output as it arrives, as do `on_stderr` and `on_result`. With
+                AsyncClient, they can be async.
+        """
+        values.quantity("max_output", max_output)
+        cell = Cell({"stdout": on_stdout, "stderr": on_stderr, "result": on_result})
+        stdin = bridge_source() + values.text("code", code, 0, 16 << 20).encode()
+        request = _start_request(bridge_command("run", context), None, None, timeout)
+        process = Command(self._nodes, self._path, request, stdin)
+        return Run(process, cell.wait(process, max_output))
 
-    def download(self, path: str, local: StrPath, *, max_bytes: int = 1 << 30) -> Steps[None]:
-        """Copy a file from the sandbox. `local` is replaced only when the copy is complete."""
-        target = Path(local).resolve()
-        if target.exists() and not target.is_file():
-            raise errors.InvalidRequestError(f"{local} is not a regular file")
-        partial = target.with_name(f".creto-{uuid.uuid4().hex}")
-        try:
-            with partial.open("xb") as file:
-                if target.exists():
-                    partial.chmod(target.stat().st_mode & 0o777)
-                yield from self._read(path, file.write, max_bytes)
-            partial.replace(target)
-        finally:
-            partial.unlink(missing_ok=True)
-
-    def list_files(self, path: str = "") -> Steps[list[FileInfo]]:
-        """List a directory of up to 10,000 entries. Default: the sandbox's home directory."""
-        params = {"path": values.text("path", path, 0, 4096)}
-        answer = yield from self._nodes.call("GET", f"{self._path}/files", params=params)
-        return [FileInfo(f["name"], f["type"], int(f["size"]), f["mode"]) for f in answer["files"]]
-
-    def _read(self, path: str, write: Callable[[bytes], object], max_bytes: int) -> Steps[None]:
-        values.text("path", path, 1, 4096)
-        values.quantity("max_bytes", max_bytes)
-        offset = 0
-        while True:
-            params = {"path": path, "offset": offset}
-            answer = yield from self._nodes.call("GET", f"{self._path}/file", params=params)
-            data = base64.b64decode(answer["data"])
-            offset += len(data)
-            if offset > max_bytes:
-                error = errors.SandboxError(f"{path} is larger than {max_bytes} bytes")
-                error.kind, error.hint = "file_too_large", "raise max_bytes"
-                raise error
-            write(data)
-            if answer["eof"] or not data:
-                return
+    def reset_code(self, context: str = "default") -> Steps[None]:
+        """Stop a context's kernel, even if it is busy. The next `run_code` starts a new one."""
+        job = self.run(bridge_command("reset", context), stdin=bridge_source(), check=True)
+        yield from job.command.begin(wait=True)
+        yield from job.result
 
 
 def _seconds(name: str, value: object, most: int = _DAY) -> int:
@@ -266,13 +298,19 @@ def _start_request(command: object, env: object, cwd: object, timeout: object) -
     args = values.texts("command", command)
     if not args:
         raise errors.InvalidRequestError("command must name a program")
+    return {
+        "command": args,
+        **_settings(env, cwd),
+        "timeout_ms": 0 if timeout is None else values.thousandths("timeout", timeout),
+    }
+
+
+def _settings(env: object, cwd: object) -> JSON:
     variables = values.mapping("env", env)
     names = values.texts("the names in env", list(variables))
     return {
-        "command": args,
         "env": dict(zip(names, values.texts("the values in env", list(variables.values())))),
         "directory": "" if cwd is None else values.text("cwd", cwd, 1, 4096),
-        "timeout_ms": 0 if timeout is None else values.thousandths("timeout", timeout),
     }
 
 

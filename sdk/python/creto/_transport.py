@@ -27,6 +27,9 @@ T = TypeVar("T")
 
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
+_UNKNOWN_ROUTE = "see /v1/openapi.json"  # the hint of that error
+# Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost.
+_SANDBOX_NODE_WAIT = 180
 
 
 def http_options(config: Config) -> dict[str, Any]:
@@ -139,7 +142,8 @@ class Nodes:
         if oauth:
             headers = {"Content-Type": "application/x-www-form-urlencoded"}
             detail, error_of = "error_description", exchange_error
-        deadline = time.monotonic() + limit + wait
+        started = time.monotonic()
+        deadline = started + limit + wait
         node, attempts, backoff = self._current, 0, _FIRST_BACKOFF
         failures: dict[str, str] = {}
         untrusted: set[str] = set()
@@ -157,6 +161,9 @@ class Nodes:
             if isinstance(reply, httpx.Response):
                 status, answer = reply.status_code, _json(reply, secret)
                 failures[url] = f"HTTP {status} {(answer or {}).get(detail, '')}".strip()
+                if (answer or {}).get("kind") == "node_unreachable":
+                    limit = max(limit, _SANDBOX_NODE_WAIT)
+                    deadline = started + limit + wait
                 # All nodes forward to one leader, so stay with this one. A request for a sandbox
                 # has already waited for capacity.
                 if status == 429 and (answer or {}).get("kind") != "no_capacity":
@@ -167,6 +174,10 @@ class Nodes:
                     yield delay
                     backoff = min(backoff * 2, _MAX_BACKOFF)
                     continue
+                if (answer or {}).get("hint") == _UNKNOWN_ROUTE and "sandboxes" in path:
+                    outdated = ConfigurationError(f"{url} has no route {path}; upgrade the server")
+                    outdated.status = status
+                    raise outdated
                 if status == 404 and detail not in (answer or {}):  # a node's errors have one
                     raise ConfigurationError(
                         f"{url} is not a node's API URL (HTTP 404); use the URL in CRETO_API_URL, "

@@ -28,7 +28,7 @@ class _Operations(Approvals, Sandboxes):
 
 
 def _blocking(
-    operation: Callable[Concatenate[Approvals, P], Steps[T]],
+    operation: Callable[Concatenate[_Operations, P], Steps[T]],
 ) -> Callable[Concatenate[Client, P], T]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(self._http, operation(self._operations, *args, **kwargs))
@@ -65,7 +65,7 @@ def _blocking_sandbox(
 
 
 def _awaitable(
-    operation: Callable[Concatenate[Approvals, P], Steps[T]],
+    operation: Callable[Concatenate[_Operations, P], Steps[T]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await run_async(self._http, operation(self._operations, *args, **kwargs))
@@ -168,6 +168,7 @@ class Client(_Base):
     claim_approval = _blocking_claim(Approvals.claim_approval)
     sandbox = _blocking_sandbox(Sandboxes.sandbox)
     attach_sandbox = _blocking_sandbox(Sandboxes.attach_sandbox)
+    list_sandboxes = _blocking(Sandboxes.list_sandboxes)
 
     def _open(self) -> None:
         self._http = httpx.Client(**http_options(self._config))
@@ -204,6 +205,7 @@ class AsyncClient(_Base):
     claim_approval = _awaitable_claim(Approvals.claim_approval)
     sandbox = _awaitable_sandbox(Sandboxes.sandbox)
     attach_sandbox = _awaitable_sandbox(Sandboxes.attach_sandbox)
+    list_sandboxes = _awaitable(Sandboxes.list_sandboxes)
 
     def _open(self) -> None:
         self._http = httpx.AsyncClient(**http_options(self._config))

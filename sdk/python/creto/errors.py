@@ -9,7 +9,7 @@ from typing import Literal
 from ._base_errors import CretoError as CretoError
 from ._base_errors import InvalidRequestError as InvalidRequestError
 from .approval import Approval
-from .models import CommandResult
+from .models import CodeExecution, CommandResult
 
 
 class ConfigurationError(CretoError):
@@ -106,6 +106,9 @@ class ActionMismatchError(ApprovalError):
 class SandboxError(CretoError):
     """A sandbox cannot do what was asked. `kind` gives the reason."""
 
+    execution: CodeExecution | None = None
+    """What the code of a `run_code` call had produced."""
+
 
 class NoCapacityError(SandboxError):
     """No node had room for the sandbox in time. Retry later with a new idempotency key."""
@@ -113,6 +116,9 @@ class NoCapacityError(SandboxError):
 
 class SandboxEndedError(SandboxError):
     """The sandbox has ended. `kind` says why, such as "timeout", "idle" or "killed"."""
+
+    result: CommandResult | None = None
+    """The unread output, if the call ran or waited for a command. The exit code is -1."""
 
 
 class MemoryLimitError(SandboxEndedError):

@@ -149,3 +149,84 @@ class FileInfo:
     type: Literal["file", "directory", "symlink", "other"]
     size: int
     mode: int
+
+
+@dataclass(frozen=True)
+class ProcessInfo:
+    """A command that runs, or recently ran, in a sandbox."""
+
+    id: str
+    command: list[str]
+    """The program and its arguments, cut to 4 KiB."""
+    running: bool
+    exit_code: int | None
+    started_at: datetime | None
+
+
+@dataclass(frozen=True)
+class CodeResult:
+    """A value or chart that code displayed. A property is None if it lacks that format."""
+
+    data: dict[str, object]
+    """Every format, by MIME type."""
+    is_main_result: bool
+    """True for the value of the code's last expression."""
+
+    @property
+    def text(self) -> str | None:
+        return self._string("text/plain")
+
+    @property
+    def html(self) -> str | None:
+        return self._string("text/html")
+
+    @property
+    def markdown(self) -> str | None:
+        return self._string("text/markdown")
+
+    @property
+    def svg(self) -> str | None:
+        return self._string("image/svg+xml")
+
+    @property
+    def png(self) -> str | None:
+        """The image in base64."""
+        return self._string("image/png")
+
+    @property
+    def jpeg(self) -> str | None:
+        """The image in base64."""
+        return self._string("image/jpeg")
+
+    def _string(self, mime_type: str) -> str | None:
+        value = self.data.get(mime_type)
+        return value if isinstance(value, str) else None
+
+    def __repr__(self) -> str:
+        return f"CodeResult(text={self.text!r}, formats={list(self.data)})"
+
+
+@dataclass(frozen=True)
+class CodeException:
+    """An exception that code raised in a sandbox."""
+
+    name: str
+    value: str
+    traceback: str
+
+
+@dataclass(frozen=True)
+class CodeExecution:
+    """What one `run_code` call produced."""
+
+    stdout: str
+    stderr: str
+    results: list[CodeResult]
+    error: CodeException | None
+    execution_count: int
+    """The number of the call in its context, from 1. It is 0 if the code did not finish."""
+
+    @property
+    def text(self) -> str | None:
+        """The value of the last expression, as text."""
+        return next((result.text for result in self.results if result.is_main_result), None)

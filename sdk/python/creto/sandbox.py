@@ -15,16 +15,17 @@ from ._command import Command
 from ._sandboxes import Run, Session
 from ._transport import Steps, run, run_async
 from ._upload import Upload
-from .models import CommandOutput, CommandResult
+from .models import CommandOutput
 
 P = ParamSpec("P")
 T = TypeVar("T")
 _State = TypeVar("_State")
+_State_co = TypeVar("_State_co", covariant=True)
 _HTTP = TypeVar("_HTTP", httpx.Client, httpx.AsyncClient)
 
 
-class _Handle(Generic[_HTTP, _State]):
-    def __init__(self, http: _HTTP, state: _State) -> None:
+class _Handle(Generic[_HTTP, _State_co]):
+    def __init__(self, http: _HTTP, state: _State_co) -> None:
         self._http: _HTTP = http
         self._state = state
 
@@ -71,9 +72,9 @@ def _awaitable_start(
 
 
 def _blocking_run(
-    operation: Callable[Concatenate[Session, P], Run],
-) -> Callable[Concatenate[Sandbox, P], CommandResult]:
-    def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> CommandResult:
+    operation: Callable[Concatenate[Session, P], Run[T]],
+) -> Callable[Concatenate[Sandbox, P], T]:
+    def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> T:
         job = operation(self._state, *args, **kwargs)
         command = job.command
 
@@ -94,9 +95,9 @@ def _blocking_run(
 
 
 def _awaitable_run(
-    operation: Callable[Concatenate[Session, P], Run],
-) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, CommandResult]]:
-    async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> CommandResult:
+    operation: Callable[Concatenate[Session, P], Run[T]],
+) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, T]]:
+    async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> T:
         job = operation(self._state, *args, **kwargs)
         try:
             await run_async(self._http, job.command.begin(wait=True))
@@ -140,8 +141,8 @@ def _awaitable_upload(
     return functools.wraps(operation)(method)
 
 
-async def _wait_while_feeding(http: httpx.AsyncClient, job: Run) -> CommandResult:
-    outcome: CommandResult | Exception
+async def _wait_while_feeding(http: httpx.AsyncClient, job: Run[T]) -> T:
+    outcome: T | Exception
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(run_async, http, job.command.feed())
         try:
@@ -154,7 +155,14 @@ async def _wait_while_feeding(http: httpx.AsyncClient, job: Run) -> CommandResul
     return outcome
 
 
-class Process(_Handle[httpx.Client, Command]):
+class _Process(_Handle[_HTTP, Command]):
+    @property
+    def id(self) -> str:
+        """The ID that `attach_process` takes."""
+        return self._state.id
+
+
+class Process(_Process[httpx.Client]):
     """A command in a sandbox. Iterate over it for its output, while another thread may write."""
 
     read = _blocking(Command.read)
@@ -169,7 +177,7 @@ class Process(_Handle[httpx.Client, Command]):
         return iter(self.read, None)
 
 
-class AsyncProcess(_Handle[httpx.AsyncClient, Command]):
+class AsyncProcess(_Process[httpx.AsyncClient]):
     """Like Process, with methods to await and `async for`."""
 
     read = _awaitable(Command.read)
@@ -200,11 +208,21 @@ class Sandbox(_Sandbox[httpx.Client]):
 
     run = _blocking_run(Session.run)
     start = _blocking_start(Session.start)
+    list_processes = _blocking(Session.list_processes)
+    attach_process = _blocking_start(Session.attach_process)
+    run_code = _blocking_run(Session.run_code)
+    reset_code = _blocking(Session.reset_code)
     read_file = _blocking(Session.read_file)
     write_file = _blocking_upload(Session.write_file)
     upload = _blocking_upload(Session.upload)
     download = _blocking(Session.download)
     list_files = _blocking(Session.list_files)
+    stat = _blocking(Session.stat)
+    exists = _blocking(Session.exists)
+    make_dir = _blocking(Session.make_dir)
+    rename = _blocking(Session.rename)
+    remove = _blocking(Session.remove)
+    working_directory = _blocking(Session.working_directory)
     info = _blocking(Session.info)
     extend = _blocking(Session.extend)
     kill = _blocking(Session.kill)
@@ -221,11 +239,21 @@ class AsyncSandbox(_Sandbox[httpx.AsyncClient]):
 
     run = _awaitable_run(Session.run)
     start = _awaitable_start(Session.start)
+    list_processes = _awaitable(Session.list_processes)
+    attach_process = _awaitable_start(Session.attach_process)
+    run_code = _awaitable_run(Session.run_code)
+    reset_code = _awaitable(Session.reset_code)
     read_file = _awaitable(Session.read_file)
     write_file = _awaitable_upload(Session.write_file)
     upload = _awaitable_upload(Session.upload)
     download = _awaitable(Session.download)
     list_files = _awaitable(Session.list_files)
+    stat = _awaitable(Session.stat)
+    exists = _awaitable(Session.exists)
+    make_dir = _awaitable(Session.make_dir)
+    rename = _awaitable(Session.rename)
+    remove = _awaitable(Session.remove)
+    working_directory = _awaitable(Session.working_directory)
     info = _awaitable(Session.info)
     extend = _awaitable(Session.extend)
     kill = _awaitable(Session.kill)

@@ -1,4 +1,4 @@
-"""These tests need `creto dev --sandbox` and its environment; test/sandboxsdk provides both."""
+"""These tests need a cluster whose template `python` has ipykernel; test/sandboxsdk starts one."""
 
 import itertools
 import os

@@ -103,6 +103,84 @@ def test_files(sandbox, tmp_path):
     assert error.value.kind == "read_only"
 
 
+def test_file_management(sandbox):
+    sandbox.write_file("managed/tool", "old", mode=0o755)
+    sandbox.write_file("managed/tool", "newer")
+    sandbox.rename("managed/tool", "managed/bin/tool")
+    assert sandbox.stat("managed/bin/tool") == creto.FileInfo("tool", "file", 5, 0o755)
+    sandbox.make_dir("managed/a/b")
+    with pytest.raises(creto.SandboxError):
+        sandbox.remove("managed")
+    assert sandbox.exists("managed/a/b")
+    sandbox.remove("managed", recursive=True)
+    assert not sandbox.exists("managed")
+
+
+def test_settings_listing_and_output_after_the_end(client):
+    with client.sandbox(env={"A": "1", "B": "2"}, cwd="work") as sandbox:
+        attached = client.attach_sandbox(client.list_sandboxes()[0].id)
+        assert attached.working_directory() == "/home/sandbox/work"
+        attached.write_file("note", "x")
+        assert attached.run("echo $A $B *", env={"B": "3"}).stdout == "1 3 note\n"
+        process = sandbox.start(f"read line; echo partial; {SLEEPER}", daemon=True)
+        process.write("\n")
+        sandbox.run(UNTIL_STARTED, timeout=60)
+    with pytest.raises(creto.SandboxEndedError) as error:
+        process.wait()
+    assert (error.value.kind, error.value.result.stdout) == ("killed", "partial\n")
+
+    running = [info.id for info in client.list_sandboxes()]
+    assert sandbox.id not in running
+    with pytest.raises(creto.SandboxError):
+        client.sandbox(cwd="/usr/read-only")
+    assert [info.id for info in client.list_sandboxes()] == running
+
+
+def test_rejoin_a_command(client, sandbox):
+    process = sandbox.start(["cat"])
+    for text in "ab":
+        process.write(text)
+        assert process.read().text == text
+    listed = sandbox.list_processes()[-1]
+    assert (listed.id, listed.command, listed.running) == (process.id, ["cat"], True)
+    rejoined = client.attach_sandbox(sandbox.id).attach_process(listed.id)
+    rejoined.write("c")
+    rejoined.close_stdin()
+    assert rejoined.wait().stdout == "bc"
+    assert (listed.exit_code, sandbox.list_processes()[-1].exit_code) == (None, 0)
+    with pytest.raises(creto.NotFoundError):
+        sandbox.attach_process("unknown")
+
+
+def test_waits_until_a_node_is_declared_lost(sandbox, monkeypatch):
+    clock = [0]
+
+    def send(http, request):
+        clock[0] += 30
+        status, kind = (503, "node_unreachable") if clock[0] < 120 else (400, "node_lost")
+        return httpx.Response(status, json={"kind": kind, "detail": kind})
+
+    monkeypatch.setattr(httpx.Client, "send", send)
+    monkeypatch.setattr("time.monotonic", lambda: clock[0])
+    with pytest.raises(creto.SandboxEndedError, match="node_lost"):
+        sandbox.run("true")
+
+
+def test_server_without_the_newer_routes(sandbox, monkeypatch, tmp_path):
+    send = httpx.Client.send
+
+    def without_stat(http, request):
+        request.url = httpx.URL(str(request.url).replace("/file/stat", "/file/unknown"))
+        return send(http, request)
+
+    monkeypatch.setattr(httpx.Client, "send", without_stat)
+    sandbox.write_file("plain", "text")
+    sandbox.download("plain", tmp_path / "plain")
+    assert (tmp_path / "plain").read_text() == "text"
+    with pytest.raises(creto.ConfigurationError, match="upgrade the server"):
+        sandbox.exists("plain")
+
+
 def test_interrupted_upload_keeps_the_file(sandbox, monkeypatch):
     sandbox.write_file("kept/file", "old")
     send = httpx.Client.send
@@ -130,6 +208,11 @@ def test_interrupted_upload_keeps_the_file(sandbox, monkeypatch):
         lambda s: s.write_file("", "x"),
         lambda s: s.download("x", "/"),
         lambda s: s.extend(0),
+        lambda s: s.remove(""),
+        lambda s: s.attach_process(1),
+        lambda s: s.run_code(None),
+        lambda s: s.run_code("1", context="a/b"),
+        lambda s: s.run_code("1", on_stdout="print"),
     ],
 )
 def test_invalid_arguments(sandbox, call):
@@ -166,7 +249,7 @@ def test_limits(client):
             process.kill()
             process.wait()
         with pytest.raises(creto.MemoryLimitError):
-            sandbox.run(["python3", "-c", "b'x' * (1 << 30)"])
+            sandbox.run("dd if=/dev/zero of=/dev/null bs=1500M count=1")
 
 
 def test_refusals(client, agent, create_agent, sandbox):
