@@ -12,7 +12,7 @@ import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIO
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
 import { Reservation } from "./reservation.js";
 import { accepted, type EventResult, readResult } from "./results.js";
-import type { SandboxOptions } from "./sandbox-types.js";
+import type { SandboxInfo, SandboxOptions } from "./sandbox-types.js";
 import { Sandbox } from "./sandbox.js";
 import { SigningWriter } from "./signing-writer.js";
 import { TokenWriter } from "./token-writer.js";
@@ -231,10 +231,15 @@ export class Client {
     checkOptions(options, {
       timeoutSeconds: "number", idleTimeoutSeconds: "number", network: "string", secrets: "strings", isolation: "string",
       cpu: "number", memoryBytes: "number", processes: "number", diskBytes: "number", waitSeconds: "number",
-      ...WRITE_OPTIONS,
+      env: "any", cwd: "string", ...WRITE_OPTIONS,
     });
     this.#refuseSigning("sandbox requests");
     return this.#write(options, (_call, key) => Sandbox.create(this.#api, template, key, options));
+  }
+
+  /** Returns the running sandboxes that this agent can attach to, newest first. */
+  listSandboxes(options: CallOptions = {}): Promise<SandboxInfo[]> {
+    return Sandbox.list(this.#api, options);
   }
 
   /** Returns a sandbox that this agent created. */

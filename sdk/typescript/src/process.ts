@@ -8,7 +8,7 @@ import type { Fields } from "./fields.js";
 import { CALL_OPTIONS, checkOptions } from "./options.js";
 import { CommandError, CommandTimeoutError, OutputLimitError, SandboxEndedError, SandboxError } from "./sandbox-errors.js";
 import type {
-  Command, CommandOutput, CommandResult, RunOptions, StartOptions, TerminalSize, WaitOptions,
+  Command, CommandOptions, CommandOutput, CommandResult, RunOptions, StartOptions, TerminalSize, WaitOptions,
 } from "./sandbox-types.js";
 import type { Transport } from "./transport.js";
 import type { CallOptions } from "./types.js";
@@ -29,6 +29,8 @@ const WAIT_OPTIONS = { check: "boolean", maxOutputBytes: "number", ...CALL_OPTIO
 
 /** A command in a sandbox. Iterate over it with for await to get its output. */
 export class Process implements AsyncIterable<CommandOutput> {
+  /** The ID that attachProcess takes. */
+  readonly id: string;
   readonly #api: Transport;
   readonly #collection: string;
   readonly #path: string;
@@ -45,18 +47,32 @@ export class Process implements AsyncIterable<CommandOutput> {
   #closing = false;
   #closed = false;
 
-  private constructor(api: Transport, sandbox: string, command: Command, options: StartOptions) {
-    const id = randomUUID();
+  private constructor(api: Transport, sandbox: string, request: object, id: string = randomUUID()) {
+    this.id = id;
     this.#api = api;
     this.#collection = `${sandbox}/processes`;
     this.#path = `${this.#collection}/${id}`;
-    this.#request = { process_id: id, ...startRequest(command, options) };
+    this.#request = { process_id: id, ...request };
+  }
+
+  /** @internal */
+  get timedOut(): boolean {
+    return this.#timedOut;
+  }
+
+  /** @internal Continues where the last reader and writer of a listed command stopped. */
+  static attach(api: Transport, sandbox: string, listed: Fields): Process {
+    const process = new Process(api, sandbox, {}, listed.text("process_id"));
+    process.#outputOffset = listed.integer("output_offset");
+    process.#inputOffset = listed.integer("input_offset");
+    process.#closing = process.#closed = listed.flag("input_closed");
+    return process;
   }
 
   /** @internal */
   static async start(api: Transport, sandbox: string, command: Command, options: StartOptions): Promise<Process> {
-    checkOptions(options, { terminal: "any", ...COMMAND_OPTIONS });
-    const process = new Process(api, sandbox, command, options);
+    checkOptions(options, { terminal: "any", daemon: "boolean", ...COMMAND_OPTIONS });
+    const process = new Process(api, sandbox, startRequest(command, options));
     await process.#begin(options);
     return process;
   }
@@ -64,9 +80,17 @@ export class Process implements AsyncIterable<CommandOutput> {
   /** @internal */
   static async run(api: Transport, sandbox: string, command: Command, options: RunOptions): Promise<CommandResult> {
     checkOptions(options, { stdin: "any", ...COMMAND_OPTIONS, ...WAIT_OPTIONS });
-    const { stdin = "", check, signal } = options;
-    const maxOutputBytes = outputLimit(options);
-    const process = new Process(api, sandbox, command, options);
+    const wait = { check: options.check, maxOutputBytes: outputLimit(options) };
+    return Process.supervise(api, sandbox, command, options, (process, call) => process.wait({ ...wait, ...call }));
+  }
+
+  /** @internal Starts a command and sends its input while read runs. A failure kills the command. */
+  static async supervise<T>(
+    api: Transport, sandbox: string, command: Command, options: RunOptions,
+    read: (process: Process, call: CallOptions) => Promise<T>,
+  ): Promise<T> {
+    const { stdin = "", signal } = options;
+    const process = new Process(api, sandbox, startRequest(command, options));
     process.#input = toBytes(stdin, "stdin");
     process.#closing = true;
     signal?.throwIfAborted();
@@ -76,8 +100,11 @@ export class Process implements AsyncIterable<CommandOutput> {
     try {
       await process.#begin(stop);
       // A command may not read more until its output is read.
-      process.#flush(stop).catch((error: unknown) => { stop.abort(error); });
-      return await process.wait({ check, maxOutputBytes, signal: stop.signal });
+      process.#flush(stop).catch((error: unknown) => {
+        // After the sandbox's end, the reader gets the remaining output and then this error.
+        if (!(error instanceof SandboxEndedError)) stop.abort(error);
+      });
+      return await read(process, { signal: stop.signal });
     } catch (error) {
       if (!(error instanceof SandboxEndedError || error instanceof InvalidRequestError)) {
         await process.kill().catch(() => undefined);
@@ -152,15 +179,7 @@ export class Process implements AsyncIterable<CommandOutput> {
     checkOptions(options, WAIT_OPTIONS);
     const limit = outputLimit(options);
     while (this.#exitCode === undefined && this.#outputBytes <= limit) await this.#poll(options);
-    const stdout = this.#output.filter(({ stream }) => stream === "stdout");
-    const stderr = this.#output.filter(({ stream }) => stream === "stderr");
-    const result = {
-      stdout: stdout.map(({ text }) => text).join(""),
-      stderr: stderr.map(({ text }) => text).join(""),
-      exitCode: this.#exitCode ?? -1,
-      stdoutBytes: Buffer.concat(stdout.map(({ data }) => data)),
-      stderrBytes: Buffer.concat(stderr.map(({ data }) => data)),
-    };
+    const result = this.#result();
     if (this.#outputBytes > limit) {
       throw new OutputLimitError(`the command wrote more than ${limit} bytes`, result, {
         kind: "output_limit", hint: "raise maxOutputBytes, or stream the output",
@@ -179,7 +198,7 @@ export class Process implements AsyncIterable<CommandOutput> {
     this.#closed = this.#closing && first.length === this.#input.length;
     const waitMs = this.#closed ? POLL_MS : 0;
     const body = { ...this.#request, stdin: first.toString("base64"), keep_stdin: !this.#closed, wait_ms: waitMs };
-    this.#receive(0n, await this.#api.request(this.#api.begin(options, waitMs), this.#collection, body));
+    await this.#fetch(0n, this.#api.request(this.#api.begin(options, waitMs), this.#collection, body));
     this.#acknowledge(BigInt(first.length));
   }
 
@@ -203,7 +222,28 @@ export class Process implements AsyncIterable<CommandOutput> {
   async #poll(options: CallOptions): Promise<void> {
     const offset = this.#outputOffset;
     const path = `${this.#path}/output?offset=${offset}&wait_ms=${POLL_MS}`;
-    this.#receive(offset, await this.#api.request(this.#api.begin(options, POLL_MS), path));
+    await this.#fetch(offset, this.#api.request(this.#api.begin(options, POLL_MS), path));
+  }
+
+  async #fetch(offset: bigint, response: Promise<Fields>): Promise<void> {
+    try {
+      this.#receive(offset, await response);
+    } catch (error) {
+      if (error instanceof SandboxEndedError) error.result = this.#result();
+      throw error;
+    }
+  }
+
+  #result(): CommandResult {
+    const stdout = this.#output.filter(({ stream }) => stream === "stdout");
+    const stderr = this.#output.filter(({ stream }) => stream === "stderr");
+    return {
+      stdout: stdout.map(({ text }) => text).join(""),
+      stderr: stderr.map(({ text }) => text).join(""),
+      exitCode: this.#exitCode ?? -1,
+      stdoutBytes: Buffer.concat(stdout.map(({ data }) => data)),
+      stderrBytes: Buffer.concat(stderr.map(({ data }) => data)),
+    };
   }
 
   #receive(offset: bigint, response: Fields): void {
@@ -224,18 +264,26 @@ export class Process implements AsyncIterable<CommandOutput> {
   }
 }
 
-function startRequest(command: unknown, { env = {}, cwd, timeoutMs, terminal }: StartOptions): object {
+function startRequest(command: unknown, { env, cwd, timeoutMs, terminal, daemon }: StartOptions): object {
   const args: unknown = typeof command === "string" ? ["/bin/sh", "-c", command] : command;
   if (!Array.isArray(args) || args.length === 0) {
     throw new InvalidRequestError("command must be a string, or an array of a program and its arguments");
   }
   return {
     command: args.map((arg) => toText(arg, "each item of command", 0, MAX_ARGUMENT_BYTES)),
+    ...toSettings({ env, cwd }),
+    daemon: daemon ? true : undefined, // older servers refuse the field
+    timeout_ms: timeoutMs === undefined ? undefined : toInteger(Math.ceil(timeoutMs), "timeoutMs", 1, 2 ** 32 - 1),
+    terminal: terminal === undefined ? undefined : toTerminal(terminal),
+  };
+}
+
+/** @internal */
+export function toSettings({ env = {}, cwd }: CommandOptions): object {
+  return {
     env: Object.fromEntries(toEntries(env, "env", 256).map(([name, value]) =>
       [name, toText(value, `variable ${name}`, 0, MAX_ARGUMENT_BYTES)])),
     directory: cwd === undefined ? undefined : toText(cwd, "cwd", 1, 4096),
-    timeout_ms: timeoutMs === undefined ? undefined : toInteger(Math.ceil(timeoutMs), "timeoutMs", 1, 2 ** 32 - 1),
-    terminal: terminal === undefined ? undefined : toTerminal(terminal),
   };
 }
 
@@ -244,6 +292,7 @@ function toTerminal(size: TerminalSize): TerminalSize {
   return { rows: toInteger(size.rows, "rows", 1, 65535), columns: toInteger(size.columns, "columns", 1, 65535) };
 }
 
-function outputLimit({ maxOutputBytes = MAX_OUTPUT_BYTES }: WaitOptions): number {
+/** @internal */
+export function outputLimit({ maxOutputBytes = MAX_OUTPUT_BYTES }: WaitOptions): number {
   return toInteger(maxOutputBytes, "maxOutputBytes", 0);
 }

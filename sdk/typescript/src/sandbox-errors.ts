@@ -1,12 +1,18 @@
 import { CretoError, type ErrorDetails } from "./errors.js";
-import type { CommandResult } from "./sandbox-types.js";
+import type { CodeExecution, CommandResult } from "./sandbox-types.js";
 
 /** A sandbox cannot do what was asked. The kind gives the reason. */
-export class SandboxError extends CretoError {}
+export class SandboxError extends CretoError {
+  /** What the code of a runCode call had produced. */
+  declare execution?: CodeExecution;
+}
 /** No node had room for the sandbox in time. Retry later with a new idempotency key. */
 export class NoCapacityError extends SandboxError {}
 /** The sandbox has ended. The kind says why, such as timeout, idle or killed. */
-export class SandboxEndedError extends SandboxError {}
+export class SandboxEndedError extends SandboxError {
+  /** The unread output, if the call ran or waited for a command. The exit code is -1. */
+  declare result?: CommandResult;
+}
 /** The sandbox exceeded its memory limit, which ended it. */
 export class MemoryLimitError extends SandboxEndedError {}
 /** The sandbox has too many processes to start another. */

@@ -1,31 +1,28 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { randomUUID } from "node:crypto";
-import * as fs from "node:fs/promises";
-import { dirname, join } from "node:path";
 
-import { InvalidRequestError } from "./errors.js";
+import { resetCode, runCode } from "./code.js";
+import { CretoError, InvalidRequestError, NotFoundError, UnavailableError } from "./errors.js";
 import type { Fields } from "./fields.js";
 import { CALL_OPTIONS, checkOptions } from "./options.js";
-import { CHUNK_BYTES, Process } from "./process.js";
-import { SandboxEndedError, SandboxError } from "./sandbox-errors.js";
+import { Process, toSettings } from "./process.js";
+import { SandboxEndedError } from "./sandbox-errors.js";
 import type {
-  Command, CommandResult, FileInfo, ReadFileOptions, RunOptions, SandboxInfo, SandboxOptions, StartOptions,
-  WriteFileOptions,
+  CodeExecution, Command, CommandResult, DownloadOptions, FileInfo, ProcessInfo, ReadFileOptions, RemoveOptions,
+  RunCodeOptions, RunOptions, SandboxInfo, SandboxOptions, StartOptions, WriteFileOptions,
 } from "./sandbox-types.js";
+import { toPath, Transfer } from "./transfer.js";
 import type { Transport } from "./transport.js";
 import type { CallOptions } from "./types.js";
 import { toBytes, toInteger, toResetTime, toText } from "./values.js";
 
 const DAY_SECONDS = 86_400;
-const MAX_PATH_BYTES = 4096;
 /** How long a node waits for a killed sandbox's final usage. */
 const KILL_WAIT_MS = 10_000;
-/** Bounds the cleanup of a failed upload. The sandbox removes what is left later. */
-const CANCEL_UPLOAD_MS = 3000;
 const READ_OPTIONS = { maxBytes: "number", ...CALL_OPTIONS } as const;
 
-/** An isolated environment for commands and files. Relative paths start in its home directory. */
+/** An isolated environment for commands and files. Relative paths start in its working directory. */
 export class Sandbox implements AsyncDisposable {
   /** The ID that attachSandbox and the `creto sandbox` commands take. */
   readonly id: bigint;
@@ -45,6 +42,7 @@ export class Sandbox implements AsyncDisposable {
     const { timeoutSeconds = 600, waitSeconds = 30, network, secrets, isolation, cpu } = options;
     const optional = (name: "idleTimeoutSeconds" | "memoryBytes" | "processes" | "diskBytes"): number | undefined =>
       options[name] === undefined ? undefined : toInteger(options[name], name, 1);
+    const settings = toSettings(options);
     const body = {
       template: toText(template, "template", 1, 64),
       idempotency_key: key,
@@ -62,7 +60,21 @@ export class Sandbox implements AsyncDisposable {
       },
     };
     const response = await api.request(api.begin(options, waitSeconds * 1000), api.path("/sandboxes"), body);
-    return new Sandbox(api, readInfo(response).id);
+    const sandbox = new Sandbox(api, readInfo(response).id);
+    try {
+      if (options.env ?? options.cwd) await sandbox.#call("/configure", { signal: options.signal }, settings);
+    } catch (error) {
+      // With a key, a retry continues with this sandbox.
+      if (options.idempotencyKey === undefined) await sandbox.close();
+      throw error;
+    }
+    return sandbox;
+  }
+
+  /** @internal */
+  static async list(api: Transport, options: CallOptions): Promise<SandboxInfo[]> {
+    checkOptions(options, CALL_OPTIONS);
+    return (await api.request(api.begin(options), api.path("/running-sandboxes"))).objects("sandboxes").map(readSandbox);
   }
 
   /** Runs a command and returns its output and exit code. An abort or too much output kills it. */
@@ -75,59 +87,115 @@ export class Sandbox implements AsyncDisposable {
     return Process.start(this.#api, this.#path, command, options);
   }
 
+  /** Returns up to 128 running and ended commands, oldest first. */
+  async listProcesses(options: CallOptions = {}): Promise<ProcessInfo[]> {
+    return (await this.#call("/processes", options)).objects("processes").map((listed) => ({
+      id: listed.text("process_id"),
+      command: listed.texts("command"),
+      running: listed.flag("running"),
+      exitCode: listed.integer("exit_code") < 0n ? undefined : Number(listed.integer("exit_code")),
+      startedAt: toResetTime(listed.integer("started_ns")),
+    }));
+  }
+
+  /**
+   * Rejoins a command. Its previous reader must have stopped. The output continues where that reader
+   * stopped, and can repeat its last read.
+   */
+  async attachProcess(id: string, options: CallOptions = {}): Promise<Process> {
+    toText(id, "id", 1, 64);
+    const listed = (await this.#call("/processes", options)).objects("processes").find((each) => each.text("process_id") === id);
+    if (!listed) throw new NotFoundError(`sandbox ${this.id} has no process ${JSON.stringify(id)}`, { kind: "no_process" });
+    return Process.attach(this.#api, this.#path, listed);
+  }
+
+  /**
+   * Runs Python code as a notebook cell. The sandbox's python3 needs ipykernel. An exception in the
+   * code is returned as error. A timeout, too much output or an abort interrupts the code, and the
+   * context keeps its variables.
+   */
+  runCode(code: string, options: RunCodeOptions = {}): Promise<CodeExecution> {
+    return runCode(this.#api, this.#path, code, options);
+  }
+
+  /** Stops a context's kernel, even if it is busy. The next runCode starts a new one. */
+  resetCode(context = "default", options: CallOptions = {}): Promise<void> {
+    return resetCode(this.#api, this.#path, context, options);
+  }
+
   /** Returns a file's content. */
   async readFile(path: string, options: ReadFileOptions = {}): Promise<Uint8Array> {
     checkOptions(options, READ_OPTIONS);
-    const chunks: Buffer[] = [];
-    for await (const chunk of this.#read(path, options.maxBytes ?? 64 << 20, options)) chunks.push(chunk);
-    return Buffer.concat(chunks);
+    return new Transfer(this.#api, this.#path, path, options).readFile();
   }
 
   /** Creates a file and its parent directories, or replaces it once all data has arrived. Text is UTF-8. */
   async writeFile(path: string, data: string | Uint8Array, options: WriteFileOptions = {}): Promise<void> {
     checkOptions(options, { mode: "number", ...CALL_OPTIONS });
-    await this.#write(path, split(toBytes(data, "data")), options.mode ?? 0o644, options);
+    await new Transfer(this.#api, this.#path, path, options).writeFile([toBytes(data, "data")], options.mode);
   }
 
-  /** Copies a local file, with its permission bits. Only a complete copy replaces the path. */
+  /**
+   * Copies a local file or directory, with its permission bits. Only a complete copy replaces a file.
+   * A directory's content is merged into the path, with its empty directories and symbolic links.
+   */
   async upload(local: string, path: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, CALL_OPTIONS);
-    const file = await fs.open(local);
-    try {
-      const { mode } = await file.stat();
-      await this.#write(path, file.createReadStream({ highWaterMark: CHUNK_BYTES }), mode & 0o777, options);
-    } finally {
-      await file.close();
-    }
+    await new Transfer(this.#api, this.#path, path, options).upload(local);
   }
 
-  /** Copies a file from the sandbox. The local file is replaced only when the copy is complete. */
-  async download(path: string, local: string, options: ReadFileOptions = {}): Promise<void> {
-    checkOptions(options, READ_OPTIONS);
-    const old = await fs.stat(local).catch(() => undefined);
-    if (old && !old.isFile()) throw new InvalidRequestError(`${local} is not a regular file`);
-    const target = old ? await fs.realpath(local) : local;
-    const partial = join(dirname(target), `.creto-${randomUUID()}`);
-    try {
-      const chunks = this.#read(path, options.maxBytes ?? 1 << 30, options);
-      await fs.writeFile(partial, chunks, { flag: "wx", mode: old ? old.mode & 0o777 : 0o666 });
-      await fs.rename(partial, target);
-    } finally {
-      await fs.rm(partial, { force: true });
-    }
+  /**
+   * Copies a file or directory from the sandbox. The local path changes only once all has arrived.
+   * A directory's content is merged into it, and nothing is written outside it.
+   */
+  async download(path: string, local: string, options: DownloadOptions = {}): Promise<void> {
+    checkOptions(options, { externalLinks: "boolean", ...READ_OPTIONS });
+    const transfer = new Transfer(this.#api, this.#path, path, options);
+    if (await this.#isDirectory(path, { signal: options.signal })) await transfer.downloadDirectory(local);
+    else await transfer.downloadFile(local);
   }
 
   /** Lists a directory of up to 10,000 entries. */
   async listFiles(path = "", options: CallOptions = {}): Promise<FileInfo[]> {
-    checkOptions(options, CALL_OPTIONS);
-    const query = encodeURIComponent(toText(path, "path", 0, MAX_PATH_BYTES));
-    const response = await this.#api.request(this.#api.begin(options), `${this.#path}/files?path=${query}`);
-    return response.objects("files").map((file) => ({
-      name: file.text("name"),
-      type: file.text("type") as FileInfo["type"],
-      size: Number(file.integer("size")),
-      mode: Number(file.integer("mode")),
-    }));
+    const response = await this.#call(`/files?path=${encodeURIComponent(toPath(path, "path", 0))}`, options);
+    return response.objects("files").map(readFileInfo);
+  }
+
+  /** Describes a file. A symbolic link is not followed. */
+  async stat(path: string, options: CallOptions = {}): Promise<FileInfo> {
+    return readFileInfo((await this.#call(`/file/stat?path=${encodeURIComponent(toPath(path))}`, options)).object("file"));
+  }
+
+  /** Reports whether a file, directory or symbolic link exists. */
+  async exists(path: string, options: CallOptions = {}): Promise<boolean> {
+    try {
+      await this.stat(path, options);
+      return true;
+    } catch (error) {
+      if (error instanceof NotFoundError && error.kind === "no_file") return false;
+      throw error;
+    }
+  }
+
+  /** Creates a directory and its parents, unless it exists. */
+  async makeDir(path: string, options: CallOptions = {}): Promise<void> {
+    await this.#call("/directory", options, { path: toPath(path) });
+  }
+
+  /** Moves a file or directory. It creates the parents of newPath, and replaces a file. */
+  async rename(path: string, newPath: string, options: CallOptions = {}): Promise<void> {
+    await this.#call("/file/rename", options, { path: toPath(path), new_path: toPath(newPath, "newPath"), request_id: randomUUID() });
+  }
+
+  /** Removes a file if it exists. A directory with content needs recursive. */
+  async remove(path: string, options: RemoveOptions = {}): Promise<void> {
+    checkOptions(options, { recursive: "boolean", ...CALL_OPTIONS });
+    await this.#call("/file/remove", { signal: options.signal }, { path: toPath(path), recursive: options.recursive });
+  }
+
+  /** Returns the directory in which commands and relative paths start. */
+  async workingDirectory(options: CallOptions = {}): Promise<string> {
+    return (await this.#call("/configure", options, {})).text("directory");
   }
 
   /** Returns the sandbox's state and its recorded usage, also after it has ended. */
@@ -165,50 +233,37 @@ export class Sandbox implements AsyncDisposable {
     return this.close();
   }
 
-  async *#read(path: string, maxBytes: number, options: CallOptions): AsyncGenerator<Buffer> {
-    const file = `${this.#path}/file?path=${encodeURIComponent(toText(path, "path", 1, MAX_PATH_BYTES))}`;
-    toInteger(maxBytes, "maxBytes", 0);
-    for (let offset = 0; ;) {
-      const response = await this.#api.request(this.#api.begin(options), `${file}&offset=${offset}`);
-      const data = response.bytes("data");
-      offset += data.length;
-      if (offset > maxBytes) {
-        throw new SandboxError(`${path} is larger than ${maxBytes} bytes`, { kind: "file_too_large", hint: "raise maxBytes" });
-      }
-      yield data;
-      if (response.flag("eof") || data.length === 0) return;
-    }
+  #call(route: string, options: CallOptions, body?: object): Promise<Fields> {
+    checkOptions(options, CALL_OPTIONS);
+    return this.#api.request(this.#api.begin(options), this.#path + route, body);
   }
 
-  async #write(path: string, chunks: Iterable<Buffer> | AsyncIterable<Buffer>, mode: number, options: CallOptions): Promise<void> {
-    const file = { path: toText(path, "path", 1, MAX_PATH_BYTES), mode: toInteger(mode, "mode", 1, 0o777), upload_id: randomUUID() };
-    const url = `${this.#path}/file`;
-    let offset = 0;
-    const send = async (data: Buffer, last: boolean): Promise<void> => {
-      await this.#api.request(this.#api.begin(options), url, { ...file, offset, data: data.toString("base64"), last });
-      offset += data.length;
-    };
+  async #isDirectory(path: string, options: CallOptions): Promise<boolean> {
     try {
-      let held: Buffer | undefined; // until it is known whether it is the last
-      for await (const chunk of chunks) {
-        if (held) await send(held, false);
-        held = chunk;
-      }
-      await send(held ?? Buffer.alloc(0), true);
+      const { type } = await this.stat(path, options);
+      if (type === "symlink") await this.listFiles(path, options);
+      return type === "directory" || type === "symlink";
     } catch (error) {
-      const call = this.#api.begin({ signal: AbortSignal.timeout(CANCEL_UPLOAD_MS) });
-      await this.#api.request(call, url, { ...file, cancel: true }).catch(() => undefined);
-      throw error;
+      if (!(error instanceof CretoError) || error instanceof UnavailableError) throw error;
+      return false; // reading the file reports the cause, and works on older servers
     }
   }
 }
 
-function* split(data: Buffer): Generator<Buffer> {
-  for (let offset = 0; offset < data.length; offset += CHUNK_BYTES) yield data.subarray(offset, offset + CHUNK_BYTES);
+function readFileInfo(file: Fields): FileInfo {
+  return {
+    name: file.text("name"),
+    type: file.text("type") as FileInfo["type"],
+    size: Number(file.integer("size")),
+    mode: Number(file.integer("mode")),
+  };
 }
 
 function readInfo(response: Fields): SandboxInfo {
-  const sandbox = response.object("sandbox");
+  return readSandbox(response.object("sandbox"));
+}
+
+function readSandbox(sandbox: Fields): SandboxInfo {
   const id = sandbox.integer("claim");
   if (!sandbox.has("session")) throw new InvalidRequestError(`${id} is a batch run, not a sandbox`);
   const session = sandbox.object("session");

@@ -16,6 +16,9 @@ const MAX_RESPONSE_BYTES = 64 << 20;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 2000;
 const RETRYABLE_STATUSES = new Set([408, 429, 502, 503, 504]);
+const UNKNOWN_ROUTE_HINT = "see /v1/openapi.json";
+/** How long to wait for a sandbox's node to reconnect, or for the ledger to declare it lost. */
+const SANDBOX_NODE_WAIT_MS = 180_000;
 
 /** The deadline and signal that all requests of one client call share. */
 export interface Call {
@@ -49,6 +52,7 @@ interface Failure {
   status?: number;
   retryAfterMs?: number;
   untrusted?: boolean;
+  kind?: unknown;
 }
 
 export class Transport {
@@ -97,12 +101,13 @@ export class Transport {
     const failures = new Map<string, Failure>();
     let node = this.#preferred;
     let status: number | undefined;
+    let extraMs = 0;
     for (let attempt = 1; ; attempt++) {
       call.signal?.throwIfAborted();
       const url = urls[node] ?? "";
-      const left = call.deadline - performance.now();
+      const left = call.deadline + extraMs - performance.now();
       if (left < 1) {
-        throw new UnavailableError(`no node completed the call in ${request.timeoutMs} ms${describe(failures)}`, { status });
+        throw new UnavailableError(`no node completed the call in ${request.timeoutMs + extraMs} ms${describe(failures)}`, { status });
       }
       const response = await this.#send(url, request, Math.min(left, attemptTimeoutMs + call.holdMs), call.signal);
       const result = "reason" in response ? response : this.#read(url, request, response);
@@ -112,6 +117,7 @@ export class Transport {
       }
       failures.set(url, result);
       status = result.status ?? status;
+      if (result.kind === "node_unreachable") extraMs = Math.max(0, SANDBOX_NODE_WAIT_MS - request.timeoutMs);
       if (urls.every((each) => failures.get(each)?.untrusted)) {
         throw new ConfigurationError(`cannot verify any node's certificate${describe(failures)}`, {
           hint: "pass the cluster's CA as caFile or CRETO_CA, and use a host name that the certificate lists",
@@ -123,7 +129,7 @@ export class Transport {
       if (throttled || attempt % urls.length === 0) {
         const backoff = Math.min(FIRST_BACKOFF_MS * 2 ** (attempt / urls.length - 1), MAX_BACKOFF_MS);
         const delay = Math.max(backoff * (0.5 + Math.random() / 2), result.retryAfterMs ?? 0);
-        const pause = Math.max(0, Math.min(delay, call.deadline - performance.now()));
+        const pause = Math.max(0, Math.min(delay, call.deadline + extraMs - performance.now()));
         await sleep(Math.ceil(pause), undefined, { signal: call.signal }).catch(() => undefined);
       }
     }
@@ -135,7 +141,7 @@ export class Transport {
   }
 
   /** Returns the body or a retryable failure, and throws every other error. */
-  #read(url: string, { secret, oauth }: Request, { status, retryAfterMs, text }: Response): Fields | Failure {
+  #read(url: string, { path, secret, oauth }: Request, { status, retryAfterMs, text }: Response): Fields | Failure {
     const detail = oauth ? "error_description" : "detail";
     const ok = status === 200;
     let body = new Fields({});
@@ -148,7 +154,10 @@ export class Transport {
     // A request for a sandbox has already waited for capacity.
     if (RETRYABLE_STATUSES.has(status) && body.raw("kind") !== "no_capacity") {
       const reason = `HTTP ${status} ${body.text(detail)}`.trim();
-      return { reason, status, retryAfterMs: Number(body.integer("retry_after_ms")) || retryAfterMs };
+      return { reason, status, kind: body.raw("kind"), retryAfterMs: Number(body.integer("retry_after_ms")) || retryAfterMs };
+    }
+    if (body.raw("hint") === UNKNOWN_ROUTE_HINT && path.includes("sandboxes")) {
+      throw new ConfigurationError(`${url} has no route ${path}`, { hint: "upgrade the server", status });
     }
     // A node's errors always have a detail.
     if (status === 404 && !body.has(detail)) {

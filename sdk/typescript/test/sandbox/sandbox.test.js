@@ -131,7 +131,7 @@ test("limits and refusals", async () => {
   await small.writeFile("large", "old");
   await failure(small.writeFile("large", LARGE), creto.DiskLimitError);
   assert.deepEqual(await small.listFiles(), [{ name: "large", type: "file", size: 3, mode: 0o644 }]);
-  await failure(small.run(["python3", "-c", "b'x' * (1 << 30)"]), creto.MemoryLimitError);
+  await failure(small.run("dd if=/dev/zero of=/dev/null bs=1500M count=1"), creto.MemoryLimitError);
   await small.close();
   await failure(client.sandbox("no-such-template"), creto.NotFoundError);
   await failure(new creto.Client({ agent, sign: true }).sandbox(), creto.ConfigurationError);
@@ -158,4 +158,56 @@ test("no capacity is not retried", async (t) => {
   });
   await failure(new creto.Client({ agent, urls: server.url }).sandbox(), creto.NoCapacityError);
   assert.equal(server.requests.length, 1);
+});
+
+test("file management", async () => {
+  await sandbox.writeFile("managed/tool", "old", { mode: 0o755 });
+  await sandbox.writeFile("managed/tool", "newer");
+  await sandbox.rename("managed/tool", "managed/bin/tool");
+  assert.deepEqual(await sandbox.stat("managed/bin/tool"), { name: "tool", type: "file", size: 5, mode: 0o755 });
+  await sandbox.makeDir("managed/a/b");
+  await failure(sandbox.remove("managed"), creto.SandboxError);
+  assert.equal(await sandbox.exists("managed/a/b"), true);
+  await sandbox.remove("managed", { recursive: true });
+  assert.equal(await sandbox.exists("managed"), false);
+});
+
+test("settings, listing and output after the end", async () => {
+  const created = await client.sandbox("python", { env: { A: "1", B: "2" }, cwd: "work" });
+  const attached = await client.attachSandbox((await client.listSandboxes())[0].id);
+  assert.equal(await attached.workingDirectory(), "/home/sandbox/work");
+  assert.equal((await attached.run("echo $A $B", { env: { B: "3" } })).stdout, "1 3\n");
+  const child = await created.start("read line; echo partial; touch started; exec sleep 600", { daemon: true });
+  await child.write("\n");
+  await created.run("until [ -e started ]; do sleep 0.01; done", { timeoutMs: 60_000 });
+  await created.kill();
+  assert.equal((await failure(child.wait(), creto.SandboxEndedError)).result.stdout, "partial\n");
+  await failure(client.sandbox("python", { cwd: "/usr/read-only" }), creto.SandboxError);
+  assert.deepEqual((await client.listSandboxes()).map(({ id }) => id), [sandbox.id]);
+});
+
+test("rejoin a command", async () => {
+  const child = await sandbox.start(["cat"]);
+  for (const text of "ab") {
+    await child.write(text);
+    assert.equal((await child.output().next()).value.text, text);
+  }
+  assertHas((await sandbox.listProcesses()).at(-1), { id: child.id, command: ["cat"], running: true, exitCode: undefined });
+  const rejoined = await sandbox.attachProcess(child.id);
+  await rejoined.write("c");
+  await rejoined.closeStdin();
+  assert.equal((await rejoined.wait()).stdout, "bc");
+  await failure(sandbox.attachProcess("unknown"), creto.NotFoundError);
+});
+
+test("a call waits until its node is declared lost", async (t) => {
+  let now = 0;
+  t.mock.method(globalThis.performance, "now", () => now);
+  const server = await serve(t, ({ method }, response) => {
+    if (method === "GET") return response.end(JSON.stringify({ sandbox: { session: {} } }));
+    const [status, kind] = (now += 30_000) < 120_000 ? [503, "node_unreachable"] : [400, "node_lost"];
+    response.writeHead(status).end(JSON.stringify({ kind, detail: kind }));
+  });
+  const lost = await new creto.Client({ agent, urls: server.url }).attachSandbox(1);
+  assert.equal((await failure(lost.run("true"), creto.SandboxEndedError)).kind, "node_lost");
 });
