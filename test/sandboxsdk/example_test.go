@@ -28,17 +28,24 @@ func TestMain(m *testing.M) { sandboxtest.Main(m) }
 
 func TestSandboxExample(t *testing.T) {
 	lane.System(t)
-	lane.Program(t, "openssl")
+	for _, program := range []string{"git", "jq", "openssl"} {
+		lane.Program(t, program)
+	}
 	bin, python := sandboxtest.Binary(t), lane.Python(t)
 	root, err := filepath.Abs("../..")
 	check(t, err)
 	home := t.TempDir()
 	dir := filepath.Join(home, "run")
-	// The virtual environment stays out of PATH, because the host image refuses one below /tmp.
+	// Sandboxes get the first python3 in PATH. It has ipykernel and pip, but no pytest.
+	kernel, err := filepath.EvalSymlinks(filepath.Join(root, "bin", "clients", "kernel", "bin"))
+	if err != nil {
+		lane.Missing(t, "ipykernel is not installed; run make sandbox-kernel")
+	}
 	packages, err := exec.CommandContext(t.Context(), python, "-c", `import sysconfig; print(sysconfig.get_path("purelib"), end="")`).Output()
 	check(t, err)
 	sh := shell{root: root, dir: home, env: []string{
-		"PATH=" + filepath.Dir(bin) + ":" + os.Getenv("PATH"), "HOME=" + home,
+		"PATH=" + filepath.Dir(bin) + ":" + kernel + ":" + os.Getenv("PATH"), "HOME=" + home,
+		"PIP_NO_INDEX=1", "PIP_FIND_LINKS=" + filepath.Join(root, "bin", "clients", "sdk", "wheels"),
 		"PYTHONPATH=" + filepath.Join(root, "sdk", "python") + ":" + string(packages), devtest.BytecodeEnv(),
 	}}
 
@@ -63,7 +70,7 @@ func TestSandboxExample(t *testing.T) {
 		t.Errorf("the server's log: got %q, want %q", got, want)
 	}
 	for _, want := range []string{
-		`sandbox \d+: isolation userspace-kernel, warm`, `API_KEY in the sandbox: \S+`,
+		`sandbox \d+: isolation userspace-kernel, warm`, `2 passed in .*`, `API_KEY in the sandbox: \S+`,
 		`api.example.test: the key is valid`, `other.example.test: failed: .*`, `agent stopped: .*revoked.*`,
 	} {
 		if got := regexp.MustCompile(`(?m)^` + want + `$`).FindString(output.String()); got == "" || strings.Contains(got, key) {
@@ -71,6 +78,11 @@ func TestSandboxExample(t *testing.T) {
 		}
 	}
 	sh.dir = dir
+	sh.run(t, "git", "-C", "result", "fsck", "--strict")
+	report := sh.run(t, "git", "-C", "result", "show", "HEAD:report.xml")
+	if want := `errors="0" failures="0" skipped="0" tests="2"`; !strings.Contains(report, want) {
+		t.Errorf("the committed report: got %s, want %s", report, want)
+	}
 	checkEvidence(t, sh.run(t, bin, "verify", "bot.creto-sandbox", "--trust", "trust.txt", "-o", "json"))
 }
 
@@ -91,7 +103,11 @@ func checkEvidence(t *testing.T, text string) {
 	if got.End != "revoked" {
 		t.Errorf("end: got %q, want revoked", got.End)
 	}
-	for _, want := range []flow{{"secret.use", "api.example.test", "allowed"}, {"egress.resolve", "other.example.test", "denied"}} {
+	for _, want := range []flow{
+		{"egress.request", "pypi.example.test", "allowed"},
+		{"secret.use", "api.example.test", "allowed"},
+		{"egress.resolve", "other.example.test", "denied"},
+	} {
 		if !slices.Contains(got.Egress, want) {
 			t.Errorf("egress: got %v, want %v among them", got.Egress, want)
 		}

@@ -52,6 +52,7 @@ func testTypeScript(t *testing.T, sh shell) {
 		"src/guide.ts":  example(t, filepath.Join(sh.root, "docs", "guides", "sandboxes.md"), "Python and TypeScript"),
 		"src/readme.ts": `import { Client } from "creto";` + "\n" + example(t, filepath.Join(sdk, "README.md"), "Sandboxes") +
 			`await useSandbox(new Client({ agent: "bot" }));`,
+		"src/readme-code.ts": example(t, filepath.Join(sdk, "README.md"), "Run Python code") + "export { plot };",
 	}
 	for name, text := range files {
 		check(t, os.WriteFile(filepath.Join(sh.dir, name), []byte(text), 0o600))
@@ -59,7 +60,8 @@ func testTypeScript(t *testing.T, sh shell) {
 	// test/typescript checks the types.
 	sh.run(t, node, filepath.Join(modules, "typescript", "bin", "tsc"), "--noCheck", "--declaration", "false")
 
-	if out := sh.run(t, node, "--test", "--test-reporter=tap", "test/sandbox/sandbox.test.js"); !allPassed.MatchString(out) {
+	if out := sh.run(t, node, "--test", "--test-reporter=tap", "test/sandbox/sandbox.test.js",
+		"test/sandbox/code.test.js", "test/sandbox/directory.test.js"); !allPassed.MatchString(out) {
 		t.Errorf("node ran no tests or skipped some:\n%s", out)
 	}
 	for program, want := range map[string]string{"dist/readme.js": "42\nHELLO\n", "dist/guide.js": "42\n"} {

@@ -2,6 +2,10 @@
 @id("default")
 permit (principal, action, resource);
 
+@id("packages")
+permit (principal, action in Action::"egress", resource == Resource::"pypi.example.test")
+when { context.method == "GET" };
+
 @id("api")
 permit (principal, action in Action::"egress", resource == Resource::"api.example.test");
 

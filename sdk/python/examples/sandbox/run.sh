@@ -8,16 +8,18 @@ cd "$dir"
 cp "$example/node.yaml" .
 export PYTHONUNBUFFERED=1
 
-server= cluster= agent=
-trap 'kill $server $cluster $agent 2>/dev/null || true; wait' EXIT
+server= cluster= node1= node2= agent=
+trap 'kill $server $cluster $node1 $node2 $agent 2>/dev/null || true; wait' EXIT
 trap 'exit 130' INT TERM
 
-# await PID COMMAND... waits until the command succeeds, and fails if the process exits first.
+# await PIDS COMMAND... waits until the command succeeds, and fails if a process exits first.
 await() {
-	pid=$1
+	pids=$1
 	shift
 	until "$@"; do
-		kill -0 "$pid" 2>/dev/null || exit 1
+		for pid in $pids; do
+			kill -0 "$pid" 2>/dev/null || { echo "a process has exited; see the logs in $PWD" >&2; exit 1; }
+		done
 		sleep 0.1
 	done
 }
@@ -26,26 +28,65 @@ sandbox_has_ended() {
 	! creto sandbox list --state running -q | grep -qxF "$(cat sandbox-id)"
 }
 
-echo "== Start an API server and a cluster with a sandbox node in $PWD"
+both_nodes_are_warm() {
+	creto sandbox template list -o json | jq -e '.. | objects | select(.nodes == 2 and .ready == 2)' >/dev/null
+}
+
+start_node() {
+	: >"$1.log"
+	creto sandbox-node --dir "$1" --config node.yaml 2>>"$1.log" &
+}
+
+echo "== Create a git repository in $PWD"
+cp -R "$example/project" .
+(
+	cd project
+	git init --quiet --initial-branch main
+	git config user.name bot
+	git config user.email bot@example.test
+	git add ./*.py
+	git commit --quiet -m 'Add slug'
+	git gc --quiet
+)
+
+echo "== Start a package index, an API and a cluster with a strict tenant"
+python3 -m pip download --quiet --disable-pip-version-check --dest wheels pytest
 printf %s "$(openssl rand -hex 16)" >api-key
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=example \
-	-addext subjectAltName=DNS:api.example.test,DNS:other.example.test \
+	-addext subjectAltName=DNS:pypi.example.test,DNS:api.example.test,DNS:other.example.test \
 	-keyout server.key -out server.pem 2>openssl.log
 python3 "$example/server.py" >server.log &
 server=$!
-creto dev --sandbox --sandbox-config node.yaml --prices "$example/prices.yaml" \
-	--port 0 --ready ready.json >dev.log &
+creto dev --prices "$example/prices.yaml" --port 0 --ready ready.json >dev.log &
 cluster=$!
 await $cluster test -s ready.json
 eval "$(creto env --ready ready.json)"
 cp "$CRETO_TRUST" trust.txt
+creto tenant set --strict
 creto policy publish --hard "$example/policy.cedar"
 creto agent create bot --budget 5USD/day -q
+
+echo "== Start two sandbox nodes, and kill one"
+creto sandbox doctor
+for name in node1 node2; do
+	creto cluster token --role sandbox -q >join-token
+	creto cluster join --role sandbox --addr "${CRETO_ADDR%%,*}" --join-token-file join-token --dir $name >join.log
+done
+start_node node1
+node1=$!
+start_node node2
+node2=$!
+creto sandbox template set python --image host --warm 2
+await "$node1 $node2" both_nodes_are_warm
+kill -KILL $node1
+wait $node1 || true
+node1=
 
 echo "== Run the agent"
 python3 "$example/agent.py" &
 agent=$!
 await $agent test -s sandbox-id
+echo "the downloaded report: $(grep -o '<testsuite [^>]*>' result/report.xml)"
 echo "the server received: $(cat server.log)"
 
 echo "== Press Enter to revoke the agent"
@@ -57,6 +98,12 @@ agent=
 echo "== Download the evidence and stop the cluster"
 await $cluster sandbox_has_ended
 creto sandbox evidence "$(cat sandbox-id)" --out bot.creto-sandbox
+start_node node1 # removes the mounts and cgroups that it left
+node1=$!
+await $node1 grep -q 'node registered' node1.log
+kill $node1 $node2
+wait $node1 $node2
+node1= node2=
 kill $cluster
 wait $cluster
 cluster=

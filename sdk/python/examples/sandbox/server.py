@@ -1,14 +1,21 @@
-"""An HTTPS API that requires the key in the file api-key, and logs every request."""
+"""A package index of the directory wheels, and an API that requires the key in the file api-key."""
 
 import ssl
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 KEY = Path("api-key").read_text()
 
 
-class Handler(BaseHTTPRequestHandler):
+class Handler(SimpleHTTPRequestHandler):
+    def translate_path(self, path: str) -> str:
+        """Every project's page lists all wheels, and pip picks the right one."""
+        return str(Path("wheels", Path(path).name if path.endswith(".whl") else ""))
+
     def do_GET(self) -> None:
+        if self.headers["Host"] == "pypi.example.test":
+            super().do_GET()
+            return
         authorization = self.headers["Authorization"]
         print(self.headers["Host"], authorization, flush=True)
         if authorization != f"Bearer {KEY}":
@@ -24,6 +31,6 @@ class Handler(BaseHTTPRequestHandler):
 
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain("server.pem", "server.key")
-with HTTPServer(("127.0.0.1", 18443), Handler) as server:
+with ThreadingHTTPServer(("127.0.0.1", 18443), Handler) as server:
     server.socket = tls.wrap_socket(server.socket, server_side=True)
     server.serve_forever()
