@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -11,25 +12,33 @@ import (
 )
 
 // fifos are the node's ends of a task's standard streams. Input and output are the channel.
-type fifos struct{ stdin, stdout, stderr *os.File }
+type fifos struct {
+	stdin, stdout, stderr *os.File
+	// spareReader keeps stdout open until the task is created, even after Close. runc's shim would
+	// otherwise block when it opens the FIFO.
+	spareReader *os.File
+}
 
 // newFIFOs opens each FIFO in both directions, so that neither the node nor the shim waits for the
 // other. A read therefore never sees the end of the file: call Close when the task has exited.
 func newFIFOs(dir string) (*fifos, error) {
-	f := new(fifos)
-	for name, file := range map[string]**os.File{"stdin": &f.stdin, "stdout": &f.stdout, "stderr": &f.stderr} {
-		path := filepath.Join(dir, name)
-		err := unix.Mkfifo(path, 0o600)
-		if err == nil {
-			*file, err = os.OpenFile(path, os.O_RDWR, 0)
-		}
-		if err != nil {
-			f.Close()
-			f.stderr.Close()
-			return nil, err
+	for _, name := range []string{"stdin", "stdout", "stderr"} {
+		if err := unix.Mkfifo(filepath.Join(dir, name), 0o600); err != nil {
+			return nil, fmt.Errorf("create the FIFO for %s: %w", name, err)
 		}
 	}
-	return f, nil
+	var files []*os.File
+	for _, name := range []string{"stdin", "stdout", "stderr", "stdout"} {
+		file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+		if err != nil {
+			for _, file := range files {
+				file.Close()
+			}
+			return nil, err
+		}
+		files = append(files, file)
+	}
+	return &fifos{stdin: files[0], stdout: files[1], stderr: files[2], spareReader: files[3]}, nil
 }
 
 func (f *fifos) Read(b []byte) (int, error)  { return f.stdout.Read(b) }

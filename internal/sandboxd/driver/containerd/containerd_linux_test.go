@@ -94,6 +94,14 @@ func TestSandbox24Containerd(t *testing.T) {
 		check(with("").Sweep(t.Context()))
 		gone(t, d, s.Name)
 	})
+	t.Run("ClosedBeforeCreation", func(t *testing.T) {
+		i := must(d.Start(t.Context(), driver.Spec{Name: "test-" + strings.ToLower(rand.Text()), Rootfs: rootfs, Resources: kind.DefaultResources()}))
+		check(i.Channel().Close())
+		if _, detail := (&drivertest.Sandbox{Instance: i}).AwaitEnd(t); !strings.Contains(detail, "exited with status 0") {
+			t.Errorf("got %q, want the sandbox to start and exit", detail)
+		}
+		check(i.Destroy(t.Context()))
+	})
 	t.Run("LostConnection", func(t *testing.T) {
 		s := drivertest.Start(t, d, rootfs, kind.Resources{})
 		s.Instance.(*instance).abandon()

@@ -16,6 +16,7 @@ const specType = "types.containerd.io/opencontainers/runtime-spec/1/Spec"
 
 // createTask creates the instance's container and its task. spec is the OCI specification in JSON.
 func (i *instance) createTask(ctx context.Context, c *client, spec []byte) error {
+	defer i.channel.spareReader.Close()
 	runtime := &containers.Container_Runtime{Name: i.driver.Runtime}
 	if i.programs.config != "" && runtime.Name != DefaultRuntime { // runc has no configuration file
 		options, err := anypb.New(&runtimeoptions.Options{ConfigPath: i.programs.config})
