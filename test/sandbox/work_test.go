@@ -39,13 +39,23 @@ func localShell(t *testing.T, dir, script string) string {
 
 func TestRepositoryRoundTrip(t *testing.T) {
 	lane.System(t)
+	checkRoundTrip(t, 100)
+}
+
+func TestRoundTripBeyondTheListingLimit(t *testing.T) {
+	lane.Long(t)
+	checkRoundTrip(t, 10_500)
+}
+
+// checkRoundTrip copies a git repository with a number of untracked files in and out.
+func checkRoundTrip(t *testing.T, files int) {
 	lane.Program(t, "git")
 	t.Parallel()
 	s := cluster(t).Agent(t).Create(t, creto.SandboxOptions{})
 	from, to := t.TempDir(), t.TempDir()
 	localShell(t, from, `git init -q; seq 99999 >run; chmod +x run; ln -s run link; git add .
 		git -c user.name=test -c user.email=test@example.test commit -qm first; git gc -q
-		mkdir many; cd many; seq 10500 | xargs touch`)
+		mkdir many; cd many; seq `+fmt.Sprint(files)+` | xargs touch`)
 	must(t, s.UploadDir(t.Context(), from, "repo", creto.UploadDirOptions{}))
 	if got := sandboxtest.Shell(t, s, "git -C repo status --short"); got != "?? many/" {
 		t.Errorf("got status %q, want only the untracked directory", got)
