@@ -90,6 +90,7 @@ func checkTotals(e *authz.Engine, b *kind.PublishBody) error {
 func bypassesRequests(operation string) bool {
 	return authz.IsSandboxAction(operation) || slices.Contains(kind.Ungranted(), operation) || slices.Contains([]string{
 		"inference.reserve", "inference.resolve", "message.open", "message.send", "sandbox.create", "sandbox.extend", "usage.import",
+		"invoice.collect", "stripe.payer",
 	}, operation)
 }
 

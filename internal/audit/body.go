@@ -327,6 +327,8 @@ var detailFields = map[string][]field{
 	"book.propose":            bookFields,
 	"book.activate":           bookFields,
 	"invoice.issue":           {{"customer", 2, identity}, {"total in the smallest unit", 9, plain}, {"currency", 8, plain}},
+	"invoice.collect":         {{"invoice", 1, plain}},
+	"stripe.payment":          {{"invoice", 1, plain}, {"payment", 4, member(plain, plain, plain)}},
 	"invoice.void":            {{"invoice", 1, plain}, {"reason", 2, plain}},
 	"invoice.credit":          {{"invoice", 1, plain}, {"amount in the smallest unit", 2, plain}, {"reason", 3, plain}},
 	"sandbox.create":          {{"template", 1, plain}, {"network", 7, plain}},

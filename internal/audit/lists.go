@@ -136,7 +136,7 @@ var lists = []*list{
 	{name: "sign-ins", title: "Console sign-ins and sign-outs", match: accepted("approver.session", "approver.signout")},
 	{name: "administration", title: "Role, read token, retention and other admin.* events, accepted or refused", match: func(e *entry) bool { return e.is("admin.*") }},
 	{name: "retention", title: "Changes to retention periods and legal holds", match: accepted("admin.retention.*", "admin.hold.*")},
-	{name: "invoices", title: "Invoices issued, paid, disputed, credited or voided", match: accepted("invoice.*")},
+	{name: "invoices", title: "Invoices issued, paid, disputed, credited or voided", match: accepted("invoice.*", "stripe.payment")},
 	{name: "corrections", title: "Usage reversals, quota corrections and write-offs", match: accepted("usage.reverse", "quota.correct", "quota.writeoff")},
 	{name: "certified-time", title: "Entries whose time a majority of at least three clocks certified", match: func(e *entry) bool {
 		return e.Quality.Code == verify.QualityGood

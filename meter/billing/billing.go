@@ -55,7 +55,7 @@ func (Billing) Name() string { return "billing" }
 
 // Tables are those its decisions write.
 func (Billing) Tables() []ledger.Table {
-	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit, TableFund, TableOpen, tableBookText, tableDocument}
+	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit, TableFund, TableOpen, tableBookText, tableDocument, TablePaymentQueue}
 }
 
 // Expire is never called: when a book begins to hold stands in its row.
@@ -73,9 +73,8 @@ func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	case kind.BookStore:
 		return storeBook(v, ev)
 	}
-	if !byPerson(v, ev) && !meter.MayAdminister(v, ev, ev.Kind, v.Tenant().ID) {
-		return meter.Refuse(verify.OutcomeUnauthorized,
-			"a human with the role billing, the tenant's authority, or a link that names "+ev.Kind+" on the tenant's root account may do this")
+	if d := Authorize(v, ev); !d.Outcome.Accepted() {
+		return d
 	}
 	switch ev.Kind {
 	case kind.InvoiceIssue:
@@ -92,6 +91,15 @@ func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return closeFund(v, ev, at)
 	}
 	return meter.Refuse(verify.OutcomeUnsupported, "billing knows nothing of this kind")
+}
+
+// Authorize refuses an event unless its signer may manage invoices and funds.
+func Authorize(v ledger.View, ev *ledger.Event) ledger.Decision {
+	if !byPerson(v, ev) && !meter.MayAdminister(v, ev, ev.Kind, v.Tenant().ID) {
+		return meter.Refuse(verify.OutcomeUnauthorized,
+			"a human with the role billing, the tenant's authority, or a link that names "+ev.Kind+" on the tenant's root account may do this")
+	}
+	return ledger.Decision{}
 }
 
 // byPerson says whether a human signs for itself, under no link that somebody gave it, and is there for what is charged.

@@ -24,6 +24,8 @@ type Invoice struct {
 	Credited uint64           `cbor:"5,keyasint"` // by all its credit notes
 	Paid     uint64           `cbor:"6,keyasint"` // leaf that last said so, 0 = never
 	Reason   string           `cbor:"7,keyasint"` // of the last change
+
+	Payment *Payment `cbor:"8,keyasint,omitempty"` // nil unless collection was requested
 }
 
 // Credit is a credit note.
@@ -160,9 +162,8 @@ func credit(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	changed.Credited += b.Amount
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
-		Writes: []ledger.Write{
-			taken, invoices.Put([]byte(b.Invoice), index, &changed),
+		Writes: append(append([]ledger.Write{taken}, amend(v, b.Invoice, &changed)...),
 			credits.Put([]byte(b.Invoice), index, &Credit{Number: number, Amount: b.Amount, Reason: b.Reason, Time: at.Time}),
-		},
+		),
 	}
 }

@@ -83,7 +83,7 @@ func move(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		}
 		writes = append(back.Writes, ledger.Write{Table: TableBilled, Key: billedKey(row.Body.Customer, row.Body.From), Delete: true})
 	}
-	return ledger.Decision{Writes: append(writes, invoices.Put([]byte(b.Number), index, &changed))}
+	return ledger.Decision{Writes: append(writes, amend(v, b.Number, &changed)...)}
 }
 
 // hints say what can be done about an invoice in a state instead.

@@ -166,13 +166,19 @@ func TestMoneyBodiesAreBounded(t *testing.T) {
 // FuzzMoneyBodies: no decoder panics, and what one accepts it encodes to the same bytes.
 func FuzzMoneyBodies(f *testing.F) {
 	b, i, m, c := money()
-	for _, x := range []any{b, i, m, c, contract(), Numbered{Number: "INV-000001"}} {
+	for _, x := range []any{b, i, m, c, contract(), Numbered{Number: "INV-000001"},
+		CollectBody{Number: "INV-000001", Method: "pm_1"}, StripeRefreshBody{ID: "evt_1", Intent: "pi_1"},
+		StripePaymentBody{Number: "INV-000001", Version: 7, State: PaymentState{Status: PaymentRefunded, Intent: "pi_1", Amount: 50, Refunded: 50}},
+	} {
 		f.Add(canon.MustMarshal(x))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		again(t, b, DecodeBookBody)
 		again(t, b, DecodeInvoiceBody)
 		again(t, b, DecodeMoveBody)
+		again(t, b, DecodeCollectBody)
+		again(t, b, DecodeStripePaymentBody)
+		again(t, b, DecodeStripeRefreshBody)
 		again(t, b, DecodeCreditNoteBody)
 		again(t, b, DecodeFundBody)
 		again(t, b, DecodeTopUpBody)

@@ -10,4 +10,5 @@
 //   - Each leaf is in one batch. A batch begins where the last one ended, and only when that is done.
 //   - A mapped meter's lines add up to its value, or its usage is withheld and reported as a problem.
 //   - What Stripe has not counted stays in a list until a person has resolved it.
+//   - An invoice has one PaymentIntent at a time, and the log names it before it is confirmed.
 package stripe

@@ -86,7 +86,11 @@ func (s *service) ListStripeCustomers(ctx context.Context, req *cretov1.ListStri
 	return res, s.view(ctx, req.GetTenant(), func(v ledger.View, info *cretov1.ReadInfo) error {
 		res.Read = info
 		conn, since, _ := LookupConnection(v, versions.Latest)
-		v.Scan(TableEntitlement, nil, after, false, func(key, value []byte) bool {
+		table := TableEntitlement
+		if req.GetPaymentsOnly() {
+			table = tablePayer
+		}
+		v.Scan(table, nil, after, false, func(key, value []byte) bool {
 			if string(key) == string(after) {
 				return true
 			}
@@ -94,7 +98,12 @@ func (s *service) ListStripeCustomers(ctx context.Context, req *cretov1.ListStri
 				res.NextCursor = hex.EncodeToString(res.Customers[limit-1].Customer)
 				return false
 			}
-			e, id := read[Entitlement](TableEntitlement, key, value), nhi.ID(key)
+			id := nhi.ID(key)
+			if table == tablePayer {
+				res.Customers = append(res.Customers, &cretov1.StripeCustomer{Customer: id[:], StripeId: string(value)})
+				return true
+			}
+			e := read[Entitlement](TableEntitlement, key, value)
 			at, _, _ := LookupCustomer(v, id, versions.Latest)
 			res.Customers = append(res.Customers, &cretov1.StripeCustomer{
 				Customer: id[:], StripeId: at, Features: e.Features, Waiting: e.because(conn, since) != 0, Problem: e.Problem,

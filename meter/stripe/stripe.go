@@ -5,8 +5,10 @@ import (
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -26,6 +28,12 @@ func (s *Stripe) Kinds() []ledger.Kind {
 	node := func(name string, check func(*nhi.Event) error) ledger.Kind {
 		return ledger.Kind{Name: name, Since: level.Stripe, Class: ledger.Ask, Handler: s, Nodes: true, InApply: true, Check: check}
 	}
+	payments := func(k ledger.Kind) ledger.Kind {
+		if k.Since = level.Payments; !k.Nodes {
+			k.Right = ledger.AdminRight(roles.Billing)
+		}
+		return k
+	}
 	batch := node(kind.StripeBatch, checkBody(kind.DecodeStripeBatchBody))
 	batch.Open = needed
 	return []ledger.Kind{
@@ -37,6 +45,10 @@ func (s *Stripe) Kinds() []ledger.Kind {
 		node(kind.StripeSent, checkBody(kind.DecodeStripeSentBody)),
 		node(kind.StripeNotice, checkBody(kind.DecodeStripeNoticeBody)),
 		node(kind.StripeEntitled, checkBody(kind.DecodeStripeEntitledBody)),
+		payments(admin(kind.StripePayer, checkBody(kind.DecodeStripeCustomerBody))),
+		payments(admin(kind.InvoiceCollect, checkBody(kind.DecodeCollectBody))),
+		payments(node(kind.StripePayment, checkBody(kind.DecodeStripePaymentBody))),
+		payments(node(kind.StripeRefresh, checkBody(kind.DecodeStripeRefreshBody))),
 	}
 }
 
@@ -50,10 +62,11 @@ func checkBody[T any](decode func([]byte) (*T, error)) func(*nhi.Event) error {
 // Name is the handler's.
 func (s *Stripe) Name() string { return "stripe" }
 
-// Tables are those its decisions write: its own, and the meter's, where limits stand.
+// Tables are those its decisions write: its own, the meter's for limits, and billing's for payments.
 func (s *Stripe) Tables() []ledger.Table {
 	return append(s.meter.Tables(),
-		TableOutbox, TableConnection, TableLink, TableName, TableEntitlement, TableNotice, TableProblem, TableBatch)
+		TableOutbox, TableConnection, TableLink, TableName, TableEntitlement, TableNotice, TableProblem, TableBatch,
+		tablePayer, billing.TableInvoice, billing.TablePaymentQueue)
 }
 
 // Expire is never called.
@@ -64,6 +77,14 @@ func (s *Stripe) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision
 // Decide decides about an event of one of its kinds.
 func (s *Stripe) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	switch ev.Kind {
+	case kind.StripePayer, kind.InvoiceCollect:
+		if d := billing.Authorize(v, ev); !d.Outcome.Accepted() {
+			return d
+		}
+		if ev.Kind == kind.StripePayer {
+			return setPayer(v, ev)
+		}
+		return collect(v, ev, at)
 	case kind.StripeSet, kind.StripeCustomer, kind.StripeResolve, kind.StripeCancel:
 		if !meter.MayAdminister(v, ev, ev.Kind, v.Tenant().ID) {
 			return meter.Refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names "+ev.Kind+" on the tenant's root account, may do this")
@@ -97,6 +118,10 @@ func (s *Stripe) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return notice(v, ev, out)
 	case kind.StripeEntitled:
 		return s.entitle(v, ev, at)
+	case kind.StripePayment:
+		return recordPayment(v, ev, at, out)
+	case kind.StripeRefresh:
+		return refresh(v, ev)
 	}
 	return meter.Refuse(verify.OutcomeUnsupported, "nothing is known of this kind")
 }

@@ -15,8 +15,8 @@ var administrative = []string{
 	"quota.set", "quota.share", "quota.writeoff",
 
 	"book.activate", "book.propose", "book.store", "customer.assign", "customer.set", "fund.close", "fund.open", "fund.topup",
-	"invoice.credit", "invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void", "plan.set",
-	"stripe.cancel", "stripe.customer", "stripe.resolve", "stripe.set",
+	"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void", "plan.set",
+	"stripe.cancel", "stripe.customer", "stripe.payer", "stripe.resolve", "stripe.set",
 	"subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set",
 
 	"sandbox.template", "sandbox.template.remove",

@@ -22,6 +22,8 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		{"ledger", level.LedgerTables, level.RegistryTables},
 		{"nhi/registry", level.RegistryTables, level.MeterTables},
 		{"meter/billing/stored.go", level.InvoicingTables, level.InferenceTables},
+		{"meter/billing/payment.go", level.InvoicingTables, level.InferenceTables},
+		{"meter/stripe/collect.go", level.InvoicingTables, level.InferenceTables},
 		{"meter/inference", level.InferenceTables, level.ApproverTables},
 		{"oversight/approver", level.ApproverTables, level.UpdateTables},
 		{"meter/billing", level.BillingTables, level.StripeTables},

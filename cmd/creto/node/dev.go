@@ -62,6 +62,7 @@ type DevConfig struct {
 	Version string
 	Raft    datadir.RaftConfig // default: patient timers
 	Witness datadir.WitnessConfig
+	Stripe  *datadir.StripeConfig // of the development tenant; its Tenant is ignored
 
 	clocks     []timekeeper.Clock                         // of each node, instead of Clock
 	production bool                                       // the genesis does not say test
@@ -311,6 +312,10 @@ func (d *Dev) startNode(ctx context.Context, i int, listeners []Listeners) error
 	cfg.RaftLog.FileBytes = cmp.Or(cfg.RaftLog.FileBytes, devLogFileBytes)
 	if d.cfg.Witness != (datadir.WitnessConfig{}) {
 		cfg.Witness = d.cfg.Witness
+	}
+	if d.cfg.Stripe != nil {
+		cfg.Stripe = []datadir.StripeConfig{*d.cfg.Stripe}
+		cfg.Stripe[0].Tenant = d.Tenant
 	}
 	cfg.Certificates.ShareCA = false // a node that joins renews through the others
 	if d.cfg.configure != nil {

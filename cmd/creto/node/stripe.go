@@ -48,15 +48,23 @@ func (s *Server) openStripe() {
 			b.hook = &remote.Hook{
 				// Signatures are held against the machine's time: a ledger's own may be moved by hand.
 				Secrets: func() ([]string, error) { return datadir.ReadWords(s.cfg.Path(c.WebhookSecretFile)) }, API: api, Now: time.Now, Logger: s.log,
-				Record: func(ctx context.Context, n *kind.StripeNoticeBody) error { return s.stripeNotice(ctx, c.Tenant, n) },
+				Record: func(ctx context.Context, n *kind.StripeNoticeBody) error {
+					return s.stripeEvent(ctx, c.Tenant, kind.StripeNotice, n, func(v ledger.View) bool { return stripe.Noticed(v, n.ID) })
+				},
+				Refresh: func(ctx context.Context, b *kind.StripeRefreshBody) error {
+					return s.stripeEvent(ctx, c.Tenant, kind.StripeRefresh, b, func(v ledger.View) bool {
+						_, ours := stripe.InvoiceOf(v, b.Intent)
+						return !ours || stripe.Noticed(v, b.ID)
+					})
+				},
 			}
 		}
 		s.stripe[c.Tenant] = b
 	}
 }
 
-// stripeNotice brings an event of Stripe's into the log, once, through whichever nodes it comes.
-func (s *Server) stripeNotice(ctx context.Context, tenant nhi.ID, n *kind.StripeNoticeBody) error {
+// stripeEvent commits a webhook event, unless skip says that the log has it or does not need it.
+func (s *Server) stripeEvent(ctx context.Context, tenant nhi.ID, name string, body remote.Body, skip func(ledger.View) bool) error {
 	noticed := func() (known bool) {
 		snap, err := s.ledger.Read()
 		if err != nil {
@@ -65,7 +73,7 @@ func (s *Server) stripeNotice(ctx context.Context, tenant nhi.ID, n *kind.Stripe
 		defer snap.Close()
 		if t, err := snap.Tenant(tenant); err == nil {
 			if v, err := snap.View(t); err == nil {
-				return ledger.Guard(func() error { known = stripe.Noticed(v, n.ID); return nil }) == nil && known
+				return ledger.Guard(func() error { known = skip(v); return nil }) == nil && known
 			}
 		}
 		return false
@@ -76,7 +84,7 @@ func (s *Server) stripeNotice(ctx context.Context, tenant nhi.ID, n *kind.Stripe
 	if noticed() {
 		return nil
 	}
-	err := s.actIn(ctx, tenant, kind.StripeNotice, n)
+	err := s.actIn(ctx, tenant, name, body)
 	if err != nil && s.barrier(ctx) == nil && noticed() { // at the same moment
 		return nil
 	}
@@ -107,7 +115,7 @@ func (s *Server) stripeKeyless(snap *ledger.Snapshot, t ledger.Tenant) (keyless 
 	}
 	err = ledger.Guard(func() error {
 		conn, _, ok := stripe.LookupConnection(v, versions.Latest)
-		keyless = ok && len(conn.Meters)+len(conn.Features) > 0
+		keyless = ok && (len(conn.Meters)+len(conn.Features) > 0 || stripe.Collects(v))
 		return nil
 	})
 	return keyless, err

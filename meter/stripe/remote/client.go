@@ -55,6 +55,7 @@ type Error struct {
 	Message string
 	After   time.Duration // that Stripe asks to wait; 0 = it does not say
 	Again   bool          // it is the answer that an earlier request with the same Idempotency-Key had, and so will have the next
+	Code    string        // "amount_too_small", …; may be empty
 }
 
 func (e *Error) Error() string {
@@ -267,12 +268,13 @@ func errorOf(resp *http.Response, body []byte) error {
 	var said struct {
 		Error struct {
 			Type    string `json:"type"`
+			Code    string `json:"code"`
 			Message string `json:"message"`
 		} `json:"error"`
 	}
 	e := &Error{Status: resp.StatusCode, Message: http.StatusText(resp.StatusCode), Again: resp.Header.Get("Idempotent-Replayed") == "true"}
 	if json.Unmarshal(body, &said) == nil && said.Error.Type != "" {
-		e.Type, e.Message = said.Error.Type, said.Error.Message
+		e.Type, e.Code, e.Message = said.Error.Type, said.Error.Code, said.Error.Message
 	}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s > 0 {
 		e.After = min(time.Duration(s)*time.Second, maxWait)

@@ -52,7 +52,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Courier carries a tenant's usage to Stripe, and its customers' entitlements back. Run and Step are for one goroutine, Stats for all.
+// Courier carries a tenant's usage to Stripe, and its customers' entitlements back. It also collects
+// invoices. Run and Step are for one goroutine, Stats for all.
 type Courier struct {
 	cfg      Config
 	tally    *stripe.Tally
@@ -66,8 +67,9 @@ type Courier struct {
 	unsaid   int       // questions without an answer, since all had one
 	askAfter time.Time // none is asked before
 
-	meters meterCache
-	sweep  sweep
+	meters    meterCache
+	sweep     sweep
+	collector collector
 
 	sent  atomic.Uint64
 	stats atomic.Pointer[Stats]
@@ -118,11 +120,12 @@ func (c *Courier) Run(ctx context.Context) error {
 				wait, c.failures = min(wait, c.cfg.Every), 0
 			}
 			s := c.Stats()
-			s.Failures = c.failures + c.unsaid + c.sweep.failures
+			s.Failures = c.failures + c.unsaid + c.sweep.failures + c.collector.failures()
 			c.stats.Store(&s)
 		} else {
 			c.tally, c.delivery, c.answered, c.failures = nil, nil, 0, 0
 			c.behind, c.unsaid, c.askAfter, c.sweep = nhi.ID{}, 0, time.Time{}, sweep{}
+			c.collector = collector{}
 			c.stats.Store(new(Stats))
 		}
 		timer := time.NewTimer(wait)
@@ -152,6 +155,10 @@ func (c *Courier) Step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	asked := c.ask(ctx, w)
+	collected, err := c.collect(ctx)
+	if err != nil {
+		return false, err
+	}
 	if w.out.Batch != 0 {
 		more, err = true, c.deliver(ctx, w)
 	} else {
@@ -161,7 +168,7 @@ func (c *Courier) Step(ctx context.Context) (more bool, err error) {
 	if err == nil && !more && !asked { // usage and known changes come first
 		more = c.refresh(ctx, w.features)
 	}
-	return more || asked, err
+	return more || asked || collected, err
 }
 
 // work is what the log says is to be done.

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
@@ -46,7 +47,7 @@ func newWorldAt(t *testing.T, level uint32) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{m: m, acme: ledgertest.ID("acme")}
-	kinds := slices.Concat(m.Kinds(), stripe.GuardMeters(catalog.New().Kinds()), customer.New(m).Kinds(), stripe.New(m).Kinds(), stubCalls{}.Kinds())
+	kinds := slices.Concat(m.Kinds(), stripe.GuardMeters(catalog.New().Kinds()), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), stubCalls{}.Kinds())
 	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: kinds, Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})

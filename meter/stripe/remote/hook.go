@@ -84,6 +84,9 @@ type Hook struct {
 	// Record commits a notice. One that the log has already is a success.
 	Record func(ctx context.Context, n *kind.StripeNoticeBody) error
 	Logger *slog.Logger
+	// Refresh commits an event about a payment, unless it is a repeat or its PaymentIntent belongs to
+	// no invoice. If it is nil, such events are ignored.
+	Refresh func(ctx context.Context, b *kind.StripeRefreshBody) error
 }
 
 // ServeHTTP answers one request.
@@ -107,12 +110,43 @@ func (h *Hook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil && n != nil {
 		err = h.Record(r.Context(), n)
 	}
+	if b := paymentEvent(body); b != nil && h.Refresh != nil {
+		err = h.Refresh(r.Context(), b)
+	}
 	if err != nil {
 		h.Logger.WarnContext(r.Context(), "an event of stripe was not recorded: it comes again", "err", err)
 		http.Error(w, "try again later", http.StatusServiceUnavailable)
 		return
 	}
 	w.WriteHeader(http.StatusOK)
+}
+
+// paymentEvent returns the PaymentIntent that an event may have changed, or nil.
+func paymentEvent(body []byte) *kind.StripeRefreshBody {
+	var event struct {
+		ID   string `json:"id"`
+		Type string `json:"type"`
+		Data struct {
+			Object struct {
+				ID     string `json:"id"`
+				Intent string `json:"payment_intent"`
+			} `json:"object"`
+		} `json:"data"`
+	}
+	if json.Unmarshal(body, &event) != nil || event.Type == "payment_intent.created" {
+		return nil
+	}
+	b := &kind.StripeRefreshBody{ID: event.ID}
+	switch resource, _, _ := strings.Cut(event.Type, "."); resource {
+	case "payment_intent":
+		b.Intent = event.Data.Object.ID
+	case "charge", "refund": // disputes are charge.dispute.*
+		b.Intent = event.Data.Object.Intent
+	}
+	if b.Check() != nil {
+		return nil
+	}
+	return b
 }
 
 // read returns what an event means for the log; nil: nothing. The bytes are Stripe's.

@@ -61,6 +61,12 @@ func (w *world) webhook(body []byte) {
 		Record: func(ctx context.Context, n *kind.StripeNoticeBody) error {
 			return c.cfg.Commit(ctx, kind.StripeNotice, n)
 		},
+		Refresh: func(_ context.Context, b *kind.StripeRefreshBody) error {
+			if r := w.Submit(w.Event(w.Node, kind.StripeRefresh, b))[0]; r.Outcome != verify.OutcomeExists {
+				w.Accepted(r)
+			}
+			return nil
+		},
 	}
 	r := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(body))
 	r.Header.Set("Stripe-Signature", fake.Sign(fake.Secret, w.now(), body))

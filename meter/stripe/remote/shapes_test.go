@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
 	fake "github.com/creto-systems/creto/test/fakes/stripe"
 	"github.com/creto-systems/creto/test/lane"
@@ -34,7 +35,7 @@ func startMock(t *testing.T) (url string) {
 	if _, err := os.Stat(binary); err != nil {
 		lane.Missing(t, "stripe-mock is not installed; run make system-tools")
 	}
-	cmd := exec.CommandContext(t.Context(), binary, "-http-port", "0")
+	cmd := exec.CommandContext(t.Context(), binary, "-http-addr", "127.0.0.1:0")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func startMock(t *testing.T) (url string) {
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // killed by its context
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if _, port, ok := strings.Cut(lines.Text(), "address: [::]:"); ok {
+		if _, port, ok := strings.Cut(lines.Text(), "HTTP at address: 127.0.0.1:"); ok {
 			return "http://127.0.0.1:" + port
 		}
 	}
@@ -97,10 +98,15 @@ func TestShapes(t *testing.T) {
 	answers := make(map[string][2][]string)
 	own.CreateMeter(fake.Meter{Event: input})
 	own.Subscribe(cus, fake.Subscription{Start: time.Now(), Period: time.Hour})
+	own.SetCard(cus, fake.CardVisa)
+	form := (&payment{courier: New(Config{}), number: "INV-000001", amount: 2380, invoice: &billing.Invoice{
+		Body: kind.InvoiceBody{Currency: "EUR"}, Payment: &billing.Payment{Customer: cus},
+	}}).form()
 	for i, url := range []string{startMock(t), own.URL} {
 		r := new(recorder)
 		c := NewClient(url, func() (string, error) { return fake.Key, nil })
 		c.http.Transport = r
+		var id string // of a PaymentIntent
 		for _, call := range []struct {
 			name string
 			do   func() error
@@ -110,17 +116,33 @@ func TestShapes(t *testing.T) {
 			{"entitlements", func() error { _, err := c.Entitlements(t.Context(), cus); return err }},
 			{"meters", func() error { _, err := c.activeMeters(t.Context()); return err }},
 			{"subscriptions", func() error { _, err := c.periodStart(t.Context(), cus); return err }},
+			{"customer", func() error { _, err := c.defaultMethod(t.Context(), cus); return err }},
+			{"payment methods", func() error { _, err := c.onlyMethod(t.Context(), cus); return err }},
+			{"create intent", func() (err error) { id, err = c.createIntent(t.Context(), form, "create"); return err }},
+			{"confirm intent", func() error { return c.confirmIntent(t.Context(), id, fake.CardVisa, "confirm") }},
+			{"get intent", func() error { _, err := c.getIntent(t.Context(), id); return err }},
+			{"list intents", func() error { _, err := c.listIntents(t.Context(), cus, (*intent).open); return err }},
+			{"cancel intent", func() error { _, err := c.cancelIntent(t.Context(), id); return err }},
+			{"disputes", func() error {
+				if url == own.URL {
+					if err := c.call(t.Context(), http.MethodPost, "/fake/"+id+"/dispute", nil, "", new(struct{})); err != nil {
+						return err
+					}
+				}
+				_, err := c.listDisputes(t.Context(), id)
+				return err
+			}},
 		} {
 			if err := call.do(); err != nil {
 				t.Errorf("%s at %s: %v", call.name, url, err)
 			}
 			a := answers[call.name]
-			a[i] = r.fields
+			a[i] = slices.DeleteFunc(r.fields, func(field string) bool { return strings.Contains(field, "metadata.") })
 			answers[call.name] = a
 		}
 	}
 	for name, a := range answers {
-		if name == "meters" || name == "subscriptions" { // the fake has only the fields that matter
+		if name != "record" && name != "cancel" && name != "entitlements" { // the fake has only the fields that matter
 			a[0] = slices.DeleteFunc(a[0], func(field string) bool { return !slices.Contains(a[1], field) })
 		}
 		if diff := cmp.Diff(a[0], a[1]); diff != "" || len(a[0]) == 0 {

@@ -738,7 +738,9 @@ type Invoice struct {
 	// True if the next invoice continues the same billing period.
 	Interim bool `protobuf:"varint,18,opt,name=interim,proto3" json:"interim,omitempty"`
 	// True if the total is owed to the customer.
-	Refund        bool `protobuf:"varint,19,opt,name=refund,proto3" json:"refund,omitempty"`
+	Refund bool `protobuf:"varint,19,opt,name=refund,proto3" json:"refund,omitempty"`
+	// Unset unless collection through Stripe was requested.
+	Payment       *InvoicePayment `protobuf:"bytes,20,opt,name=payment,proto3" json:"payment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -906,6 +908,112 @@ func (x *Invoice) GetRefund() bool {
 	return false
 }
 
+func (x *Invoice) GetPayment() *InvoicePayment {
+	if x != nil {
+		return x.Payment
+	}
+	return nil
+}
+
+// InvoicePayment is the collection of an invoice through Stripe.
+type InvoicePayment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of pending, processing, requires_action, declined, failed, canceled, succeeded,
+	// partially_refunded, refunded, disputed or dispute_lost.
+	Status string `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// ID of the Stripe PaymentIntent. Empty until one exists.
+	PaymentIntent string `protobuf:"bytes,2,opt,name=payment_intent,json=paymentIntent,proto3" json:"payment_intent,omitempty"`
+	// Amount of the PaymentIntent, in the same unit as the invoice's total.
+	Amount   uint64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	Refunded uint64 `protobuf:"varint,4,opt,name=refunded,proto3" json:"refunded,omitempty"`
+	// The decline code, dispute reason or cause of a failure.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// ID of the Stripe customer.
+	StripeId      string `protobuf:"bytes,6,opt,name=stripe_id,json=stripeId,proto3" json:"stripe_id,omitempty"`
+	UpdatedNs     int64  `protobuf:"varint,7,opt,name=updated_ns,json=updatedNs,proto3" json:"updated_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InvoicePayment) Reset() {
+	*x = InvoicePayment{}
+	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InvoicePayment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InvoicePayment) ProtoMessage() {}
+
+func (x *InvoicePayment) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InvoicePayment.ProtoReflect.Descriptor instead.
+func (*InvoicePayment) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *InvoicePayment) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *InvoicePayment) GetPaymentIntent() string {
+	if x != nil {
+		return x.PaymentIntent
+	}
+	return ""
+}
+
+func (x *InvoicePayment) GetAmount() uint64 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
+func (x *InvoicePayment) GetRefunded() uint64 {
+	if x != nil {
+		return x.Refunded
+	}
+	return 0
+}
+
+func (x *InvoicePayment) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *InvoicePayment) GetStripeId() string {
+	if x != nil {
+		return x.StripeId
+	}
+	return ""
+}
+
+func (x *InvoicePayment) GetUpdatedNs() int64 {
+	if x != nil {
+		return x.UpdatedNs
+	}
+	return 0
+}
+
 type CreditNote struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        string                 `protobuf:"bytes,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -919,7 +1027,7 @@ type CreditNote struct {
 
 func (x *CreditNote) Reset() {
 	*x = CreditNote{}
-	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	mi := &file_creto_v1_billing_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1039,7 @@ func (x *CreditNote) String() string {
 func (*CreditNote) ProtoMessage() {}
 
 func (x *CreditNote) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	mi := &file_creto_v1_billing_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1052,7 @@ func (x *CreditNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditNote.ProtoReflect.Descriptor instead.
 func (*CreditNote) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreditNote) GetNumber() string {
@@ -994,7 +1102,7 @@ type ListPayersRequest struct {
 
 func (x *ListPayersRequest) Reset() {
 	*x = ListPayersRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[12]
+	mi := &file_creto_v1_billing_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1114,7 @@ func (x *ListPayersRequest) String() string {
 func (*ListPayersRequest) ProtoMessage() {}
 
 func (x *ListPayersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[12]
+	mi := &file_creto_v1_billing_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +1127,7 @@ func (x *ListPayersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPayersRequest.ProtoReflect.Descriptor instead.
 func (*ListPayersRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListPayersRequest) GetTenant() []byte {
@@ -1057,7 +1165,7 @@ type UsageSource struct {
 
 func (x *UsageSource) Reset() {
 	*x = UsageSource{}
-	mi := &file_creto_v1_billing_proto_msgTypes[13]
+	mi := &file_creto_v1_billing_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1069,7 +1177,7 @@ func (x *UsageSource) String() string {
 func (*UsageSource) ProtoMessage() {}
 
 func (x *UsageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[13]
+	mi := &file_creto_v1_billing_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1082,7 +1190,7 @@ func (x *UsageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSource.ProtoReflect.Descriptor instead.
 func (*UsageSource) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UsageSource) GetAccount() []byte {
@@ -1124,7 +1232,7 @@ type ListPayersResponse struct {
 
 func (x *ListPayersResponse) Reset() {
 	*x = ListPayersResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[14]
+	mi := &file_creto_v1_billing_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1244,7 @@ func (x *ListPayersResponse) String() string {
 func (*ListPayersResponse) ProtoMessage() {}
 
 func (x *ListPayersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[14]
+	mi := &file_creto_v1_billing_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1257,7 @@ func (x *ListPayersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPayersResponse.ProtoReflect.Descriptor instead.
 func (*ListPayersResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListPayersResponse) GetPayers() []*UsagePayer {
@@ -1184,7 +1292,7 @@ type UsagePayer struct {
 
 func (x *UsagePayer) Reset() {
 	*x = UsagePayer{}
-	mi := &file_creto_v1_billing_proto_msgTypes[15]
+	mi := &file_creto_v1_billing_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1304,7 @@ func (x *UsagePayer) String() string {
 func (*UsagePayer) ProtoMessage() {}
 
 func (x *UsagePayer) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[15]
+	mi := &file_creto_v1_billing_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1317,7 @@ func (x *UsagePayer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePayer.ProtoReflect.Descriptor instead.
 func (*UsagePayer) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UsagePayer) GetCustomer() []byte {
@@ -1259,7 +1367,7 @@ type ListFeesRequest struct {
 
 func (x *ListFeesRequest) Reset() {
 	*x = ListFeesRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[16]
+	mi := &file_creto_v1_billing_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1379,7 @@ func (x *ListFeesRequest) String() string {
 func (*ListFeesRequest) ProtoMessage() {}
 
 func (x *ListFeesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[16]
+	mi := &file_creto_v1_billing_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1392,7 @@ func (x *ListFeesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFeesRequest.ProtoReflect.Descriptor instead.
 func (*ListFeesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListFeesRequest) GetTenant() []byte {
@@ -1328,7 +1436,7 @@ type ListFeesResponse struct {
 
 func (x *ListFeesResponse) Reset() {
 	*x = ListFeesResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[17]
+	mi := &file_creto_v1_billing_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1448,7 @@ func (x *ListFeesResponse) String() string {
 func (*ListFeesResponse) ProtoMessage() {}
 
 func (x *ListFeesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[17]
+	mi := &file_creto_v1_billing_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1461,7 @@ func (x *ListFeesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFeesResponse.ProtoReflect.Descriptor instead.
 func (*ListFeesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListFeesResponse) GetFees() []*DueFee {
@@ -1403,7 +1511,7 @@ type DueFee struct {
 
 func (x *DueFee) Reset() {
 	*x = DueFee{}
-	mi := &file_creto_v1_billing_proto_msgTypes[18]
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1523,7 @@ func (x *DueFee) String() string {
 func (*DueFee) ProtoMessage() {}
 
 func (x *DueFee) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[18]
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1536,7 @@ func (x *DueFee) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DueFee.ProtoReflect.Descriptor instead.
 func (*DueFee) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DueFee) GetPlan() string {
@@ -1502,7 +1610,7 @@ type ListFundsRequest struct {
 
 func (x *ListFundsRequest) Reset() {
 	*x = ListFundsRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1622,7 @@ func (x *ListFundsRequest) String() string {
 func (*ListFundsRequest) ProtoMessage() {}
 
 func (x *ListFundsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1635,7 @@ func (x *ListFundsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFundsRequest.ProtoReflect.Descriptor instead.
 func (*ListFundsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListFundsRequest) GetTenant() []byte {
@@ -1577,7 +1685,7 @@ type OpenFunds struct {
 
 func (x *OpenFunds) Reset() {
 	*x = OpenFunds{}
-	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1697,7 @@ func (x *OpenFunds) String() string {
 func (*OpenFunds) ProtoMessage() {}
 
 func (x *OpenFunds) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1710,7 @@ func (x *OpenFunds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFunds.ProtoReflect.Descriptor instead.
 func (*OpenFunds) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OpenFunds) GetToNs() int64 {
@@ -1631,7 +1739,7 @@ type ListFundsResponse struct {
 
 func (x *ListFundsResponse) Reset() {
 	*x = ListFundsResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1751,7 @@ func (x *ListFundsResponse) String() string {
 func (*ListFundsResponse) ProtoMessage() {}
 
 func (x *ListFundsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1764,7 @@ func (x *ListFundsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFundsResponse.ProtoReflect.Descriptor instead.
 func (*ListFundsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListFundsResponse) GetFunds() []*Fund {
@@ -1692,7 +1800,7 @@ type GetFundRequest struct {
 
 func (x *GetFundRequest) Reset() {
 	*x = GetFundRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +1812,7 @@ func (x *GetFundRequest) String() string {
 func (*GetFundRequest) ProtoMessage() {}
 
 func (x *GetFundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +1825,7 @@ func (x *GetFundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFundRequest.ProtoReflect.Descriptor instead.
 func (*GetFundRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetFundRequest) GetTenant() []byte {
@@ -1753,7 +1861,7 @@ type GetFundResponse struct {
 
 func (x *GetFundResponse) Reset() {
 	*x = GetFundResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1873,7 @@ func (x *GetFundResponse) String() string {
 func (*GetFundResponse) ProtoMessage() {}
 
 func (x *GetFundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1886,7 @@ func (x *GetFundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFundResponse.ProtoReflect.Descriptor instead.
 func (*GetFundResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetFundResponse) GetFund() *Fund {
@@ -1856,7 +1964,7 @@ type Fund struct {
 
 func (x *Fund) Reset() {
 	*x = Fund{}
-	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1976,7 @@ func (x *Fund) String() string {
 func (*Fund) ProtoMessage() {}
 
 func (x *Fund) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1989,7 @@ func (x *Fund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fund.ProtoReflect.Descriptor instead.
 func (*Fund) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Fund) GetId() []byte {
@@ -2100,7 +2208,7 @@ type OverageTier struct {
 
 func (x *OverageTier) Reset() {
 	*x = OverageTier{}
-	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2220,7 @@ func (x *OverageTier) String() string {
 func (*OverageTier) ProtoMessage() {}
 
 func (x *OverageTier) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2233,7 @@ func (x *OverageTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverageTier.ProtoReflect.Descriptor instead.
 func (*OverageTier) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *OverageTier) GetUpTo() uint64 {
@@ -2158,7 +2266,7 @@ type FundEntry struct {
 
 func (x *FundEntry) Reset() {
 	*x = FundEntry{}
-	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	mi := &file_creto_v1_billing_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2278,7 @@ func (x *FundEntry) String() string {
 func (*FundEntry) ProtoMessage() {}
 
 func (x *FundEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	mi := &file_creto_v1_billing_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2291,7 @@ func (x *FundEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FundEntry.ProtoReflect.Descriptor instead.
 func (*FundEntry) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FundEntry) GetIndex() uint64 {
@@ -2280,7 +2388,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\"i\n" +
 	"\x12GetInvoiceResponse\x12+\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x11.creto.v1.InvoiceR\ainvoice\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9d\x04\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xd1\x04\n" +
 	"\aInvoice\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1a\n" +
@@ -2303,7 +2411,17 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"sinceIndex\x127\n" +
 	"\fcredit_notes\x18\x11 \x03(\v2\x14.creto.v1.CreditNoteR\vcreditNotes\x12\x18\n" +
 	"\ainterim\x18\x12 \x01(\bR\ainterim\x12\x16\n" +
-	"\x06refund\x18\x13 \x01(\bR\x06refund\"\x87\x01\n" +
+	"\x06refund\x18\x13 \x01(\bR\x06refund\x122\n" +
+	"\apayment\x18\x14 \x01(\v2\x18.creto.v1.InvoicePaymentR\apayment\"\xd7\x01\n" +
+	"\x0eInvoicePayment\x12\x16\n" +
+	"\x06status\x18\x01 \x01(\tR\x06status\x12%\n" +
+	"\x0epayment_intent\x18\x02 \x01(\tR\rpaymentIntent\x12\x16\n" +
+	"\x06amount\x18\x03 \x01(\x04R\x06amount\x12\x1a\n" +
+	"\brefunded\x18\x04 \x01(\x04R\brefunded\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
+	"\tstripe_id\x18\x06 \x01(\tR\bstripeId\x12\x1d\n" +
+	"\n" +
+	"updated_ns\x18\a \x01(\x03R\tupdatedNs\"\x87\x01\n" +
 	"\n" +
 	"CreditNote\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
@@ -2445,7 +2563,7 @@ func file_creto_v1_billing_proto_rawDescGZIP() []byte {
 	return file_creto_v1_billing_proto_rawDescData
 }
 
-var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_creto_v1_billing_proto_goTypes = []any{
 	(*ListBooksRequest)(nil),     // 0: creto.v1.ListBooksRequest
 	(*ListBooksResponse)(nil),    // 1: creto.v1.ListBooksResponse
@@ -2458,70 +2576,72 @@ var file_creto_v1_billing_proto_goTypes = []any{
 	(*BilledMoment)(nil),         // 8: creto.v1.BilledMoment
 	(*GetInvoiceResponse)(nil),   // 9: creto.v1.GetInvoiceResponse
 	(*Invoice)(nil),              // 10: creto.v1.Invoice
-	(*CreditNote)(nil),           // 11: creto.v1.CreditNote
-	(*ListPayersRequest)(nil),    // 12: creto.v1.ListPayersRequest
-	(*UsageSource)(nil),          // 13: creto.v1.UsageSource
-	(*ListPayersResponse)(nil),   // 14: creto.v1.ListPayersResponse
-	(*UsagePayer)(nil),           // 15: creto.v1.UsagePayer
-	(*ListFeesRequest)(nil),      // 16: creto.v1.ListFeesRequest
-	(*ListFeesResponse)(nil),     // 17: creto.v1.ListFeesResponse
-	(*DueFee)(nil),               // 18: creto.v1.DueFee
-	(*ListFundsRequest)(nil),     // 19: creto.v1.ListFundsRequest
-	(*OpenFunds)(nil),            // 20: creto.v1.OpenFunds
-	(*ListFundsResponse)(nil),    // 21: creto.v1.ListFundsResponse
-	(*GetFundRequest)(nil),       // 22: creto.v1.GetFundRequest
-	(*GetFundResponse)(nil),      // 23: creto.v1.GetFundResponse
-	(*Fund)(nil),                 // 24: creto.v1.Fund
-	(*OverageTier)(nil),          // 25: creto.v1.OverageTier
-	(*FundEntry)(nil),            // 26: creto.v1.FundEntry
-	(*ReadInfo)(nil),             // 27: creto.v1.ReadInfo
-	(*Quantity)(nil),             // 28: creto.v1.Quantity
+	(*InvoicePayment)(nil),       // 11: creto.v1.InvoicePayment
+	(*CreditNote)(nil),           // 12: creto.v1.CreditNote
+	(*ListPayersRequest)(nil),    // 13: creto.v1.ListPayersRequest
+	(*UsageSource)(nil),          // 14: creto.v1.UsageSource
+	(*ListPayersResponse)(nil),   // 15: creto.v1.ListPayersResponse
+	(*UsagePayer)(nil),           // 16: creto.v1.UsagePayer
+	(*ListFeesRequest)(nil),      // 17: creto.v1.ListFeesRequest
+	(*ListFeesResponse)(nil),     // 18: creto.v1.ListFeesResponse
+	(*DueFee)(nil),               // 19: creto.v1.DueFee
+	(*ListFundsRequest)(nil),     // 20: creto.v1.ListFundsRequest
+	(*OpenFunds)(nil),            // 21: creto.v1.OpenFunds
+	(*ListFundsResponse)(nil),    // 22: creto.v1.ListFundsResponse
+	(*GetFundRequest)(nil),       // 23: creto.v1.GetFundRequest
+	(*GetFundResponse)(nil),      // 24: creto.v1.GetFundResponse
+	(*Fund)(nil),                 // 25: creto.v1.Fund
+	(*OverageTier)(nil),          // 26: creto.v1.OverageTier
+	(*FundEntry)(nil),            // 27: creto.v1.FundEntry
+	(*ReadInfo)(nil),             // 28: creto.v1.ReadInfo
+	(*Quantity)(nil),             // 29: creto.v1.Quantity
 }
 var file_creto_v1_billing_proto_depIdxs = []int32{
 	4,  // 0: creto.v1.ListBooksResponse.books:type_name -> creto.v1.PriceBook
-	27, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
 	4,  // 2: creto.v1.GetBookResponse.book:type_name -> creto.v1.PriceBook
-	27, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
 	10, // 4: creto.v1.ListInvoicesResponse.invoices:type_name -> creto.v1.Invoice
-	27, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
 	8,  // 6: creto.v1.GetInvoiceRequest.billed:type_name -> creto.v1.BilledMoment
 	10, // 7: creto.v1.GetInvoiceResponse.invoice:type_name -> creto.v1.Invoice
-	27, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 9: creto.v1.Invoice.credit_notes:type_name -> creto.v1.CreditNote
-	13, // 10: creto.v1.ListPayersRequest.sources:type_name -> creto.v1.UsageSource
-	15, // 11: creto.v1.ListPayersResponse.payers:type_name -> creto.v1.UsagePayer
-	27, // 12: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
-	18, // 13: creto.v1.ListFeesResponse.fees:type_name -> creto.v1.DueFee
-	28, // 14: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
-	27, // 15: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
-	20, // 16: creto.v1.ListFundsRequest.open:type_name -> creto.v1.OpenFunds
-	24, // 17: creto.v1.ListFundsResponse.funds:type_name -> creto.v1.Fund
-	27, // 18: creto.v1.ListFundsResponse.read:type_name -> creto.v1.ReadInfo
-	24, // 19: creto.v1.GetFundResponse.fund:type_name -> creto.v1.Fund
-	26, // 20: creto.v1.GetFundResponse.history:type_name -> creto.v1.FundEntry
-	27, // 21: creto.v1.GetFundResponse.read:type_name -> creto.v1.ReadInfo
-	25, // 22: creto.v1.Fund.overage:type_name -> creto.v1.OverageTier
-	0,  // 23: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
-	2,  // 24: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
-	5,  // 25: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
-	7,  // 26: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
-	12, // 27: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
-	16, // 28: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
-	19, // 29: creto.v1.BillingService.ListFunds:input_type -> creto.v1.ListFundsRequest
-	22, // 30: creto.v1.BillingService.GetFund:input_type -> creto.v1.GetFundRequest
-	1,  // 31: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
-	3,  // 32: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
-	6,  // 33: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
-	9,  // 34: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
-	14, // 35: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
-	17, // 36: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
-	21, // 37: creto.v1.BillingService.ListFunds:output_type -> creto.v1.ListFundsResponse
-	23, // 38: creto.v1.BillingService.GetFund:output_type -> creto.v1.GetFundResponse
-	31, // [31:39] is the sub-list for method output_type
-	23, // [23:31] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	28, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
+	12, // 9: creto.v1.Invoice.credit_notes:type_name -> creto.v1.CreditNote
+	11, // 10: creto.v1.Invoice.payment:type_name -> creto.v1.InvoicePayment
+	14, // 11: creto.v1.ListPayersRequest.sources:type_name -> creto.v1.UsageSource
+	16, // 12: creto.v1.ListPayersResponse.payers:type_name -> creto.v1.UsagePayer
+	28, // 13: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
+	19, // 14: creto.v1.ListFeesResponse.fees:type_name -> creto.v1.DueFee
+	29, // 15: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
+	28, // 16: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
+	21, // 17: creto.v1.ListFundsRequest.open:type_name -> creto.v1.OpenFunds
+	25, // 18: creto.v1.ListFundsResponse.funds:type_name -> creto.v1.Fund
+	28, // 19: creto.v1.ListFundsResponse.read:type_name -> creto.v1.ReadInfo
+	25, // 20: creto.v1.GetFundResponse.fund:type_name -> creto.v1.Fund
+	27, // 21: creto.v1.GetFundResponse.history:type_name -> creto.v1.FundEntry
+	28, // 22: creto.v1.GetFundResponse.read:type_name -> creto.v1.ReadInfo
+	26, // 23: creto.v1.Fund.overage:type_name -> creto.v1.OverageTier
+	0,  // 24: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
+	2,  // 25: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
+	5,  // 26: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
+	7,  // 27: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
+	13, // 28: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
+	17, // 29: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
+	20, // 30: creto.v1.BillingService.ListFunds:input_type -> creto.v1.ListFundsRequest
+	23, // 31: creto.v1.BillingService.GetFund:input_type -> creto.v1.GetFundRequest
+	1,  // 32: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
+	3,  // 33: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
+	6,  // 34: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
+	9,  // 35: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
+	15, // 36: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
+	18, // 37: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
+	22, // 38: creto.v1.BillingService.ListFunds:output_type -> creto.v1.ListFundsResponse
+	24, // 39: creto.v1.BillingService.GetFund:output_type -> creto.v1.GetFundResponse
+	32, // [32:40] is the sub-list for method output_type
+	24, // [24:32] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_billing_proto_init() }
@@ -2536,15 +2656,15 @@ func file_creto_v1_billing_proto_init() {
 		(*GetInvoiceRequest_Number)(nil),
 		(*GetInvoiceRequest_Billed)(nil),
 	}
-	file_creto_v1_billing_proto_msgTypes[20].OneofWrappers = []any{}
-	file_creto_v1_billing_proto_msgTypes[22].OneofWrappers = []any{}
+	file_creto_v1_billing_proto_msgTypes[21].OneofWrappers = []any{}
+	file_creto_v1_billing_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_billing_proto_rawDesc), len(file_creto_v1_billing_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

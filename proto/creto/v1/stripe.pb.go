@@ -291,10 +291,12 @@ func (x *StripeFeature) GetLimit() uint64 {
 }
 
 type ListStripeCustomersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	PageSize uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor   string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// List the payments-only links instead of the links that export usage.
+	PaymentsOnly  bool `protobuf:"varint,4,opt,name=payments_only,json=paymentsOnly,proto3" json:"payments_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,6 +350,13 @@ func (x *ListStripeCustomersRequest) GetCursor() string {
 		return x.Cursor
 	}
 	return ""
+}
+
+func (x *ListStripeCustomersRequest) GetPaymentsOnly() bool {
+	if x != nil {
+		return x.PaymentsOnly
+	}
+	return false
 }
 
 type ListStripeCustomersResponse struct {
@@ -768,11 +777,12 @@ const file_creto_v1_stripe_proto_rawDesc = "" +
 	"lookup_key\x18\x01 \x01(\tR\tlookupKey\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06period\x18\x03 \x01(\tR\x06period\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x04R\x05limit\"\x86\x01\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\"\xab\x01\n" +
 	"\x1aListStripeCustomersRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
-	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\"\x9e\x01\n" +
+	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12#\n" +
+	"\rpayments_only\x18\x04 \x01(\bR\fpaymentsOnly\"\x9e\x01\n" +
 	"\x1bListStripeCustomersResponse\x126\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x18.creto.v1.StripeCustomerR\tcustomers\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +

@@ -42,6 +42,7 @@ type answer struct {
 	request string
 	status  int
 	body    any
+	at      time.Time
 }
 
 // Server is one. Its methods are safe for concurrent use.
@@ -69,6 +70,12 @@ type Server struct {
 	latency       time.Duration
 	busy          map[[2]string]bool // customers and event names with a call in progress
 	collisions    int
+
+	customers map[string]customer
+	intents   []*Intent
+	webhooks  [][]byte // not yet delivered
+	emitted   int
+	endpoint  string
 }
 
 // New starts one that ends with the test.
@@ -85,8 +92,10 @@ func Handler(now func() time.Time) (*Server, http.Handler) {
 	s := &Server{
 		now: now, known: make(map[string]*Event), once: make(map[string]answer), entitled: make(map[string][]string), reports: make(map[string]any),
 		subscriptions: make(map[string]Subscription), missing: make(map[string]bool), busy: make(map[[2]string]bool),
+		customers: make(map[string]customer),
 	}
 	mux := http.NewServeMux()
+	s.routePayments(mux)
 	mux.HandleFunc("POST /v1/billing/meter_events", s.exclusive(s.serve(s.record)))
 	mux.HandleFunc("GET /v1/billing/meters", s.lookup(s.listMeters))
 	mux.HandleFunc("GET /v1/subscriptions", s.lookup(s.listSubscriptions))
@@ -234,6 +243,9 @@ func (s *Server) serve(method func(*http.Request) (int, any)) http.HandlerFunc {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.calls++
+		if key := r.Header.Get("Idempotency-Key"); key != "" && s.now().Sub(s.once[key].at) >= memory {
+			delete(s.once, key)
+		}
 		status, body := http.StatusUnauthorized, refusal("invalid_request_error", "Invalid API Key provided")
 		if r.Header.Get("Authorization") == "Bearer "+Key {
 			if len(s.fail) > 0 {
@@ -242,7 +254,7 @@ func (s *Server) serve(method func(*http.Request) (int, any)) http.HandlerFunc {
 				}
 				body = refusal("api_error", http.StatusText(status))
 				if key := r.Header.Get("Idempotency-Key"); key != "" && status >= http.StatusInternalServerError && r.ParseForm() == nil {
-					s.once[key] = answer{r.URL.Path + "?" + r.Form.Encode(), status, body}
+					s.once[key] = answer{r.URL.Path + "?" + r.Form.Encode(), status, body, s.now()}
 				}
 			} else {
 				if _, replayed := s.once[r.Header.Get("Idempotency-Key")]; replayed {
@@ -273,7 +285,7 @@ func (s *Server) answer(method func(*http.Request) (int, any), r *http.Request) 
 	}
 	status, body := method(r)
 	if key != "" {
-		s.once[key] = answer{request, status, body}
+		s.once[key] = answer{request, status, body, s.now()}
 	}
 	return status, body
 }

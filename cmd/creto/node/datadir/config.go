@@ -307,7 +307,8 @@ type StripeConfig struct {
 	// The tenant's ID. Required.
 	Tenant nhi.ID `yaml:"tenant"`
 	// File with a secret key that can write meter events and read meters, subscriptions,
-	// entitlements and events, mode 0600. Required.
+	// entitlements and events, mode 0600. To collect invoices, it must write PaymentIntents and read
+	// customers, payment methods, charges and disputes. Required.
 	KeyFile string `yaml:"key_file"`
 	// File with webhook signing secrets, one per line, mode 0600. Without it, webhooks are
 	// disabled.

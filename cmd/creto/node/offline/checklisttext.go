@@ -26,6 +26,8 @@ const (
     creto token revoke TOKEN, creto kill-switch set AGENT
 Erasures: data that was erased after the keyring was written is back. Prepare again with the newest
   keyring, or repeat them: creto erase request ID, creto erase subject ID, creto erase leaf INDEX
+Payments: pending collections stop. Repeat later Stripe links, credit notes, voids and manual
+  payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
     creto usage add cost_usd=AMOUNT --account ACCOUNT --as ADMIN  record the rest, such as 0.38USD`
