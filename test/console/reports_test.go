@@ -223,6 +223,12 @@ func TestReports(t *testing.T) {
 		if v.get("invoices/INV-000001/pdf", 200) != string(issued) {
 			t.Error("the PDF differs from that of creto invoice run")
 		}
+		// The cluster has no Stripe key, so the payment stays queued.
+		d.creto(t, "stripe", "link", "Acme", "cus_1", "--payments-only")
+		d.creto(t, "invoice", "collect", "INV-000001", "--wait", "0")
+		v.get("invoices", 200, "Payment: pending")
+		v.get("invoices/INV-000001", 200, "pending")
+		v.get("invoices?format=csv", 200, ",USD,pending,0,")
 	})
 
 	t.Run("EventsAndProof", func(t *testing.T) {

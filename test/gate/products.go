@@ -134,7 +134,7 @@ var readers = []struct{ files, tests []string }{
 	}},
 	{[]string{"README.md"}, []string{"test/demo", "test/docs/{inference,sandbox}_guide_test.go"}},
 	{[]string{"docs/runbooks"}, []string{"test/ops"}},
-	{[]string{guides + "billing.md"}, []string{"test/docs/billing_guide_test.go"}},
+	{[]string{guides + "billing.md", "test/fakes/stripe"}, []string{"test/docs/billing_guide_test.go"}},
 	{[]string{guides + "clouds.md"}, []string{"test/docs/clouds_guide_test.go"}},
 	{[]string{guides + "deploy.md", "docs/operations"}, []string{"test/deploy", "test/docs/airgap_test.go"}},
 	{[]string{guides + "frameworks.md"}, []string{"test/docs/frameworks_guide_test.go"}},

@@ -57,8 +57,9 @@ type Outcome struct {
 	Total    string
 	Currency string
 	File     string // the JSON file; the PDF and the evidence are beside it
+	Payment  string // status of the collection through Stripe, if any
 	Warnings []*invoicing.Error
-	// Err is why the invoice, or one of its files, is missing.
+	// Err is why the invoice, one of its files or its payment is missing.
 	Err error
 
 	invoice *invoice.Invoice
@@ -139,6 +140,7 @@ func Download(ctx context.Context, cfg Config, number string, inv *invoice.Invoi
 		return nil, &invoicing.Error{Code: invoicing.RecordMismatch, Err: fmt.Errorf("the ledger has a different invoice %s", number)}
 	}
 	o := &Outcome{Customer: nhi.ID(record.GetCustomer()), State: record.GetState(), Number: record.GetNumber(), Total: inv.Total, Currency: inv.Currency, invoice: inv}
+	o.Payment = record.GetPayment().GetStatus()
 	o.Name, _, _ = strings.Cut(inv.Details.Buyer, "\n")
 	if err := r.write(ctx, []*Outcome{o}); err != nil {
 		return nil, err
@@ -161,7 +163,7 @@ func (r *run) outcome(ctx context.Context, result *cretov1.InvoiceResult) *Outco
 	case result.GetNothingToBill():
 		o.State = NothingToBill
 	case record != nil:
-		o.State = AlreadyIssued
+		o.State, o.Payment = AlreadyIssued, record.GetPayment().GetStatus()
 		if o.invoice = r.issuedDocument(o, result); o.invoice == nil {
 			o.Warnings = append(o.Warnings, invoicing.MissingDocument(record))
 		}

@@ -75,9 +75,10 @@ func (s *Spend) exportChart() (*Export, error) {
 
 // Export returns the invoices.
 func (p *Invoices) Export(string) (*Export, error) {
-	e := newExport("invoices", "invoice", "customer", "period", "issued", "state", "total", "credited", "currency")
+	e := newExport("invoices", "invoice", "customer", "period", "issued", "state", "total", "credited", "currency", "payment", "refunded", "payment_intent")
 	for _, i := range p.Rows {
-		e.add(i.Number, i.Customer, i.Period, i.Issued.Format(time.RFC3339), i.State, i.Total.Exact, i.Credited.Exact, i.Currency)
+		e.add(i.Number, i.Customer, i.Period, i.Issued.Format(time.RFC3339), i.State, i.Total.Exact, i.Credited.Exact, i.Currency,
+			i.Payment.Status, i.Payment.Refunded.Exact, i.Payment.Intent)
 	}
 	return e, nil
 }

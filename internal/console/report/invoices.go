@@ -46,6 +46,7 @@ type Invoice struct {
 	Index                                             uint64
 	Interim                                           bool
 	CreditNotes                                       []CreditNote
+	Payment                                           Payment
 
 	// Only Reader.Invoice sets these, and only if the document is stored.
 	Document    *invoice.Invoice
@@ -55,6 +56,15 @@ type Invoice struct {
 
 // Path returns the path of the invoice's page below its tenant.
 func (i Invoice) Path() string { return "/invoices/" + url.PathEscape(i.Number) }
+
+// Payment is an invoice's collection through Stripe. It is zero if none was requested.
+type Payment struct {
+	Status, Intent, Reason string
+	Amount, Refunded       Amount
+}
+
+// Label returns the status in words.
+func (p Payment) Label() string { return strings.ReplaceAll(p.Status, "_", " ") }
 
 // CreditNote reduces an invoice.
 type CreditNote struct {
@@ -113,6 +123,9 @@ func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice) Invoice {
 		Period: invoice.Dates(rfc3339(i.GetFromNs()), rfc3339(i.GetToNs())), Currency: currency,
 		State: i.GetState(), Reason: i.GetReason(), Total: amount(i.GetTotal()), Credited: amount(i.GetCredited()),
 		Issued: utc(i.GetIssuedNs()), Index: i.GetIssuedIndex(), Interim: i.GetInterim(),
+	}
+	if p := i.GetPayment(); p != nil {
+		out.Payment = Payment{p.GetStatus(), p.GetPaymentIntent(), p.GetReason(), amount(p.GetAmount()), amount(p.GetRefunded())}
 	}
 	if i.GetRefund() {
 		out.Total = NewAmount(price.Major(i.GetTotal(), currency).Neg(), currency)

@@ -41,9 +41,9 @@ func viewInvoice(file string, inv *invoice.Invoice, v evidence.Verdict, book, st
 
 // NewInvoiceCmd returns the "invoice" command group.
 func NewInvoiceCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("invoice", "Create, issue and verify invoices", invoiceHelp,
+	return cmdenv.Group("invoice", "Create, issue, collect and verify invoices", invoiceHelp,
 		newInvoiceRunCmd(env), newInvoiceDownloadCmd(env), newInvoiceMakeCmd(env), newInvoiceVerifyCmd(env), newInvoiceShowCmd(env), newInvoiceRerateCmd(env),
-		newInvoiceIssueCmd(env), newInvoiceListCmd(env), newInvoiceCreditCmd(env),
+		newInvoiceIssueCmd(env), newInvoiceCollectCmd(env), newInvoiceListCmd(env), newInvoiceCreditCmd(env),
 		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Mark an invoice as paid", ""),
 		newInvoiceMoveCmd(env, kind.InvoiceDispute, "dispute", "Mark an invoice as disputed or charged back", ""),
 		newInvoiceMoveCmd(env, kind.InvoiceVoid, "void", "Void an invoice so that its period can be billed again",

@@ -71,7 +71,7 @@ var invoiceHints = map[invoicing.Code][]string{
 func invoiceError(err error) error {
 	e, ok := errors.AsType[*invoicing.Error](err)
 	if !ok {
-		return err
+		return paymentError(err)
 	}
 	f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: err}
 	switch e.Code {

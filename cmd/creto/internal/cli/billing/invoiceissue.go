@@ -28,9 +28,28 @@ type issuedRow struct {
 	Reason   string         `json:"reason,omitempty"`
 	Notes    []creditRow    `json:"credit_notes,omitempty"`
 	SHA256   string         `json:"sha256" table:"-"`
+
+	Payment       string `json:"payment,omitempty"`
+	PaymentAmount string `json:"payment_amount,omitempty" table:"-"`
+	Refunded      string `json:"refunded,omitempty" table:"-"`
+	PaymentIntent string `json:"payment_intent,omitempty" table:"-"`
+	PaymentReason string `json:"payment_reason,omitempty"`
 }
 
 func (r issuedRow) QuietID() string { return r.Number }
+
+// issuedView is a single invoice. Its table has room for the payment's details.
+type issuedView struct {
+	issuedRow
+	PaymentAmount string `json:"payment_amount,omitempty"`
+	Refunded      string `json:"refunded,omitempty"`
+	PaymentIntent string `json:"payment_intent,omitempty"`
+}
+
+func issuedViewOf(i *cretov1.Invoice) issuedView {
+	r := issuedRowOf(i)
+	return issuedView{r, r.PaymentAmount, r.Refunded, r.PaymentIntent}
+}
 
 // creditRow is a credit note.
 type creditRow struct {
@@ -48,6 +67,14 @@ func issuedRowOf(i *cretov1.Invoice) issuedRow {
 		Number: i.GetNumber(), State: i.GetState(), Customer: cmdenv.IDOf(i.GetCustomer()), From: cmdenv.InstantNs(i.GetFromNs()), To: cmdenv.InstantNs(i.GetToNs()),
 		Total: invoicing.Total(i), Credited: invoicing.FormatMoney(i.GetCredited(), i.GetCurrency()), Currency: i.GetCurrency(),
 		Issued: cmdenv.InstantNs(i.GetIssuedNs()), Reason: i.GetReason(), SHA256: cmdenv.HexOf(i.GetSha256()),
+	}
+	p := i.GetPayment()
+	r.Payment, r.PaymentIntent, r.PaymentReason = p.GetStatus(), p.GetPaymentIntent(), p.GetReason()
+	if p.GetAmount() > 0 {
+		r.PaymentAmount = invoicing.FormatMoney(p.GetAmount(), r.Currency)
+	}
+	if p.GetRefunded() > 0 {
+		r.Refunded = invoicing.FormatMoney(p.GetRefunded(), r.Currency)
 	}
 	for _, n := range i.GetCreditNotes() {
 		r.Notes = append(r.Notes, creditRow{n.GetNumber(), i.GetNumber(), invoicing.FormatMoney(n.GetAmount(), i.GetCurrency()), n.GetReason(), cmdenv.InstantNs(n.GetIssuedNs())})
@@ -131,7 +158,7 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 						return err
 					}
 					env.SayRead(r.GetRead())
-					return env.PrintObject(issuedRowOf(r.GetInvoice()))
+					return env.PrintObject(issuedViewOf(r.GetInvoice()))
 				}
 				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]issuedRow, string, error) {
 					r, err := rpc.ListInvoices(ctx, &cretov1.ListInvoicesRequest{Tenant: tenant, Customer: customer, PageSize: size, Cursor: cursor})
@@ -177,7 +204,7 @@ func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "credit NUMBER", Short: "Issue a credit note",
 		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
-its total.`,
+its total. A credit note moves no money: refund a collected invoice in Stripe.`,
 		Example: "  creto invoice credit INV-000007 --amount 4.20 --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]

@@ -30,6 +30,7 @@ type runRow struct {
 	Currency string `json:"currency"`
 	File     string `json:"file"`
 	Error    string `json:"error,omitempty" table:"-"`
+	Payment  string `json:"payment,omitempty"`
 }
 
 func (r runRow) QuietID() string { return cmp.Or(r.File, r.Number, r.Customer) }
@@ -39,6 +40,8 @@ type runOptions struct {
 	period, series       string
 	customers, fonts     []string
 	issue, leaveUnpriced bool
+	collect              bool
+	wait                 time.Duration
 }
 
 func newInvoiceRunCmd(env *cmdenv.Env) *cobra.Command {
@@ -53,7 +56,10 @@ A problem with one customer does not stop the others. Fix it, then run the comma
 resumes an interrupted run: no invoice is issued twice, and missing files are restored.
 
 With --issue, the tenant's authority signs, unless --as names a human with the billing role or a
-service whose delegation allows invoice.issue on the root account.`,
+service whose delegation allows invoice.issue on the root account.
+
+--collect also charges the month's unpaid invoices through Stripe. It does not retry declined
+payments; "creto invoice collect" does.`,
 		Example: "  creto invoice run --period 2027-01 --out drafts\n  creto invoice run --period 2027-01 --issue --tax VAT=19 --seller 'Example Ltd' --out invoices",
 		Args:    cmdenv.NoArgs,
 		RunE:    func(c *cobra.Command, _ []string) error { return runInvoices(c.Context(), env, &o) },
@@ -66,6 +72,8 @@ service whose delegation allows invoice.issue on the root account.`,
 	f.StringVar(&o.book, "book", "", "price book ID or file (default: the book of each customer's plan, or the only active one)")
 	f.StringVar(&o.series, "series", "", "number prefix (default "+kind.InvoiceSeries+")")
 	f.BoolVar(&o.leaveUnpriced, "leave-unpriced", false, "issue invoices without billing usage that has no price")
+	f.BoolVar(&o.collect, "collect", false, "charge the invoices through Stripe; requires --issue")
+	addWaitFlag(c, &o.wait)
 	o.registerTerms(c)
 	addFontFlag(c, &o.fonts)
 	return c
@@ -74,6 +82,12 @@ service whose delegation allows invoice.issue on the root account.`,
 func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 	if o.period == "" || o.out == "" {
 		return cmdenv.UsageError(errors.New("--period and --out are required"), "for example: creto invoice run --period 2027-01 --out invoices")
+	}
+	if o.collect && !o.issue {
+		return cmdenv.UsageError(errors.New("--collect requires --issue"), "invoices that are already issued are not issued again")
+	}
+	if o.wait < 0 {
+		return cmdenv.UsageError(errors.New("--wait cannot be negative"))
 	}
 	month, err := parsePeriod(ctx, env, o.period)
 	if err != nil {
@@ -104,8 +118,10 @@ func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 				return err
 			}
 		}
-		outcomes, err = invoicerun.Run(ctx, cfg, req)
-		return err
+		if outcomes, err = invoicerun.Run(ctx, cfg, req); err != nil || !o.collect {
+			return err
+		}
+		return invoicerun.Collect(ctx, cfg, outcomes, o.wait)
 	})
 	if err != nil && len(outcomes) > 0 {
 		env.Infof("the run stopped early; run the same command again to finish it")
@@ -153,6 +169,11 @@ func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month tim
 		return nil, cmdenv.LocalError(fmt.Errorf("%s has not ended: the ledger's time is %s", month.Format("January 2006"), now.UTC().Format(time.RFC3339)),
 			"omit --issue for previews; on a development cluster, `creto dev clock advance next-month` ends the month")
 	}
+	return billingSigner(ctx, env, cl)
+}
+
+// billingSigner returns the identity that --as names, or else the tenant's authority.
+func billingSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*creto.Agent, error) {
 	key, private, err := env.Signer(ctx, cmdenv.ByAuthority)
 	if err != nil {
 		return nil, err
@@ -183,26 +204,34 @@ func runConfig(env *cmdenv.Env, dir string, fonts []string) (cfg invoicerun.Conf
 
 // rowOf prints an outcome's warnings and error, and returns its row.
 func rowOf(env *cmdenv.Env, o *invoicerun.Outcome) runRow {
-	row := runRow{o.Customer.String(), cmp.Or(o.Name, o.Customer.String()), o.State, o.Number, o.Total, o.Currency, o.File, ""}
+	row := runRow{o.Customer.String(), cmp.Or(o.Name, o.Customer.String()), o.State, o.Number, o.Total, o.Currency, o.File, "", o.Payment}
 	for _, w := range o.Warnings {
 		printWarning(env, fmt.Sprintf("customer %q: ", row.Name), w)
 	}
 	if o.Err != nil {
 		f := cmdenv.Explain(invoiceError(o.Err))
 		row.Error = f.Text()
-		env.Infof("error: customer %q: %s", row.Name, row.Error)
-		for _, hint := range f.Hints {
-			env.Infof("  hint: %s", hint)
-		}
+		printFailure(env, fmt.Sprintf("customer %q", row.Name), f)
 	}
 	return row
 }
 
+// printFailure reports the error of one item of a batch.
+func printFailure(env *cmdenv.Env, item string, f *cmdenv.Failure) {
+	env.Infof("error: %s: %s", item, f.Text())
+	for _, hint := range f.Hints {
+		env.Infof("  hint: %s", hint)
+	}
+}
+
 func printRun(env *cmdenv.Env, outcomes []*invoicerun.Outcome) error {
-	rows, failed := make([]runRow, len(outcomes)), 0
+	rows, failed, unpaid := make([]runRow, len(outcomes)), 0, 0
 	for i, o := range outcomes {
 		if rows[i] = rowOf(env, o); o.Err != nil {
 			failed++
+		}
+		if errors.As(o.Err, new(*invoicing.UnpaidError)) {
+			unpaid++
 		}
 	}
 	if len(rows) == 0 {
@@ -210,6 +239,9 @@ func printRun(env *cmdenv.Env, outcomes []*invoicerun.Outcome) error {
 	}
 	if err := cmdenv.PrintList(env, rows); err != nil || failed == 0 {
 		return err
+	}
+	if unpaid == failed {
+		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: fmt.Errorf("%d of %d invoices are issued but unpaid", unpaid, len(rows))}
 	}
 	return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: fmt.Errorf("%d of %d invoices failed", failed, len(rows)), Hints: []string{"fix the errors above, then run the same command again"}}
 }

@@ -44,8 +44,8 @@ func newInvoiceShowCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "show INVOICE", Short: "Show an invoice, or render it as PDF, HTML or CSV",
 		Long: `Show an invoice. INVOICE is a file, or the number of an invoice or credit note. A number shows the
-ledger's record: state, total and credit notes. With --as or --out, the invoice is rendered in one of
-these formats:
+ledger's record: state, total, payment and credit notes. With --as or --out, the invoice is rendered
+in one of these formats:
 
   pdf    a printable invoice
   html   one page, with usage by account and agent
@@ -137,7 +137,7 @@ func showIssued(ctx context.Context, env *cmdenv.Env, number string) error {
 		if err != nil {
 			return err
 		}
-		return env.PrintObject(issuedRowOf(record))
+		return env.PrintObject(issuedViewOf(record))
 	})
 }
 

@@ -217,24 +217,40 @@ API key; check the leader's log.`,
 	}
 }
 
+// linkKind returns the kind of event that changes a link.
+func linkKind(paymentsOnly bool) string {
+	if paymentsOnly {
+		return kind.StripePayer
+	}
+	return kind.StripeCustomer
+}
+
 func newStripeLinkCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var paymentsOnly bool
+	c := &cobra.Command{
 		Use: "link CUSTOMER STRIPE-ID", Short: "Link a customer to a Stripe customer",
 		Long: `Link a customer to a Stripe customer. Usage from now on is billed through Stripe. Entitlements apply
-once they have been fetched.`,
+once they have been fetched.
+
+With --payments-only, the link only selects whom "creto invoice collect" charges, and a human with
+the billing role can sign it. It sends no usage and sets no quotas. The two kinds of link are
+independent: setting or removing one keeps the other.`,
 		Args: cmdenv.ExactArgs("CUSTOMER", "STRIPE-ID"), Example: "  creto stripe link Acme cus_NffrFeUfNV2Hib",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := env.ResolveCustomer(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			return stripeDo(c.Context(), env, kind.StripeCustomer, kind.StripeCustomerBody{Customer: id, Stripe: args[1]})
+			return stripeDo(c.Context(), env, linkKind(paymentsOnly), kind.StripeCustomerBody{Customer: id, Stripe: args[1]})
 		},
 	}
+	c.Flags().BoolVar(&paymentsOnly, "payments-only", false, "use the link only to collect Creto's invoices")
+	return c
 }
 
 func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var paymentsOnly bool
+	c := &cobra.Command{
 		Use: "unlink CUSTOMER", Short: "Stop billing a customer through Stripe",
 		Long: `Stop billing a customer through Stripe. Earlier usage is still sent, and quotas are unchanged.`,
 		Args: cmdenv.ExactArgs("CUSTOMER"), Example: "  creto stripe unlink Acme",
@@ -243,9 +259,11 @@ func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return stripeDo(c.Context(), env, kind.StripeCustomer, kind.StripeCustomerBody{Customer: id})
+			return stripeDo(c.Context(), env, linkKind(paymentsOnly), kind.StripeCustomerBody{Customer: id})
 		},
 	}
+	c.Flags().BoolVar(&paymentsOnly, "payments-only", false, "remove the payments-only link instead")
+	return c
 }
 
 type stripeCustomerView struct {
@@ -259,6 +277,7 @@ type stripeCustomerView struct {
 func (v stripeCustomerView) QuietID() string { return v.Customer }
 
 func newStripeCustomersCmd(env *cmdenv.Env) *cobra.Command {
+	var paymentsOnly bool
 	var limit uint32
 	c := &cobra.Command{
 		Use: "customers", Short: "List linked customers and their entitlements", Args: cmdenv.NoArgs,
@@ -269,7 +288,7 @@ means that the entitlements have not been fetched yet.`,
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewStripeServiceClient(cl)
 				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]stripeCustomerView, string, error) {
-					r, err := rpc.ListStripeCustomers(ctx, &cretov1.ListStripeCustomersRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					r, err := rpc.ListStripeCustomers(ctx, &cretov1.ListStripeCustomersRequest{Tenant: tenant, PaymentsOnly: paymentsOnly, PageSize: size, Cursor: cursor})
 					return cmdenv.Map(r.GetCustomers(), func(c *cretov1.StripeCustomer) stripeCustomerView {
 						return stripeCustomerView{cmdenv.IDOf(c.GetCustomer()), c.GetStripeId(), c.GetFeatures(), c.GetWaiting(), c.GetProblem()}
 					}), r.GetNextCursor(), err
@@ -278,6 +297,7 @@ means that the entitlements have not been fetched yet.`,
 		},
 	}
 	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
+	c.Flags().BoolVar(&paymentsOnly, "payments-only", false, "list the payments-only links instead")
 	return c
 }
 
@@ -381,7 +401,8 @@ func newStripeProblemsCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "problems", Short: "List usage that Stripe rejected or did not confirm",
 		Long: `List usage that Stripe rejected or did not confirm, and usage that was not sent because Stripe would
-have billed it wrongly. Each problem is listed until you resolve it.`,
+have billed it wrongly. Overpaid and underpaid invoices are also listed. Each problem is listed until
+you resolve it.`,
 		Example: "  creto stripe problems\n  creto stripe resolve 1204.0 --again", Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {

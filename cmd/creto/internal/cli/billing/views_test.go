@@ -33,6 +33,7 @@ func TestJSONFields(t *testing.T) {
 		changeRow{},
 		issuedRow{},
 		creditRow{},
+		collectRow{},
 		rerateView{},
 		paperView{},
 		paperLine{},

@@ -30,6 +30,7 @@ type devOptions struct {
 	prices   string
 	upstream upstreamOptions
 	sandbox  sandboxOptions
+	stripe   datadir.StripeConfig
 }
 
 func NewDevCmd(env *cmdenv.Env) *cobra.Command {
@@ -96,6 +97,9 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 	c.Flags().StringArrayVar(&o.upstream.settings, "upstream-set", nil, "deployment setting of gateway.yaml as `NAME=VALUE`, with a YAML value (repeatable)")
 	c.Flags().BoolVar(&o.sandbox.enabled, "sandbox", false, "also run a sandbox node")
 	c.Flags().StringVar(&o.sandbox.config, "sandbox-config", "", "the sandbox node's configuration `FILE`")
+	c.Flags().StringVar(&o.stripe.KeyFile, "stripe-key-file", "", "`FILE` with a Stripe test key, mode 0600")
+	c.Flags().StringVar(&o.stripe.WebhookSecretFile, "stripe-webhook-secret-file", "", "`FILE` with Stripe webhook signing secrets, mode 0600")
+	c.Flags().StringVar(&o.stripe.URL, "stripe-url", "", "base `URL` of the Stripe API (default: Stripe's own)")
 	c.AddCommand(newDevStopCmd(env), newDevClockCmd(env))
 	return c
 }
@@ -143,6 +147,9 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		return err
 	}
 	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
+	if cfg.Stripe, err = devStripe(o.stripe); err != nil {
+		return err
+	}
 	if logLevel != "" {
 		cfg.Logger = (&datadir.Config{Log: datadir.LogConfig{Level: logLevel}}).NewLogger(env.Err)
 	}
