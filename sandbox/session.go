@@ -61,7 +61,7 @@ func (s *Sandbox) WithSessions(cfg SessionConfig) *Sandbox {
 
 func (s *Sandbox) sessionKinds() []ledger.Kind {
 	kinds := []ledger.Kind{
-		{Name: kind.SetTemplate, Class: ledger.Ask, Tokens: true, Open: templateInUse, Check: check(kind.DecodeTemplateBody)},
+		{Name: kind.SetTemplate, Class: ledger.Ask, Tokens: true, Open: templateInUse, Check: check(kind.DecodeTemplateBody), Hold: holdTemplate},
 		{Name: kind.RemoveTemplate, Class: ledger.Ask, Tokens: true, Check: check(kind.DecodeRemoveTemplateBody)},
 		{Name: kind.Offer, Class: ledger.Ask, Nodes: true, Check: check(kind.DecodeOfferBody)},
 		{Name: kind.Create, Right: ledger.WorkRight(), Class: ledger.Ask, Tokens: true, Cedar: true, Open: open, Check: check(kind.DecodeCreateBody)},

@@ -124,6 +124,15 @@ func TestOnlyAdminsManageTemplates(t *testing.T) {
 	w.Want(verify.OutcomeNotFound, w.create(nil))
 }
 
+func TestWritableImageNeedsLevel4(t *testing.T) {
+	writable := python
+	writable.Writable = true
+	for active, want := range map[uint32]verify.OutcomeCode{level.V3: verify.OutcomeInvalid, level.V4: verify.OutcomeAccepted} {
+		w := newWorldAt(t, active)
+		w.Want(want, w.Submit(w.Event(w.Authority, kind.SetTemplate, &writable))...)
+	}
+}
+
 // A node that has only the previous image gets no session of the new one.
 func TestChangedTemplateWaitsForItsImage(t *testing.T) {
 	w, _ := newSessionWorld(t, 4)

@@ -1,10 +1,12 @@
 package sandbox
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -72,8 +74,20 @@ func isAdmin(v ledger.View, ev *ledger.Event) bool {
 
 const hintAdmin = "only the tenant's authority or a tenant admin can manage sandbox templates"
 
+// holdTemplate rejects a field of a later level at the edge, which can name the fix.
+func holdTemplate(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
+	b, err := kind.DecodeTemplateBody(ev.Body)
+	if err == nil && b.Writable && v.Active() < level.WritableImages {
+		return fmt.Errorf("a writable image requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.WritableImages)
+	}
+	return err
+}
+
 func decideTemplate(v ledger.View, ev *ledger.Event) ledger.Decision {
 	b, err := kind.DecodeTemplateBody(ev.Body)
+	if err == nil && b.Writable && v.Active() < level.WritableImages {
+		err = &canon.Error{Code: canon.UnknownField} // as a binary without the field decides
+	}
 	if err != nil {
 		return refuseBody(err)
 	}

@@ -84,6 +84,9 @@ func sandboxTemplateText(b *kind.TemplateBody) string {
 	r := b.Resources
 	text := fmt.Sprintf("%s (%x), %s, warm %d, cpu %g, memory %s, processes %d, disk %s", b.Image, b.Digest[:6], b.Class, b.Warm,
 		float64(r.CPU)/1000, sandboxspec.FormatSize(r.Memory), r.Processes, sandboxspec.FormatSize(r.Disk))
+	if b.Writable {
+		text += ", writable"
+	}
 	if b.Builder != "" {
 		text += fmt.Sprintf(", built by %s with key %.6x", b.Builder, sha256.Sum256(b.BuilderKey))
 	}

@@ -42,7 +42,7 @@ func (n *Node) startInstance(ctx context.Context, t *template, class kind.Class,
 	in.name = "sbx-" + in.nonce[:20]
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if in.Instance, err = d.Start(ctx, driver.Spec{Name: in.name, Rootfs: t.image.Rootfs, Resources: limits}); err != nil {
+	if in.Instance, err = d.Start(ctx, driver.Spec{Name: in.name, Rootfs: t.image.Rootfs, Resources: limits, ReadOnly: !t.body.Writable}); err != nil {
 		return nil, fmt.Errorf("start an instance: %w", err)
 	}
 	if in.guest, err = guest.Connect(ctx, in.Channel()); err == nil {

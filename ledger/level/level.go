@@ -79,4 +79,5 @@ const (
 	Placement      = V4 // a sandbox that has no receipt moves to another node when its node is lost
 	Payments       = V4 // invoices are collected through Stripe
 	QuotaEndReason = V4 // a sandbox that a quota stops records the amounts
+	WritableImages = V4 // a template can let its sandboxes change the image's files
 )

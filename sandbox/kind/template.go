@@ -69,6 +69,8 @@ type TemplateBody struct {
 	BuilderKey []byte `cbor:"8,keyasint,omitempty"`
 	// VerifierKey (PKIX) requires an attestation result in each receipt.
 	VerifierKey []byte `cbor:"9,keyasint,omitempty"`
+	// Writable puts a private layer over the image, where the runtime can. It needs feature level 4.
+	Writable bool `cbor:"10,keyasint,omitempty"`
 }
 
 // ID identifies everything about a template except the size of its warm pool.

@@ -87,7 +87,7 @@ func (b *bench) sandboxes(ctx context.Context, dir string, claims int) (err erro
 }
 
 func (s *sandboxBench) prepare(ctx context.Context) (err error) {
-	s.template = &kind.TemplateBody{Name: "python", Class: kind.UserspaceKernel, Resources: kind.DefaultResources(), Warm: sandboxPool}
+	s.template = &kind.TemplateBody{Name: "python", Class: kind.UserspaceKernel, Resources: kind.DefaultResources(), Warm: sandboxPool, Writable: true}
 	if s.template.Image, s.template.Digest, err = image.Resolve(ctx, image.Host); err != nil {
 		return err
 	}

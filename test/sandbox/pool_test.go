@@ -115,3 +115,18 @@ func TestBrokenTemplateIsReportedAndBlocksNoOther(t *testing.T) {
 		t.Errorf("got %v, want the node's reason", err)
 	}
 }
+
+func TestImageIsReadOnlyUnlessTheTemplateSaysSo(t *testing.T) {
+	lane.System(t)
+	c := cluster(t)
+	agent := c.Agent(t)
+	c.SetTemplate(t, kind.TemplateBody{Name: "stored"})
+	c.Run(t, "sandbox", "template", "set", "stored", "--processes", "64")
+	c.Run(t, "sandbox", "template", "set", "created", "--image", "host")
+	for template, want := range map[string]string{"stored": "1", "created": "0"} {
+		s := agent.Create(t, creto.SandboxOptions{Template: template})
+		if got := sandboxtest.Shell(t, s, "touch ~/a /tmp/a && { touch /a 2>/dev/null; echo $?; }"); got != want {
+			t.Errorf("template %s: got exit code %q from writing to /, want %s", template, got, want)
+		}
+	}
+}

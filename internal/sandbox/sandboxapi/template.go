@@ -38,7 +38,7 @@ func TemplateBody(p *cretov1.SandboxTemplate) (*kind.TemplateBody, error) {
 	b := &kind.TemplateBody{
 		Name: p.GetName(), Image: p.GetImage(), Digest: nhi.Digest(digest), Class: class, Warm: uint64(p.GetWarm()),
 		Resources: resourcesOf(p.GetResources()).Or(kind.DefaultResources()),
-		Builder:   p.GetProvenanceBuilder(), BuilderKey: p.GetProvenanceKey(), VerifierKey: p.GetVerifierKey(),
+		Builder:   p.GetProvenanceBuilder(), BuilderKey: p.GetProvenanceKey(), VerifierKey: p.GetVerifierKey(), Writable: p.GetWritable(),
 	}
 	return b, b.Check()
 }
@@ -47,6 +47,7 @@ func describeTemplate(b *kind.TemplateBody) *cretov1.SandboxTemplate {
 	return &cretov1.SandboxTemplate{
 		Name: b.Name, Image: b.Image, Digest: "sha256:" + hex.EncodeToString(b.Digest[:]), Isolation: b.Class.String(), Warm: uint32(b.Warm),
 		Resources: sandbox.DescribeResources(b.Resources), ProvenanceBuilder: b.Builder, ProvenanceKey: b.BuilderKey, VerifierKey: b.VerifierKey,
+		Writable: b.Writable,
 	}
 }
 

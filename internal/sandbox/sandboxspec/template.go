@@ -5,6 +5,7 @@ package sandboxspec
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
@@ -12,6 +13,9 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -22,6 +26,7 @@ type Template struct {
 	Digest    string `json:"digest"` // sha256:HEX
 	Isolation string `json:"isolation,omitempty"`
 	Warm      uint32 `json:"warm,omitempty"`
+	Writable  bool   `json:"writable,omitempty"`
 
 	CPU       float64 `json:"cpu,omitempty"` // cores
 	Memory    string  `json:"memory,omitempty"`
@@ -37,7 +42,7 @@ type Template struct {
 func FromAPI(t *cretov1.SandboxTemplate) *Template {
 	r := t.GetResources()
 	return &Template{
-		Image: t.GetImage(), Digest: t.GetDigest(), Isolation: t.GetIsolation(), Warm: t.GetWarm(),
+		Image: t.GetImage(), Digest: t.GetDigest(), Isolation: t.GetIsolation(), Warm: t.GetWarm(), Writable: t.GetWritable(),
 		CPU: float64(r.GetCpuMillis()) / 1000, Memory: FormatSize(r.GetMemoryBytes()), Processes: r.GetProcesses(), Disk: FormatSize(r.GetDiskBytes()),
 		ProvenanceBuilder: t.GetProvenanceBuilder(), ProvenanceKey: encodeKey(t.GetProvenanceKey()), VerifierKey: encodeKey(t.GetVerifierKey()),
 	}
@@ -53,6 +58,7 @@ func (t *Template) Body(name string) (*kind.TemplateBody, error) {
 		return nil, err
 	}
 	b := &kind.TemplateBody{Name: name, Image: t.Image, Resources: resources.Or(kind.DefaultResources()), Warm: uint64(t.Warm), Builder: t.ProvenanceBuilder}
+	b.Writable = t.Writable
 	digits, ok := strings.CutPrefix(t.Digest, "sha256:")
 	digest, err := hex.DecodeString(digits)
 	if !ok || err != nil || len(digest) != len(b.Digest) {
@@ -69,6 +75,12 @@ func (t *Template) Body(name string) (*kind.TemplateBody, error) {
 		return nil, err
 	}
 	return b, b.Check()
+}
+
+// SupportsWritable reports whether a cluster accepts templates with a writable image.
+func SupportsWritable(ctx context.Context, conn grpc.ClientConnInterface, tenant []byte) (bool, error) {
+	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
+	return t.GetActiveLevel() >= level.WritableImages, err
 }
 
 const publicKeyBlock = "PUBLIC KEY"

@@ -27,6 +27,7 @@ type Spec struct {
 	Name      string // unique on the host: [a-z0-9-]{1,64}
 	Rootfs    Rootfs
 	Resources kind.Resources
+	ReadOnly  bool // the image gets no writable layer
 }
 
 // Driver starts instances of one isolation class. It is safe for concurrent use.

@@ -789,7 +789,9 @@ type SandboxTemplate struct {
 	// PKIX DER public key.
 	ProvenanceKey []byte `protobuf:"bytes,8,opt,name=provenance_key,json=provenanceKey,proto3" json:"provenance_key,omitempty"`
 	// If set, each receipt needs an attestation result (EAR) signed with this PKIX DER public key.
-	VerifierKey   []byte `protobuf:"bytes,9,opt,name=verifier_key,json=verifierKey,proto3" json:"verifier_key,omitempty"`
+	VerifierKey []byte `protobuf:"bytes,9,opt,name=verifier_key,json=verifierKey,proto3" json:"verifier_key,omitempty"`
+	// Sandboxes on gVisor or runc can change the image's files, in a private layer. Needs feature level 4.
+	Writable      bool `protobuf:"varint,10,opt,name=writable,proto3" json:"writable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,6 +887,13 @@ func (x *SandboxTemplate) GetVerifierKey() []byte {
 		return x.VerifierKey
 	}
 	return nil
+}
+
+func (x *SandboxTemplate) GetWritable() bool {
+	if x != nil {
+		return x.Writable
+	}
+	return false
 }
 
 type SetSandboxTemplateRequest struct {
@@ -3582,7 +3591,7 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\n" +
 	" \x01(\x04R\tsentBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\v \x01(\x04R\rreceivedBytes\"\x87\x03\n" +
+	"\x0ereceived_bytes\x18\v \x01(\x04R\rreceivedBytes\"\xa3\x03\n" +
 	"\x0fSandboxTemplate\x12\x1d\n" +
 	"\x04name\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x04name\x12\x1e\n" +
 	"\x05image\x18\x02 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x05image\x12\x1f\n" +
@@ -3592,7 +3601,9 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\x04warm\x18\x06 \x01(\rB\b\xbaH\x05*\x03\x18\x80\bR\x04warm\x127\n" +
 	"\x12provenance_builder\x18\a \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x11provenanceBuilder\x12/\n" +
 	"\x0eprovenance_key\x18\b \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\rprovenanceKey\x12+\n" +
-	"\fverifier_key\x18\t \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\vverifierKey\"\xa5\x01\n" +
+	"\fverifier_key\x18\t \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\vverifierKey\x12\x1a\n" +
+	"\bwritable\x18\n" +
+	" \x01(\bR\bwritable\"\xa5\x01\n" +
 	"\x19SetSandboxTemplateRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12=\n" +
 	"\btemplate\x18\x02 \x01(\v2\x19.creto.v1.SandboxTemplateB\x06\xbaH\x03\xc8\x01\x01R\btemplate\x12(\n" +

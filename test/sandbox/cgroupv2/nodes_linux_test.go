@@ -45,7 +45,7 @@ func testNodes(t *testing.T) {
 	c := sandboxtest.Start(t, sandboxtest.Options{NoNode: true, DevArgs: []string{"--nodes", "1"}})
 	m := machine{c, c.Agent(t)}
 	image := busyboxImage(t, "/images/busybox")
-	c.SetTemplate(t, kind.TemplateBody{Image: image, Resources: kind.Resources{Memory: 128 << 20, Disk: 8 << 20}})
+	c.SetTemplate(t, kind.TemplateBody{Image: image, Writable: true, Resources: kind.Resources{Memory: 128 << 20, Disk: 8 << 20}})
 	c.SetTemplate(t, kind.TemplateBody{Name: "large", Image: image, Resources: kind.Resources{Memory: 1 << 30}})
 	for name, content := range map[string]string{
 		nodeConfig:               "{lease: 5m, images: {directories: [/images]}}",

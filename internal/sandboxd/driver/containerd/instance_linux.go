@@ -70,7 +70,7 @@ func (i *instance) start(ctx context.Context, spec driver.Spec) (err error) {
 	d := i.driver
 	// The runtime gets a subgroup, because it deletes its group at exit and Kata renames it.
 	options := driver.OCIOptions{Rootfs: i.bundle.Rootfs, Init: i.programs.init, Cgroup: i.bundle.Cgroup.Path() + "/task", SharedKernel: d.class < kind.VM}
-	if options.WritableRoot = options.SharedKernel && !d.needsDisk; options.WritableRoot {
+	if options.WritableRoot = options.SharedKernel && !d.needsDisk && !spec.ReadOnly; options.WritableRoot {
 		if err := i.bundle.MakeWritable(spec); err != nil {
 			return err
 		}

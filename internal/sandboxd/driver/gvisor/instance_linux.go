@@ -56,7 +56,7 @@ func (d *gvisor) Start(ctx context.Context, spec driver.Spec) (driver.Instance, 
 		return nil, err
 	}
 	options := driver.OCIOptions{
-		Rootfs: bundle.Rootfs, Init: p.init, Cgroup: bundle.Cgroup.Path(), ChannelFD: channelFD, OOMFD: oomFD, WritableRoot: true,
+		Rootfs: bundle.Rootfs, Init: p.init, Cgroup: bundle.Cgroup.Path(), ChannelFD: channelFD, OOMFD: oomFD, WritableRoot: !spec.ReadOnly,
 	}
 	identity := slices.Concat(p.digests, flags(spec.Resources))
 	i := &instance{

@@ -32,6 +32,7 @@ type templateView struct {
 	ProvenanceBuilder string       `json:"provenance_builder,omitempty" table:"-"`
 	ProvenanceKey     string       `json:"provenance_key,omitempty" table:"-"`
 	VerifierKey       string       `json:"verifier_key,omitempty" table:"-"`
+	Writable          bool         `json:"writable" table:"-"`
 	Index             cmdenv.Count `json:"index" table:"-"`
 }
 
@@ -42,7 +43,7 @@ func templateOf(p *cretov1.SandboxPool) templateView {
 	return templateView{
 		Name: p.GetTemplate().GetName(), Image: t.Image, Digest: t.Digest, Isolation: t.Isolation, resourcesView: resourcesOf(p.GetTemplate().GetResources()),
 		Warm: t.Warm, Ready: p.GetReady(), Nodes: p.GetNodes(), Problems: p.GetProblems(), ProvenanceBuilder: t.ProvenanceBuilder,
-		ProvenanceKey: t.ProvenanceKey, VerifierKey: t.VerifierKey, Index: cmdenv.Count(p.GetIndex()),
+		ProvenanceKey: t.ProvenanceKey, VerifierKey: t.VerifierKey, Writable: t.Writable, Index: cmdenv.Count(p.GetIndex()),
 	}
 }
 
@@ -126,6 +127,11 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 				if err != nil {
 					return err
 				}
+				if current == nil && !c.Flags().Changed("writable") {
+					if given.Writable, err = sandboxspec.SupportsWritable(ctx, w.Client, tenant[:]); err != nil {
+						return err
+					}
+				}
 				body, err := templateBody(env, args[0], current, &given, c.Flags())
 				if err != nil {
 					return cmdenv.UsageError(err)
@@ -141,6 +147,7 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 	f.StringVar(&given.Image, "image", "", "registry reference, oci:DIR, docker-archive:FILE or host")
 	f.StringVar(&given.Digest, "digest", "", "digest of the image as sha256:HEX, if this machine cannot read the image")
 	f.Uint32Var(&given.Warm, "warm", 0, "number of idle sandboxes to keep ready, across all nodes")
+	f.BoolVar(&given.Writable, "writable", false, "let sandboxes change the image's files (default true for a new template, from feature level 4)")
 	limitFlags(c, &given, func(value string) string { return " (default " + value + ")" })
 	f.StringVar(&given.ProvenanceBuilder, "provenance-builder", "", "require SLSA provenance from the builder with this ID")
 	f.StringVar(&given.ProvenanceKey, "provenance-key", "", "PEM file with the public key that signs the provenance")
@@ -184,6 +191,7 @@ func templateBody(env *cmdenv.Env, name string, current *cretov1.SandboxPool, gi
 		override(given.Digest != "", &t.Digest, given.Digest)
 		override(flags.Changed("isolation"), &t.Isolation, given.Isolation)
 		override(flags.Changed("warm"), &t.Warm, given.Warm)
+		override(flags.Changed("writable"), &t.Writable, given.Writable)
 		override(flags.Changed("cpu"), &t.CPU, given.CPU)
 		override(flags.Changed("memory"), &t.Memory, given.Memory)
 		override(flags.Changed("processes"), &t.Processes, given.Processes)

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/sandboxnode"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/internal/sandboxd"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	"github.com/creto-systems/creto/ledger"
@@ -84,6 +85,9 @@ func (s *devSandbox) start(ctx context.Context, d *node.Dev, r *node.ReadyFile, 
 		return nil, err
 	}
 	defer client.Close()
+	if s.template.Writable, err = sandboxspec.SupportsWritable(starting, client, d.Tenant[:]); err != nil {
+		return nil, err
+	}
 	if err := s.setTemplate(starting, d, client); err != nil {
 		return nil, err
 	}
@@ -141,7 +145,7 @@ func (s *devSandbox) setTemplate(ctx context.Context, d *node.Dev, client *creto
 		}
 		limits := t.GetResources()
 		s.template.Resources = kind.Resources{CPU: limits.GetCpuMillis(), Memory: limits.GetMemoryBytes(), Processes: limits.GetProcesses(), Disk: limits.GetDiskBytes()}
-		s.template.Warm = uint64(t.GetWarm())
+		s.template.Warm, s.template.Writable = uint64(t.GetWarm()), t.GetWritable()
 	}
 	authority := creto.AgentConfig{Client: client, Signer: d.AuthorityKey, ID: d.Authority, Tenant: d.Tenant, LedgerID: d.LedgerID}
 	return submit(ctx, authority, kind.SetTemplate, s.template)
