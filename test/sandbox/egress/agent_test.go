@@ -69,7 +69,7 @@ func runAgentGuide(t *testing.T, client string) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "prices.json"), provider.CodingPriceList(), 0o600))
 
-	guide := sandboxtest.Guide(t, guides+"sandbox-coding-agents.md", "sh")
+	guide := guideScript(t, guides+"sandbox-coding-agents.md", "sh")
 	sandboxtest.RunScript(t, dir, beforeAgentGuide+guide+afterAgentGuide,
 		"VENV="+venv, "CLIENT="+client, "IMAGE=host", "MODEL="+provider.Claude, "UPSTREAM_URL="+upstream.URL, "UPSTREAM_KEY="+key)
 

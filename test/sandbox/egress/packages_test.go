@@ -78,7 +78,7 @@ func runPackagesRecipe(t *testing.T, checks string) {
 	mux.Handle("/", http.FileServer(http.Dir(files)))
 	serveHosts(t, dir, mux, "pypi.org", "files.pythonhosted.org", "registry.npmjs.org", "github.com")
 
-	recipe := sandboxtest.Guide(t, guides+"sandbox-egress.md", "sh sandbox")
+	recipe := guideScript(t, guides+"sandbox-egress.md", "sh sandbox")
 	sandboxtest.RunScript(t, dir, buildWheel+strings.Replace(recipe, "--sandbox", "--sandbox --sandbox-config node.yaml", 1)+checks)
 }
 

@@ -7,19 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-
-	"github.com/creto-systems/creto/test/docs"
 )
-
-// Guide returns the commands in a guide's fences that have the given info string.
-func Guide(t testing.TB, path, fence string) string {
-	t.Helper()
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return docs.FencedScript(string(page), fence)
-}
 
 // RunScript runs a bash script with dir as its working and home directory, and returns its output.
 // The environment has only PATH and env. It stops the clusters and jobs that the script started.
