@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/sandboxd/attest/attesttest"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/docs"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
 )
@@ -29,7 +30,7 @@ func must(t *testing.T, err error) {
 // The guide permits egress, so it runs in this package's network namespace and not in test/docs.
 func TestSecretsGuide(t *testing.T) {
 	lane.System(t)
-	out := sandboxtest.RunScript(t, t.TempDir(), sandboxtest.Guide(t, "../../../docs/guides/sandbox-secrets.md", "sh"))
+	out := sandboxtest.RunScript(t, t.TempDir(), docs.GuideScript(t, "../../../docs/guides/sandbox-secrets.md", "sh"))
 	if !strings.Contains(out, "\nhunter2\n") {
 		t.Fatalf("the output lacks the secret that was delivered in memory:\n%s", out)
 	}
