@@ -42,7 +42,7 @@ type machine struct {
 }
 
 func testNodes(t *testing.T) {
-	c := sandboxtest.Start(t, sandboxtest.Options{NoNode: true, DevArgs: []string{"--nodes", "1"}})
+	c := sandboxtest.Start(t, sandboxtest.Options{NoNode: true})
 	m := machine{c, c.Agent(t)}
 	image := busyboxImage(t, "/images/busybox")
 	c.SetTemplate(t, kind.TemplateBody{Image: image, Writable: true, Resources: kind.Resources{Memory: 128 << 20, Disk: 8 << 20}})
@@ -98,7 +98,7 @@ func (m machine) testSystemd(t *testing.T) {
 // testContainer runs a node in a new PID namespace and a new group with 1 GiB of memory.
 func (m machine) testContainer(t *testing.T, group, command string) {
 	dir := filepath.Join(cgroups.Mount, group)
-	must(t, cgroups.Write(cgroups.Mount+"/cgroup.subtree_control", "+cpu +memory +pids"))
+	must(t, cgroups.Write(cgroups.Mount+"/cgroup.subtree_control", "+cpu +cpuset +memory +pids"))
 	must(t, os.Mkdir(dir, 0o755))
 	must(t, cgroups.Write(dir+"/memory.max", 1<<30))
 	f, err := os.Open(dir)

@@ -53,7 +53,9 @@ func TestCgroupV2(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	vm := exec.CommandContext(ctx, qemu, "-M", "q35", "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "4096",
+	vm := exec.CommandContext(ctx, qemu, "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "4096",
+		// The guest's clock counts instructions, so that slow emulation causes no timeouts in it.
+		"-icount", "shift=0,sleep=on",
 		"-nodefaults", "-nic", "none", "-display", "none", "-no-reboot", "-serial", "stdio",
 		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", filepath.Join(dir, "initrd"),
 		"-append", "console=ttyS0 quiet panic=-1 mitigations=off systemd.unit=test.service",
