@@ -95,13 +95,19 @@ func (p *programs) changed() bool {
 	})
 }
 
-// explain adds the fix to a boot error about a helper program, which runsc calls a sidecar.
+// explain adds the fix to boot errors with a known cause.
 func (p *programs) explain(err error) error {
-	if err == nil || !strings.Contains(err.Error(), "sidecar") {
-		return err
+	switch {
+	case err == nil:
+	case strings.Contains(err.Error(), "sidecar"): // runsc's term for a helper
+		return fmt.Errorf("%w; install the %s directory of the same gVisor release in %s, readable and executable by all users",
+			err, helperDir, filepath.Dir(p.files["runsc"].path))
+	case strings.Contains(err.Error(), "cpuset.cpus"):
+		return fmt.Errorf("%w; gVisor needs the cpuset controller; enable it in the parent of the container's cgroup", err)
+	case strings.Contains(err.Error(), "not defined: -oom-fd"):
+		return fmt.Errorf("%s is too old; install the %s of this release", p.init, driver.InitName)
 	}
-	return fmt.Errorf("%w; install the %s directory of the same gVisor release in %s, readable and executable by all users",
-		err, helperDir, filepath.Dir(p.files["runsc"].path))
+	return err
 }
 
 // version prefers the module version, because a runsc from `go install` prints none.

@@ -1,9 +1,11 @@
 package gvisor
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -20,6 +22,19 @@ func installRelease(t *testing.T) (dir string, p *programs) {
 	p, err := hashPrograms(link, filepath.Join(dir, "init"))
 	check(t, err)
 	return dir, p
+}
+
+func TestBootErrorsNameTheFix(t *testing.T) {
+	_, p := installRelease(t)
+	for message, want := range map[string]string{
+		`sidecar "gvisor_sentry" not usable`:     "install the gvisor-bin directory",
+		"open cpuset.cpus.effective":             "needs the cpuset controller",
+		"flag provided but not defined: -oom-fd": "install the creto-sandbox-init of this release",
+	} {
+		if got := p.explain(errors.New(message)); !strings.Contains(got.Error(), want) {
+			t.Errorf("got %v, want %q", got, want)
+		}
+	}
 }
 
 func TestDigestsCoverHelpers(t *testing.T) {
