@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // InvoiceOf returns the number of the invoice that a PaymentIntent belongs to.
@@ -21,6 +22,23 @@ func ScanIntents(v ledger.View, after string, fn func(intent, number string) (mo
 	v.Scan(TableName, []byte(prefix), []byte(max(after, prefix)), false, func(key, value []byte) bool {
 		return string(key) == after || fn(string(key), string(value))
 	})
+}
+
+// collectedKey is the key in TableName of a customer's invoice that has a PaymentIntent.
+func collectedKey(customer nhi.ID, number string) []byte {
+	return []byte("invoice:" + string(customer[:]) + number)
+}
+
+// ReplacedPayments returns the payments of the customer's void invoices that overlap an invoice's
+// period and have a PaymentIntent.
+func ReplacedPayments(v ledger.View, b *kind.InvoiceBody) (payments []*billing.Payment) {
+	v.Scan(TableName, collectedKey(b.Customer, ""), nil, false, func(_, number []byte) bool {
+		if row, _, ok := billing.LookupInvoice(v, string(number)); ok && row.State == billing.Void && row.Body.From < b.To && b.From < row.Body.To {
+			payments = append(payments, row.Payment)
+		}
+		return true
+	})
+	return payments
 }
 
 // refresh records a payment webhook. Events arrive late, twice and out of order, so one only makes
@@ -59,7 +77,10 @@ func recordPayment(v ledger.View, ev *ledger.Event, at ledger.Stamp, out *Outbox
 		if _, taken := InvoiceOf(v, next.Intent); taken || next.Intent == "" || old.Status != kind.PaymentPending {
 			return meter.Refuse(verify.OutcomeConflict, "only a pending payment can change its PaymentIntent, and only to an unused one")
 		}
-		writes = append(writes, ledger.Write{Table: TableName, Key: []byte(next.Intent), Value: []byte(b.Number)})
+		writes = append(writes,
+			ledger.Write{Table: TableName, Key: []byte(next.Intent), Value: []byte(b.Number)},
+			ledger.Write{Table: TableName, Key: collectedKey(row.Body.Customer, b.Number), Value: []byte(b.Number)},
+		)
 	}
 	// A webhook that arrived during the lookup keeps the payment in the queue.
 	if next.Status != kind.PaymentPending && b.Queued != 0 && b.Queued == billing.PaymentQueued(v, b.Number) {
@@ -68,11 +89,9 @@ func recordPayment(v ledger.View, ev *ledger.Event, at ledger.Stamp, out *Outbox
 	if next != old {
 		row.Payment.State, row.Payment.Updated = next, at.Time
 	}
+	var problem string
 	if next.Status.Charged() && !old.Status.Charged() {
-		if problem := applyCharge(row, v.NextIndex()); problem != "" {
-			writes = append(writes, keep(v, out, []kind.StripeProblem{{Reason: b.Number + problem, Identifier: next.Intent}})...)
-			writes = append(writes, put(TableOutbox, outboxKey, out))
-		}
+		problem = applyCharge(row, v.NextIndex())
 	}
 	switch was, is := old.Status.ChargedBack(), next.Status.ChargedBack(); {
 	case !row.Payment.Applied:
@@ -80,6 +99,12 @@ func recordPayment(v ledger.View, ev *ledger.Event, at ledger.Stamp, out *Outbox
 		row.State, row.Reason = billing.Disputed, "payment disputed in Stripe"
 	case was && !is && row.State == billing.Disputed:
 		row.State, row.Paid, row.Reason = billing.Paid, v.NextIndex(), "dispute closed in Stripe"
+	case was && !is && next.Refunded < next.Amount:
+		problem = " may be overpaid: it was marked paid during a dispute that was then won"
+	}
+	if problem != "" {
+		writes = append(writes, keep(v, out, []kind.StripeProblem{{Reason: b.Number + problem, Identifier: next.Intent}})...)
+		writes = append(writes, put(TableOutbox, outboxKey, out))
 	}
 	return ledger.Decision{Writes: append(writes, billing.PutInvoice(v, b.Number, row))}
 }

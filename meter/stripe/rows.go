@@ -17,7 +17,7 @@ const (
 	TableOutbox      ledger.Table = 0x68 // one zero byte → Outbox
 	TableConnection  ledger.Table = 0x69 // connectionKey ‖ 0 ‖ index → body of stripe.set
 	TableLink        ledger.Table = 0x6a // customer ‖ 0 ‖ index → body of stripe.customer
-	TableName        ledger.Table = 0x6b // id of a customer at Stripe → customer; id of a PaymentIntent → invoice number
+	TableName        ledger.Table = 0x6b // id of a customer at Stripe → customer; id of a PaymentIntent, or collectedKey → invoice number
 	TableEntitlement ledger.Table = 0x6c // customer → Entitlement
 	TableNotice      ledger.Table = 0x6d // id of a notice, or identifier of a closed line → leaf
 	TableProblem     ledger.Table = 0x6e // leaf ‖ place → kind.StripeProblem

@@ -241,6 +241,11 @@ func (p *payment) findEarlier(ctx context.Context) (*intent, error) {
 	if err != nil {
 		return nil, err
 	}
+	elsewhere, err := p.formerPayerIntents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	earlier = append(earlier, elsewhere...)
 	var charged, refunded, unconfirmed *intent
 	var open []*intent
 	for _, in := range earlier {
@@ -279,6 +284,32 @@ func (p *payment) findEarlier(ctx context.Context) (*intent, error) {
 		}
 	}
 	return reuse, nil
+}
+
+// formerPayerIntents returns the live PaymentIntents of void invoices for the same period that were
+// collected from another Stripe customer. Listing the current one's PaymentIntents misses them.
+func (p *payment) formerPayerIntents(ctx context.Context) (list []*intent, err error) {
+	var replaced []*billing.Payment
+	err = p.courier.at(func(_ *ledger.Snapshot, _ ledger.Tenant, v ledger.View) error {
+		replaced = stripe.ReplacedPayments(v, &p.invoice.Body)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, old := range replaced {
+		if old.State.Status == kind.PaymentCanceled {
+			continue
+		}
+		in, err := p.api.getIntent(ctx, old.State.Intent)
+		if err != nil {
+			return nil, err
+		}
+		if !in.canceled() && in.Customer != p.invoice.Payment.Customer {
+			list = append(list, in)
+		}
+	}
+	return list, nil
 }
 
 func alreadyCharged(in *intent) error {

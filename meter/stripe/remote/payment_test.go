@@ -385,6 +385,39 @@ func TestPaymentThatCannotBeStopped(t *testing.T) {
 	replacement.collect().want("paid succeeded", 2380, 2380)
 }
 
+func TestPaymentOfAReplacementWithAnotherPayer(t *testing.T) {
+	w := newShop(t)
+	s := w.sell(fake.BankDebit).collect()
+	s.move(kind.InvoiceVoid)
+	replacement := *s
+	replacement.payer = "cus_other"
+	w.stripe.SetCard(replacement.payer, fake.CardVisa)
+	w.ok(kind.StripePayer, kind.StripeCustomerBody{Customer: s.body.Customer, Stripe: replacement.payer})
+	replacement.issue().collect().want("issued failed pi_fake1 already charges")
+	s.atStripe("/fake/ID/complete")
+	replacement.collect().want("issued failed pi_fake1 already charges")
+
+	later := replacement
+	later.body.From, later.body.To, later.body.Total = 2000, 3000, 100
+	later.issue().collect().want("paid succeeded", 100)
+	s.atStripe("/v1/refunds?payment_intent=ID")
+	replacement.collect().want("paid succeeded", 100, 2380)
+}
+
+func TestPaymentByHandDuringADispute(t *testing.T) {
+	w := newShop(t)
+	for _, result := range []string{"lost", "won"} {
+		s := w.sell(fake.CardVisa).collect()
+		s.atStripe("/fake/ID/dispute")
+		w.deliver()
+		s.move(kind.InvoicePay)
+		s.atStripe("/fake/ID/dispute?status=" + result)
+		w.deliver()
+		s.want("paid", 2380)
+	}
+	w.wantProblems("INV-000002 may be overpaid")
+}
+
 func TestPaymentAfterARestore(t *testing.T) {
 	w := newShop(t)
 	renumbered, repriced := w.draft(2380, "EUR", fake.CardVisa), w.draft(2380, "EUR", fake.CardVisa)
