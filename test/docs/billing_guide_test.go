@@ -26,6 +26,10 @@ stripe_api "/v1/customers/$CUSTOMER" -d 'invoice_settings[default_payment_method
 creto usage add llm_tokens_input=500 --account Acme --as clerk
 creto dev clock advance next-month
 creto invoice run --period last --issue --out collected --as clerk
+creto stripe unlink Acme --payments-only --as clerk
+creto invoice run --period last --issue --collect --out collected --as clerk 2>unlinked.txt && exit 1
+grep "1 of 1 invoices are issued but unpaid" unlinked.txt
+creto stripe link Acme "$CUSTOMER" --payments-only --as clerk
 creto invoice collect INV-000002 --as clerk && exit 1 || test $? = 2
 await INV-000002 'issued requires_action'
 stripe_api /fake/pi_fake2/complete -X POST

@@ -22,6 +22,7 @@ func Collect(ctx context.Context, cfg Config, outcomes []*Outcome, wait time.Dur
 	results, err := invoicing.Collect(ctx, cfg.Conn, cfg.Signer, req)
 	for _, c := range results {
 		o := issued[c.Number]
+		o.Unpaid = o.Err == nil && c.Err != nil
 		o.Payment, o.Err = c.Record.GetPayment().GetStatus(), cmp.Or(o.Err, c.Err)
 	}
 	return err

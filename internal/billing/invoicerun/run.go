@@ -61,6 +61,8 @@ type Outcome struct {
 	Warnings []*invoicing.Error
 	// Err is why the invoice, one of its files or its payment is missing.
 	Err error
+	// Unpaid means that the invoice and its files are complete, and Err is about its collection.
+	Unpaid bool
 
 	invoice *invoice.Invoice
 }

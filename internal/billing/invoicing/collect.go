@@ -128,7 +128,9 @@ func (c *Collection) request(ctx context.Context, conn grpc.ClientConnInterface,
 	case refused.Result.Outcome != verify.OutcomeExists || req.Method != "": // otherwise another caller was first
 		c.Err = err
 	}
-	c.Record, err = getInvoice(ctx, conn, signer.Tenant(), c.Number)
+	if c.Record, err = getInvoice(ctx, conn, signer.Tenant(), c.Number); Settled(c.Record) {
+		c.Err = nil // another caller's payment finished between the lookup and the request
+	}
 	return err
 }
 

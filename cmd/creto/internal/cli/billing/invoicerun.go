@@ -230,7 +230,7 @@ func printRun(env *cmdenv.Env, outcomes []*invoicerun.Outcome) error {
 		if rows[i] = rowOf(env, o); o.Err != nil {
 			failed++
 		}
-		if errors.As(o.Err, new(*invoicing.UnpaidError)) {
+		if o.Unpaid {
 			unpaid++
 		}
 	}
