@@ -22,7 +22,7 @@ Send the key as a bearer token, and parameters as a form:
   POST /v1/customers          payment_method=METHOD
   POST /v1/customers/ID       invoice_settings[default_payment_method]=METHOD
   POST /v1/webhook_endpoints  url=URL
-  GET  /v1/payment_intents
+  GET  /v1/payment_intents    [customer=ID] [starting_after=ID]  two per page, newest first
   POST /v1/refunds            payment_intent=ID [amount=N]
   POST /fake/ID/complete      [decline=CODE]  authenticate or settle a PaymentIntent
   POST /fake/ID/dispute       [status=needs_response|won|lost]
