@@ -162,6 +162,9 @@ func (d *Dev) start(ctx context.Context) error {
 		select {
 		case <-d.of(n).Ready():
 		case <-n.done:
+			if n.err == nil {
+				return fmt.Errorf("node %s was stopped before it was ready", d.of(n).ID())
+			}
 			return fmt.Errorf("node %s: %w", d.of(n).ID(), n.err)
 		case <-ctx.Done():
 			return ctx.Err()
