@@ -26,11 +26,17 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
+from queue import Empty
 
 ADDRESS = "\\0creto-kernel-1/{}/{}"  # abstract sockets disappear with their process
 POLL_SECONDS = 0.1
 INTERRUPT_SECONDS = 3  # between interrupts, because code can miss or catch one
 START_SECONDS = 300
+# With "python -m", older versions of ipykernel let a file such as ./json.py replace their imports.
+LAUNCH = (
+    "import sys; sys.path[:] = filter(None, sys.path); "
+    "from ipykernel.kernelapp import launch_new_instance; launch_new_instance()"
+)
 
 
 class KernelError(Exception):
@@ -57,6 +63,8 @@ class Caller:
 
 
 class Kernel:
+    """Reads through the client's methods: its channels are asynchronous in jupyter_client 7."""
+
     def __init__(self, cleanup: ExitStack) -> None:
         # Only the server pays for these imports.
         import importlib.util
@@ -77,13 +85,21 @@ class Kernel:
             with suppress(OSError):
                 os.makedirs(site.getusersitepackages(), exist_ok=True)
         os.environ.pop("MPLBACKEND", None)  # ipykernel then selects inline charts
-        directory = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="creto-kernel-"))
+        try:
+            directory = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="creto-kernel-"))
+        except OSError as error:
+            raise KernelError(
+                "kernel_died",
+                f"the kernel cannot start; if the sandbox's disk is full, delete files: {error}",
+            ) from None
         self.manager = KernelManager(
             kernel_spec_manager=KernelSpecManager(kernel_dirs=[]),  # selects this interpreter
             connection_file=f"{directory}/connection.json",
             transport="ipc",
             ip=f"{directory}/socket",
         )
+        if spec := self.manager.kernel_spec:
+            spec.argv = [sys.executable, "-c", LAUNCH, "-f", "{connection_file}"]
         options = ["--HistoryManager.enabled=False", "--InteractiveShell.display_page=True"]
         self.manager.start_kernel(extra_arguments=options)
         cleanup.callback(self.manager.shutdown_kernel, now=True)
@@ -94,10 +110,11 @@ class Kernel:
 
     def discard_output(self) -> None:
         """Drop replies, and what background threads print between calls."""
-        for channel in self.client.iopub_channel, self.client.shell_channel:
+        for receive in self.client.get_iopub_msg, self.client.get_shell_msg:
             deadline = time.monotonic() + POLL_SECONDS
-            while channel.msg_ready() and time.monotonic() < deadline:
-                channel.get_msg()
+            with suppress(Empty):
+                while time.monotonic() < deadline:
+                    receive(timeout=0)
 
     def execute(self, code: str, caller: Caller) -> Iterator[dict[str, object]]:
         request = self.client.execute(code, allow_stdin=False, stop_on_error=False)
@@ -107,15 +124,16 @@ class Kernel:
                 self.manager.interrupt_kernel()
                 self.client.kernel_info()  # the signal alone does not wake a cell that awaits
                 next_interrupt = time.monotonic() + INTERRUPT_SECONDS
-            if not self.client.iopub_channel.socket.poll(int(POLL_SECONDS * 1000)):
+            try:
+                message = self.client.get_iopub_msg(timeout=POLL_SECONDS)
+            except Empty:
                 if not self.manager.is_alive():
                     raise KernelError(
                         "kernel_died",
                         "the kernel exited or ran out of memory, and its variables are lost; "
                         "the next call starts a new one",
-                    )
+                    ) from None
                 continue
-            message = self.client.get_iopub_msg()
             if message["parent_header"].get("msg_id") != request:
                 continue
             kind, content = message["msg_type"], message["content"]
