@@ -100,6 +100,8 @@ would give them an administrator's credentials. Use a subshell, as in the exampl
 			}
 			vars := apiVariables(env, token)
 			switch url := inferenceURL(env); {
+			case api && !env.Settings.Quiet && vars["CRETO_API_URL"] == "":
+				env.Infof("CRETO_API_URL is not set; the Python and TypeScript SDKs need the nodes' HTTP API URLs in it, such as https://HOST:7404")
 			case api:
 			case url == "": // with only the API key set, a model client would send the token to the provider
 				env.Infof("CRETO_INFERENCE_URL is not set, so these settings are for Creto's SDKs, not for model clients")
