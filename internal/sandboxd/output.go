@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -16,10 +17,17 @@ import (
 const (
 	// maxTransfer is the most data in one response.
 	maxTransfer = 256 << 10
-	// maxUnread is how much output the node holds before a command blocks.
+	// maxUnread is how far a command can get ahead of its reader before it blocks.
 	maxUnread = 1 << 20
 	// maxRuns bounds the bookkeeping for a command that alternates between its streams.
 	maxRuns = 1 << 15
+	// maxBacklog is the additional memory that a sandbox's commands share while they have no reader,
+	// so that a background job can finish. Concurrent commands can exceed it by one write each.
+	maxBacklog = 64 << 20
+	// readerTimeout is how long a command stays blocked before it counts as having no reader.
+	readerTimeout = time.Second
+	// runBytes is the size of a run in memory.
+	runBytes = 8
 )
 
 // An output holds the unread part of a command's standard output and standard error. One offset
@@ -33,6 +41,11 @@ type output struct {
 	closed    bool  // no more data follows
 	exit      *exit // nil if the sandbox ended first
 	delivered bool  // a response has carried the exit
+
+	backlog    *atomic.Int64 // the sandbox's use of maxBacklog; nil if this output cannot use it
+	borrowed   int           // this output's part of backlog
+	peak       int           // largest size with a backlog since the arrays were copied
+	unattended bool          // no reader has advanced since a write waited for readerTimeout
 }
 
 // A run is consecutive bytes of one stream.
@@ -50,12 +63,17 @@ type exit struct {
 func (o *output) write(ctx context.Context, stderr bool, p []byte) error {
 	for len(p) > 0 {
 		o.mu.Lock()
-		n := min(len(p), maxUnread-len(o.data))
-		if n == 0 || len(o.runs) == maxRuns {
+		n := min(len(p), o.room())
+		if n == 0 {
 			changed := o.changed.next()
 			o.mu.Unlock()
 			select {
 			case <-changed:
+				continue
+			case <-time.After(readerTimeout): // also picks up backlog that other commands have freed
+				o.mu.Lock()
+				o.unattended = true
+				o.mu.Unlock()
 				continue
 			case <-ctx.Done():
 				return context.Cause(ctx)
@@ -67,10 +85,41 @@ func (o *output) write(ctx context.Context, stderr bool, p []byte) error {
 			o.runs = append(o.runs, run{int32(n), stderr})
 		}
 		o.data, p = append(o.data, p[:n]...), p[n:]
+		o.updateBacklog()
 		o.changed.notify()
 		o.mu.Unlock()
 	}
 	return nil
+}
+
+// room returns how many bytes can be written without blocking.
+func (o *output) room() int {
+	switch {
+	case len(o.data) < maxUnread && len(o.runs) < maxRuns:
+		return maxUnread - len(o.data)
+	case o.unattended && o.backlog != nil:
+		return max(0, maxBacklog-int(o.backlog.Load()))
+	}
+	return 0
+}
+
+// updateBacklog charges the sandbox for what the output holds beyond its own limits.
+func (o *output) updateBacklog() {
+	if n := max(0, len(o.data)-maxUnread) + runBytes*max(0, len(o.runs)-maxRuns); n != o.borrowed {
+		o.backlog.Add(int64(n - o.borrowed))
+		o.borrowed, o.peak = n, max(o.peak, o.size())
+	}
+}
+
+func (o *output) size() int { return len(o.data) + runBytes*len(o.runs) }
+
+// releaseBacklog discards a closed output if it uses the sandbox's backlog.
+func (o *output) releaseBacklog() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.borrowed > 0 {
+		o.discard(len(o.data))
+	}
 }
 
 // close ends the output. e is nil if the command's result is unknown.
@@ -141,6 +190,12 @@ func (o *output) discard(n int) {
 	if len(o.data) == 0 {
 		o.data, o.runs = nil, nil
 	}
+	// Slicing keeps a whole array in memory, so copy a backlog each time a reader has halved it.
+	if o.peak > 0 && o.size() <= o.peak/2 {
+		o.data, o.runs, o.peak = slices.Clone(o.data), slices.Clone(o.runs), 0
+	}
+	o.unattended = false
+	o.updateBacklog()
 	o.changed.notify()
 }
 

@@ -48,6 +48,7 @@ type processTable struct {
 	mu        sync.Mutex
 	list      []*process // oldest first
 	forgotten []string
+	backlog   atomic.Int64 // see maxBacklog
 }
 
 func noProcess(id string) error {
@@ -98,7 +99,7 @@ func (t *processTable) add(id string, command nhi.Digest) (*process, error) {
 	case len(t.list) >= maxProcesses && !t.evict():
 		return nil, reasonError(codes.FailedPrecondition, guest.ProcessLimit, "%d commands are already running; wait for one to end", maxProcesses)
 	}
-	p := &process{id: id, command: command, started: make(chan struct{})}
+	p := &process{id: id, command: command, out: output{backlog: &t.backlog}, started: make(chan struct{})}
 	t.list = append(t.list, p)
 	return p, nil
 }
@@ -120,6 +121,7 @@ func (t *processTable) evict() bool {
 		return false
 	}
 	t.forgotten = append(t.forgotten[max(0, len(t.forgotten)+1-maxForgotten):], t.list[victim].id)
+	t.list[victim].out.releaseBacklog()
 	t.list = slices.Delete(t.list, victim, victim+1)
 	return true
 }

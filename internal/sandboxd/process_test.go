@@ -225,6 +225,50 @@ func TestOutputKeepsStreamsApartUnderBackpressure(t *testing.T) {
 	})
 }
 
+func TestCommandsWithoutAReaderShareABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table processTable
+		start := func(id string, writes, size int) *output {
+			p, err := table.add(id, nhi.Digest{})
+			must(t, err)
+			go func() {
+				for i := range writes {
+					p.out.stream(t.Context(), i%2 == 1).Write(make([]byte, size))
+				}
+				p.out.close(&exit{})
+			}()
+			return &p.out
+		}
+		wantBuffered := func(o *output, after time.Duration, want int) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			if got, _ := o.buffered(); got != want {
+				t.Fatalf("got %d bytes buffered, want %d", got, want)
+			}
+		}
+		first := start("first", 1, maxUnread+maxBacklog)
+		wantBuffered(first, 0, maxUnread)
+		wantBuffered(first, readerTimeout, maxUnread+maxBacklog)
+
+		const lines, width = 2 * maxRuns, 64
+		second := start("second", lines, width)
+		wantBuffered(second, time.Minute, maxUnread)
+		table.evict()
+		wantBuffered(second, readerTimeout, lines*width)
+
+		stderr := 0
+		for out := new(cretov1.ProcessOutput); !out.Exited; stderr += len(out.Stderr) {
+			var err error
+			out, err = second.read(t.Context(), out.NextOffset, 0)
+			must(t, err)
+		}
+		if left := table.backlog.Load(); stderr != lines*width/2 || left != 0 {
+			t.Errorf("got %d bytes of stderr and a backlog of %d, want half of the output and no backlog", stderr, left)
+		}
+	})
+}
+
 func TestInputWaitsForASlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var in input

@@ -108,7 +108,7 @@ func (s *Sandbox) start(ctx context.Context, c *Command, waitMs uint32) (*Proces
 }
 
 // StartDetached starts a command that outlives ctx, and returns its ID for AttachProcess. Its
-// streams must be nil. The command has no input, and blocks while 1 MiB of its output is unread.
+// streams must be nil. The command has no input, and blocks at 64 MiB of unread output per sandbox.
 func (s *Sandbox) StartDetached(ctx context.Context, c Command) (id string, err error) {
 	if c.Stdin != nil || c.Stdout != nil || c.Stderr != nil {
 		return "", errors.New("start command: a detached command has no streams; read its output with AttachProcess")
