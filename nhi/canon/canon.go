@@ -83,9 +83,18 @@ func UnmarshalMax(b []byte, v any, maxBytes int) error {
 	if err := Check(b); err != nil {
 		return err
 	}
-	if p := reflect.ValueOf(v); p.Kind() != reflect.Pointer || p.IsNil() {
+	p := reflect.ValueOf(v)
+	if p.Kind() != reflect.Pointer || p.IsNil() {
 		return &Error{Code: Unsupported, Offset: -1, Err: fmt.Errorf("cannot decode into %T", v)}
 	}
+	if decodeDirect(b, p.Elem()) {
+		return nil
+	}
+	return decodeGeneral(b, v)
+}
+
+// decodeGeneral decodes any type with the library, and requires the result to encode as b.
+func decodeGeneral(b []byte, v any) error {
 	if err := decMode.Unmarshal(b, v); err != nil {
 		return decodeError(err)
 	}
