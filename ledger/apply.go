@@ -98,7 +98,7 @@ func (l *Log) Apply(entries []Entry) (results []any, err error) {
 
 // batch applies entries in one store batch.
 func (l *Log) batch(entries []Entry, results []any) (err error) {
-	a := &apply{Log: l, x: store.NewTxn(l.db, l.failure)}
+	a := &apply{Log: l, x: store.NewTxn(l.db, l.rowCache, l.failure)}
 	a.x.Hashed = l.hashed
 	defer func() {
 		if cap(a.x.Hashed) <= maxBatchBytes {

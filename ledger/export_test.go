@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -16,7 +14,7 @@ import (
 func (l *Log) PutMinSuite(class registry.ObjectClass, suite nhi.Suite) error {
 	key := binary.BigEndian.AppendUint64([]byte{byte(class)}, 0)
 	row := canon.MustMarshal(map[uint64]uint64{1: uint64(suite), 2: 0})
-	return l.db.Set(store.RowKey(nil, registry.TableMinSuite, SystemSlot, key), row, pebble.NoSync)
+	return l.writeRows(func(x *store.Txn) { x.Blind(store.RowKey(nil, registry.TableMinSuite, SystemSlot, key), row) })
 }
 
 // CompactAll moves every row down to the lowest level.
@@ -100,7 +98,7 @@ func (p *Page) Steps() int { return p.steps }
 func (l *Log) PutRow(t Table, slot uint32, key []byte, change func([]byte) []byte) error {
 	raw := store.RowKey(nil, byte(t), slot, key)
 	if change == nil {
-		return l.db.Delete(raw, pebble.NoSync)
+		return l.writeRows(func(x *store.Txn) { x.BlindDel(raw) })
 	}
 	old, closer, err := l.db.Get(raw)
 	if err != nil {
@@ -110,5 +108,12 @@ func (l *Log) PutRow(t Table, slot uint32, key []byte, change func([]byte) []byt
 	if err := closer.Close(); err != nil {
 		return err
 	}
-	return l.db.Set(raw, b, pebble.NoSync)
+	return l.writeRows(func(x *store.Txn) { x.Blind(raw, b) })
+}
+
+func (l *Log) writeRows(write func(*store.Txn)) error {
+	x := store.NewTxn(l.db, l.rowCache, l.failure)
+	defer x.Close()
+	write(x)
+	return x.Commit()
 }

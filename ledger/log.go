@@ -129,7 +129,8 @@ type Log struct {
 	recalled  bool            // guarded by reclaimMu; reclaim has what went before the log was opened
 	prunes    chan struct{}   // capacity 1: reclaim has grown
 
-	tiles *store.TileCache
+	tiles    *store.TileCache
+	rowCache *store.RowCache
 
 	reclaimedBytes atomic.Uint64
 
@@ -173,7 +174,7 @@ func Open(cfg Config) (*Log, error) {
 	l := &Log{
 		cfg: cfg, tenants: make(map[uint32]*tenantState), open: make(map[uint64]int), watch: make(chan struct{}), erasures: make(chan struct{}, 1),
 		reclaim: make(map[uint32]bool), prunes: make(chan struct{}, 1), tiles: store.NewTileCache(),
-		failure: store.NewFailure(cfg.Failed),
+		failure: store.NewFailure(cfg.Failed), rowCache: new(store.RowCache),
 	}
 	l.auth = newAuthority()
 	var err error

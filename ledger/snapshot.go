@@ -55,7 +55,7 @@ func (l *Log) snapshot() *Snapshot {
 	}
 	s.since = l.applied.Load()
 	l.open[s.since]++
-	s.rows = store.NewReader(l.db, l.damaged)
+	s.rows = store.NewReader(l.db, l.rowCache, l.damaged)
 	return s
 }
 

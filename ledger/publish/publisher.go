@@ -41,7 +41,7 @@ type Ledger interface {
 	SpineRoot(size uint64) (nhi.Digest, error)
 	// News says whether some log has grown since the last seal.
 	News() bool
-	// Applied returns a channel that is closed when something has been applied after the call.
+	// Applied returns a channel that is closed, at the latest, when the next seal has been applied.
 	Applied() <-chan struct{}
 	// Voters are the nodes whose cosignatures count, as of the newest applied command, ascending by id.
 	Voters() ([]Node, error)

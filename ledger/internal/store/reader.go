@@ -13,12 +13,14 @@ import (
 type Reader struct {
 	db      *pebble.DB
 	snap    *pebble.Snapshot
+	cached  cacheView
 	damaged func(error) error // is shown every error of the store, and returns it
 }
 
 // NewReader returns a reader of the rows as they stand.
-func NewReader(db *pebble.DB, damaged func(error) error) *Reader {
-	return &Reader{db: db, snap: db.NewSnapshot(), damaged: damaged}
+func NewReader(db *pebble.DB, cache *RowCache, damaged func(error) error) *Reader {
+	cached := cache.view()
+	return &Reader{db: db, cached: cached, snap: db.NewSnapshot(), damaged: damaged}
 }
 
 // Close releases what the reader shows.
@@ -26,8 +28,12 @@ func (r *Reader) Close() error { return r.snap.Close() }
 
 // Row returns a copy of a row.
 func (r *Reader) Row(raw []byte) ([]byte, bool, error) {
+	if cached, hit := r.cached.get(raw); hit {
+		return cached.value, cached.exists, nil
+	}
 	v, closer, err := r.snap.Get(raw)
 	if errors.Is(err, pebble.ErrNotFound) {
+		r.cached.put(raw, nil, false)
 		return nil, false, nil
 	}
 	if err != nil {
@@ -37,6 +43,7 @@ func (r *Reader) Row(raw []byte) ([]byte, bool, error) {
 	if err := closer.Close(); err != nil {
 		return nil, false, fmt.Errorf("read state store: %w", r.damaged(err))
 	}
+	r.cached.put(raw, v, true)
 	return v, true, nil
 }
 
@@ -72,15 +79,23 @@ func (r *Reader) Get(raw []byte) ([]byte, bool) {
 
 // Scan calls fn with the rows that begin with prefix, as a view of the state does.
 func (r *Reader) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte) bool) {
-	it, err := r.Iterator(prefix)
-	Must(err)
-	defer func() { Must(r.damaged(it.Close())) }()
-	if reverse {
-		scanReverse(it, nil, nil, prefix, from, fn)
-	} else {
-		scanForward(it, nil, nil, from, fn)
+	iterate := func(use func(*pebble.Iterator)) {
+		it, err := r.Iterator(prefix)
+		Must(err)
+		defer func() { Must(r.damaged(it.Close())) }()
+		use(it)
+		Must(r.damaged(it.Error()))
 	}
-	Must(r.damaged(it.Error()))
+	if r.cached.scan(prefix, from, reverse, fn, iterate) {
+		return
+	}
+	iterate(func(it *pebble.Iterator) {
+		if reverse {
+			scanReverse(it, nil, nil, prefix, from, fn)
+		} else {
+			scanForward(it, nil, nil, from, fn)
+		}
+	})
 }
 
 // Iterator returns an iterator over the rows that begin with prefix.

@@ -27,7 +27,7 @@ func seeded(t *testing.T, size uint64) (*Tree, *Txn) {
 	t.Helper()
 	db, err := Open(Options{FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler), CacheBytes: 8 << 20, MemTableSize: 1 << 20})
 	Must(err)
-	x := NewTxn(db, NewFailure(nil))
+	x := NewTxn(db, nil, NewFailure(nil))
 	t.Cleanup(func() { Must(errors.Join(x.Close(), db.Close())) })
 	var peaks [][]byte
 	for height := 63; height >= 0; height-- {
@@ -52,7 +52,7 @@ func TestTlog15AppendAcrossTheLine(t *testing.T) {
 		Must(tree.Append(x, uniform(0)))
 		tree.Flush(x)
 		Must(x.Commit())
-		rows := NewReader(x.db, func(err error) error { return err })
+		rows := NewReader(x.db, nil, func(err error) error { return err })
 		defer rows.Close()
 		for level := range height / TileHeight {
 			h, last := uniform(level*TileHeight), uint64(1)<<(height-(level+1)*TileHeight)-1

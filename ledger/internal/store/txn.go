@@ -52,6 +52,7 @@ const maxRetained = 8 << 20
 type Txn struct {
 	db      *pebble.DB
 	failure *Failure
+	cached  cacheView
 	overlay [256]*overlay      // by table
 	blinds  [256]*pebble.Batch // by table: rows that are not in the overlay
 	points  *pebble.Iterator   // for get: reused, because setting one up costs more than a lookup
@@ -78,8 +79,8 @@ type row struct {
 }
 
 // NewTxn begins an Apply call, which ends with f.
-func NewTxn(db *pebble.DB, f *Failure) *Txn {
-	return &Txn{db: db, failure: f}
+func NewTxn(db *pebble.DB, cache *RowCache, f *Failure) *Txn {
+	return &Txn{db: db, cached: cache.view(), failure: f}
 }
 
 // Close releases what the call has held; what was not committed is gone.
@@ -114,6 +115,11 @@ func (t *Txn) Get(raw []byte) ([]byte, bool) {
 	if r, ok := o.rows[string(raw)]; ok {
 		return r.value, !r.absent
 	}
+	if cached, hit := t.cached.get(raw); hit {
+		r := o.add(raw)
+		r.value, r.absent = cached.value, !cached.exists
+		return r.value, cached.exists
+	}
 	if t.points == nil {
 		it, err := t.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
 		Must(err)
@@ -121,11 +127,13 @@ func (t *Txn) Get(raw []byte) ([]byte, bool) {
 	}
 	if !t.points.SeekPrefixGE(raw) {
 		Must(t.points.Error())
+		t.cached.put(raw, nil, false)
 		o.add(raw)
 		return nil, false
 	}
 	v, err := t.points.ValueAndErr()
 	Must(err)
+	t.cached.put(raw, v, true)
 	r := o.add(raw)
 	r.value, r.absent = bytes.Clone(v), false
 	return r.value, true
@@ -190,11 +198,16 @@ func (t *Txn) blindBatch(table byte) *pebble.Batch {
 
 // Commit writes everything to the store in one batch. If the store fails meanwhile, all of it may still get there, or nothing.
 func (t *Txn) Commit() error {
+	t.cached.cache.begin(t)
 	all := t.largest()
 	if err := t.collect(all); err != nil {
 		return errors.Join(err, all.Close())
 	}
-	return t.failure.Do(func() error { return errors.Join(all.Commit(pebble.NoSync), all.Close()) })
+	if err := t.failure.Do(func() error { return errors.Join(all.Commit(pebble.NoSync), all.Close()) }); err != nil {
+		return err
+	}
+	t.cached.cache.end()
+	return nil
 }
 
 // largest takes the batch of the table with most bytes out of the txn: the others are put behind it, so that what is most is not copied.
@@ -361,19 +374,27 @@ func (t *Txn) FeedDigests(key []byte, digests ...nhi.Digest) {
 
 // Scan merges the store with the overlay. fn may read and scan, but not write.
 func (t *Txn) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte) bool) {
-	it, release := t.Iterator(prefix)
-	defer release()
 	var keys []string
 	var rows map[string]*row
 	if o := t.overlay[prefix[0]]; o != nil {
 		keys, rows = within(o.sorted(), prefix), o.rows
 	}
-	if reverse {
-		scanReverse(it, keys, rows, prefix, from, fn)
-	} else {
-		scanForward(it, keys, rows, from, fn)
+	iterate := func(use func(*pebble.Iterator)) {
+		it, release := t.Iterator(prefix)
+		defer release()
+		use(it)
+		Must(it.Error())
 	}
-	Must(it.Error())
+	if len(keys) == 0 && t.cached.scan(prefix, from, reverse, fn, iterate) {
+		return
+	}
+	iterate(func(it *pebble.Iterator) {
+		if reverse {
+			scanReverse(it, keys, rows, prefix, from, fn)
+		} else {
+			scanForward(it, keys, rows, from, fn)
+		}
+	})
 }
 
 // Iterator returns a store iterator bounded to prefix. One is kept for the whole Apply, as opening them costs more than

@@ -23,7 +23,7 @@ func TestPrefetchChangesNoAnswer(t *testing.T) {
 		key := func(n int) []byte { return RequestKey(nil, slot, nhi.ID{byte(n / 24)}, [16]byte{15: byte(n)}) }
 		number := rapid.IntRange(0, 47)
 		written := make(map[string]bool)
-		x := NewTxn(db, NewFailure(nil))
+		x := NewTxn(db, nil, NewFailure(nil))
 		defer func() { Must(x.Close()) }()
 		t.Repeat(map[string]func(*rapid.T){
 			"set": func(t *rapid.T) {
@@ -39,7 +39,7 @@ func TestPrefetchChangesNoAnswer(t *testing.T) {
 			"commit": func(*rapid.T) {
 				Must(x.Commit())
 				Must(x.Close())
-				x = NewTxn(db, NewFailure(nil))
+				x = NewTxn(db, nil, NewFailure(nil))
 			},
 			"look": func(t *rapid.T) {
 				var keys [][]byte
@@ -59,7 +59,7 @@ func TestPrefetchChangesNoAnswer(t *testing.T) {
 }
 
 func TestSetKeepsItsOwnCopy(t *testing.T) {
-	x := NewTxn(nil, nil)
+	x := NewTxn(nil, nil, nil)
 	key, value := RowKey(nil, FirstForeignTable, 1, nil), []byte("first")
 	x.Set(key, value)
 	copy(value, "other")
