@@ -1548,7 +1548,7 @@ func (x *ReadProcessRequest) GetWaitMs() uint32 {
 	return 0
 }
 
-// ProcessOutput is up to 256 KiB of output. A command blocks while 1 MiB of its output is unread.
+// ProcessOutput is up to 256 KiB of output. A command blocks while its output buffer is full.
 type ProcessOutput struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Stdout     []byte                 `protobuf:"bytes,1,opt,name=stdout,proto3" json:"stdout,omitempty"`
