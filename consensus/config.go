@@ -115,7 +115,7 @@ type Config struct {
 	// Heartbeat (1s), Election (1s) and LeaderLease (1s) are Raft's timers: a follower that hears nothing for one to
 	// two heartbeats asks for an election. Multiply all three for slow networks.
 	Heartbeat, Election, LeaderLease time.Duration
-	// CommitTimeout (5ms) is how soon the leader repeats a commit index that a follower has missed.
+	// CommitTimeout (50ms) is how soon the leader repeats a commit index that a follower has missed.
 	CommitTimeout time.Duration
 	// How long a call to the log may take: beyond HandOverTimeout (2s) a leader asks another voter to lead, beyond
 	// LeaderStorageTimeout (5s) a node that still leads stops with [ExitStorage], beyond StorageTimeout (10s) any node does.
@@ -177,7 +177,7 @@ func (c *Config) ensureDefaults() {
 	def(&c.Heartbeat, time.Second)
 	def(&c.Election, time.Second)
 	def(&c.LeaderLease, time.Second)
-	def(&c.CommitTimeout, 5*time.Millisecond)
+	def(&c.CommitTimeout, 50*time.Millisecond)
 	def(&c.HandOverTimeout, 2*time.Second)
 	def(&c.LeaderStorageTimeout, 5*time.Second)
 	def(&c.StorageTimeout, 10*time.Second)

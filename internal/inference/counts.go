@@ -52,7 +52,7 @@ func (g *Gateway) readState(ctx context.Context, x *exchange, h *wire.History, k
 
 // getToken reads a caller's state once the ledger has the caller's earlier settlements.
 func (g *Gateway) getToken(ctx context.Context, c *caller, req *cretov1.GetTokenRequest) (r *cretov1.GetTokenResponse, _ error) {
-	c.awaitSettlements(ctx)
+	c.awaitSettlements(ctx, g.ledger.signal)
 	if err := retry(ctx, func() (err error) {
 		r, err = cretov1.NewInferenceServiceClient(g.ledger.client).GetToken(ctx, req)
 		return err

@@ -198,7 +198,8 @@ func (g *Gateway) Close(ctx context.Context) error {
 	g.cancelUpstream()
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.config.Wait)
 	defer cancel()
-	for g.requests.Load()+g.unsettled.Load() > 0 && sleep(drain, linger) {
+	for g.requests.Load()+g.unsettled.Load() > 0 && sleep(drain, minLinger) {
+		g.ledger.signal()
 	}
 	if n := g.unsettled.Load(); n > 0 {
 		g.log.Warn("stopping with unconfirmed settlements; the next start sends them", "count", n)

@@ -240,6 +240,7 @@ func (g *Gateway) submitReservation(ctx context.Context, by attribution, b *kind
 	}
 	answer := make(chan *creto.Result, 1)
 	s := &submission{payload: payload, done: func(r *creto.Result) { answer <- r }}
+	g.ledger.traffic.reserved(time.Now())
 	g.ledger.submit(s, 0)
 	select {
 	case r := <-answer:

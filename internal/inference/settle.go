@@ -86,6 +86,10 @@ func whyNotOpen(b *kind.CallSettleBody, r *creto.Result) string {
 
 // sendSettlement submits a settlement. seg is nil if it could not be spooled.
 func (g *Gateway) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, answered func()) {
+	linger := g.ledger.traffic.linger(time.Now())
+	if len(b.ToolCalls) > 0 || b.Unresolved { // the agent's hook or its retry is about to read it
+		linger = minLinger
+	}
 	g.unsettled.Add(1)
 	g.ledger.submit(&submission{payload: payload, done: func(r *creto.Result) {
 		defer g.unsettled.Add(-1)

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -19,9 +21,7 @@ const (
 	submitters    = 2 // batches in flight
 	maxBatch      = 128
 	maxBatchBytes = 96 << 10
-	// linger is how long a settlement waits to share a signature and a commit with other events.
-	linger     = 5 * time.Millisecond
-	retryPause = 100 * time.Millisecond
+	retryPause    = 100 * time.Millisecond
 )
 
 // The states of a submission.
@@ -52,6 +52,8 @@ type ledgerClient struct {
 	instance [8]byte
 	// failed is told why a batch must be sent again.
 	failed func(error)
+
+	traffic traffic
 
 	wake chan struct{}
 	mu   sync.Mutex
@@ -184,6 +186,7 @@ func (l *ledgerClient) send(ctx context.Context, batch []*submission) (undecided
 		return batch, err
 	}
 	message := (&creto.Signed{Envelope: envelope}).Message()
+	ctx = metadata.AppendToOutgoingContext(ctx, "creto-no-receipt", "1") // a call's evidence uses proofs
 	results, err := l.client.Submit(ctx, &cretov1.SubmitRequest{Tenant: l.tenant[:], Envelopes: []*cretov1.Envelope{message}})
 	if err != nil {
 		return batch, err

@@ -18,7 +18,7 @@ func TestRefreshedTokenWaitsForEarlierSettlement(t *testing.T) {
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				c.awaitSettlements(t.Context())
+				c.awaitSettlements(t.Context(), func() {})
 			}()
 			return done
 		}

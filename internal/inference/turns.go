@@ -36,8 +36,8 @@ func (t *turns) settling() (done func()) {
 	})
 }
 
-// awaitSettlements waits for the settlements that are pending now.
-func (t *turns) awaitSettlements(ctx context.Context) {
+// awaitSettlements waits for the settlements that are pending now. flush ends their wait for a batch.
+func (t *turns) awaitSettlements(ctx context.Context, flush func()) {
 	var pending []chan struct{}
 	t.turnsMu.Lock()
 	for answered := range t.pending {
@@ -47,9 +47,16 @@ func (t *turns) awaitSettlements(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxSettlementWait)
 	defer cancel()
 	for _, answered := range pending {
-		select {
-		case <-answered:
-		case <-ctx.Done():
+		// A settlement is announced before it is queued, so one flush can be too early.
+		for waiting := true; waiting; {
+			flush()
+			select {
+			case <-answered:
+				waiting = false
+			case <-ctx.Done():
+				return
+			case <-time.After(minLinger):
+			}
 		}
 	}
 }

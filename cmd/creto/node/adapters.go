@@ -25,11 +25,10 @@ type stateMachine struct {
 	certified func(*ledger.CertifyResult)    // told of every round about the time
 
 	mu      sync.Mutex
-	applied chan struct{} // closed after the next Apply, once sealed is stored; nil while nobody waits
+	applied chan struct{} // closed after the next seal, once sealed is stored; nil while nobody waits
 }
 
-// Applied returns a channel that is closed after the next Apply. Unlike the ledger's own, it is closed only when sealed
-// shows what that Apply brought.
+// Applied returns a channel that is closed once sealed shows the next seal.
 func (m *stateMachine) Applied() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -61,19 +60,23 @@ func (m *stateMachine) Apply(entries []consensus.Entry) ([]any, error) {
 		switch r := r.(type) {
 		case ledger.SealResult:
 			if r.Sealed {
-				m.sealed.Store(&publish.Sealed{Epoch: r.Epoch, Size: r.Size, Root: r.Root})
+				m.setSealed(&publish.Sealed{Epoch: r.Epoch, Size: r.Size, Root: r.Root})
 			}
 		case ledger.CertifyResult:
 			m.certified(&r)
 		}
 	}
+	return results, err
+}
+
+func (m *stateMachine) setSealed(s *publish.Sealed) {
+	m.sealed.Store(s)
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.applied != nil {
 		close(m.applied)
 		m.applied = nil
 	}
-	m.mu.Unlock()
-	return results, err
 }
 
 // proposer lets the edge propose.
@@ -138,6 +141,12 @@ type publishLedger struct {
 	log     *ledger.Log
 	machine *stateMachine
 	cluster string
+	nodes   sync.Map // voterKeys → publish.Node, because parsing an ML-DSA key is slow
+}
+
+type voterKeys struct {
+	id     nhi.ID
+	ed, pq string
 }
 
 func (p *publishLedger) Sealed() publish.Sealed {
@@ -200,11 +209,15 @@ func (p *publishLedger) Voters() ([]publish.Node, error) {
 		if m.State != ledger.MemberVoter || m.Role != registry.RoleVoter {
 			continue
 		}
-		n, err := publish.NewNode(p.cluster, m.ID, m.Ed, m.PQ)
-		if err != nil {
-			return nil, err
+		keys := voterKeys{m.ID, string(m.Ed), string(m.PQ)}
+		n, ok := p.nodes.Load(keys)
+		if !ok {
+			if n, err = publish.NewNode(p.cluster, m.ID, m.Ed, m.PQ); err != nil {
+				return nil, err
+			}
+			p.nodes.Store(keys, n)
 		}
-		out = append(out, n)
+		out = append(out, n.(publish.Node))
 	}
 	return out, nil
 }

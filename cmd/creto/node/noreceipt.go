@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// noReceiptHeader tells the leader that a follower needs no receipts for the events that it
-// forwards. An older leader ignores it and signs them.
+// noReceiptHeader says that a client, or a follower that forwards events, needs no receipts.
+// An older node ignores it and signs them.
 const noReceiptHeader = "creto-no-receipt"
 
 // commitFunc is Edge.Submit or Edge.SubmitHere.
@@ -22,4 +24,12 @@ func withoutReceipts(commit commitFunc) commitFunc {
 		}
 		return commit(ctx, tenant, subs)
 	}
+}
+
+// receiptsAsRequested applies the caller's noReceiptHeader.
+func receiptsAsRequested(ctx context.Context, commit commitFunc) commitFunc {
+	if len(metadata.ValueFromIncomingContext(ctx, noReceiptHeader)) > 0 {
+		return withoutReceipts(commit)
+	}
+	return commit
 }

@@ -36,7 +36,7 @@ type eventService struct {
 
 // Submit commits envelopes, here or through the leader.
 func (e *eventService) Submit(ctx context.Context, req *cretov1.SubmitRequest) (*cretov1.SubmitResponse, error) {
-	return e.admitAndSubmit(ctx, req, e.s.edge.Submit)
+	return e.admitAndSubmit(ctx, req, receiptsAsRequested(ctx, e.s.edge.Submit))
 }
 
 func (e *eventService) admitAndSubmit(ctx context.Context, req *cretov1.SubmitRequest, commit commitFunc) (*cretov1.SubmitResponse, error) {

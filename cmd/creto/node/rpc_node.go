@@ -23,11 +23,7 @@ func (n *nodeService) Forward(ctx context.Context, req *cretov1.SubmitRequest) (
 	if err := n.s.admitEvents(req); err != nil {
 		return nil, err
 	}
-	commit := n.s.edge.SubmitHere
-	if len(metadata.ValueFromIncomingContext(ctx, noReceiptHeader)) > 0 {
-		commit = withoutReceipts(commit)
-	}
-	return n.s.submit(ctx, req, commit)
+	return n.s.submit(ctx, req, receiptsAsRequested(ctx, n.s.edge.SubmitHere))
 }
 
 // ReadIndex returns the log position that a linearizable read on another node must have applied.
