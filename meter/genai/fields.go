@@ -30,6 +30,7 @@ func (e *UnknownCountError) Error() string {
 // SDKs. The first problem is kept in err.
 type fields struct {
 	byKey map[string][]*field
+	keys  []string // of byKey
 	err   error
 }
 
@@ -46,7 +47,22 @@ func keyOf(path string) string { return separators.Replace(strings.ToLower(path)
 // find returns the fields at one of this package's paths, which are ASCII. A call looks up hundreds,
 // so it builds the key without allocating.
 func (f *fields) find(path string) []*field {
-	key := make([]byte, 0, 128)
+	return f.byKey[string(appendKey(make([]byte, 0, 128), path))]
+}
+
+// hasPrefix reports whether a field may exist below a path.
+func (f *fields) hasPrefix(path string) bool {
+	if len(f.keys) > maxScannedKeys {
+		return true
+	}
+	prefix := appendKey(make([]byte, 0, 128), path)
+	return slices.ContainsFunc(f.keys, func(key string) bool { return len(key) >= len(prefix) && key[:len(prefix)] == string(prefix) })
+}
+
+// maxScannedKeys keeps hasPrefix from making a large object quadratic.
+const maxScannedKeys = 64
+
+func appendKey(key []byte, path string) []byte {
 	for _, c := range []byte(path) {
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
@@ -55,7 +71,7 @@ func (f *fields) find(path string) []*field {
 			key = append(key, c)
 		}
 	}
-	return f.byKey[string(key)]
+	return key
 }
 
 // add records a value and everything nested in it. Nulls are absent.
@@ -71,6 +87,7 @@ func (f *fields) add(path, name string, value any, depth int) {
 		f.byKey = map[string][]*field{}
 	}
 	key := keyOf(path)
+	f.keys = append(f.keys, key)
 	f.byKey[key] = append(f.byKey[key], &field{name: name, value: value})
 	switch v := value.(type) {
 	case map[string]any:
@@ -229,9 +246,12 @@ func (f *fields) finish() error {
 }
 
 // under returns every combination of a parent path and a name.
-func under(parents []string, names ...string) []string {
+func (f *fields) under(parents []string, names ...string) []string {
 	var out []string
 	for _, parent := range parents {
+		if !f.hasPrefix(parent) { // most responses have few of the known objects
+			continue
+		}
 		for _, name := range names {
 			out = append(out, parent+"."+name)
 		}

@@ -98,39 +98,39 @@ var (
 // readOpenAI reads the Chat Completions, Responses and Realtime APIs, and the extensions of
 // compatible providers and gateways. Details are parts of the counts.
 func readOpenAI(f *fields) *Call {
-	cachedDetails := under(inputDetails, "cached_tokens_details")
+	cachedDetails := f.under(inputDetails, "cached_tokens_details")
 	c := counts{
 		input:  f.count("prompt_tokens", "input_tokens"),
 		output: f.count("completion_tokens", "output_tokens"),
-		cacheRead: f.count(append(under(inputDetails, "cached_tokens", "cache_read"),
+		cacheRead: f.count(append(f.under(inputDetails, "cached_tokens", "cache_read"),
 			"cache_read_input_tokens", "prompt_cache_hit_tokens", "cached_tokens", "num_cached_tokens")...),
-		cacheWrite: f.count(append(under(inputDetails, "cache_write_tokens", "cache_creation_tokens", "cache_creation_input_tokens"),
+		cacheWrite: f.count(append(f.under(inputDetails, "cache_write_tokens", "cache_creation_tokens", "cache_creation_input_tokens"),
 			"cache_creation_input_tokens", "cache_write_input_tokens")...),
-		lifetimes: readLifetimes(f, append(under(inputDetails, "cache_write_tokens_details", "cache_creation_token_details", "cache_creation"), "cache_creation")),
-		reasoning: f.count(append(under(outputDetails, "reasoning_tokens", "thinking_tokens"), "reasoning_tokens")...),
+		lifetimes: readLifetimes(f, append(f.under(inputDetails, "cache_write_tokens_details", "cache_creation_token_details", "cache_creation"), "cache_creation")),
+		reasoning: f.count(append(f.under(outputDetails, "reasoning_tokens", "thinking_tokens"), "reasoning_tokens")...),
 		in:        readMedia(f, inputDetails),
 		cached:    readMedia(f, cachedDetails),
 		out:       readMedia(f, outputDetails),
 	}
 	f.skip("prompt_cache_miss_tokens", "prompt_eval_count")
-	f.skip(under(inputDetails, "uncached_tokens", "cache_miss_tokens", "character_count", "image_count")...)
-	f.skip(under(outputDetails, "accepted_prediction_tokens", "rejected_prediction_tokens")...)
+	f.skip(f.under(inputDetails, "uncached_tokens", "cache_miss_tokens", "character_count", "image_count")...)
+	f.skip(f.under(outputDetails, "accepted_prediction_tokens", "rejected_prediction_tokens")...)
 	c.reconcile(f, "total_tokens")
 	return c.call(f)
 }
 
 func readMedia(f *fields, details []string) media {
-	f.skip(under(details, "text_tokens")...)
+	f.skip(f.under(details, "text_tokens")...)
 	return media{
-		audio: f.count(under(details, "audio_tokens")...),
-		image: f.count(under(details, "image_tokens")...),
-		video: f.count(under(details, "video_tokens")...),
+		audio: f.count(f.under(details, "audio_tokens")...),
+		image: f.count(f.under(details, "image_tokens")...),
+		video: f.count(f.under(details, "video_tokens")...),
 	}
 }
 
 func readLifetimes(f *fields, details []string) lifetimes {
 	ttl := func(d string) uint64 {
-		return f.count(under(details, "ephemeral_"+d+"_input_tokens", "ttl_"+d+"_tokens")...)
+		return f.count(f.under(details, "ephemeral_"+d+"_input_tokens", "ttl_"+d+"_tokens")...)
 	}
 	return lifetimes{minutes: ttl("5m") + ttl("30m"), hour: ttl("1h"), twelveHours: ttl("12h")}
 }
@@ -139,8 +139,8 @@ func readLifetimes(f *fields, details []string) lifetimes {
 // come on top of the input.
 func readAnthropic(f *fields) *Call {
 	c := anthropicCounts(f, "")
-	c.reasoning = f.count(under(outputDetails, "thinking_tokens", "reasoning_tokens")...)
-	f.skip(under(outputDetails, "text_tokens")...)
+	c.reasoning = f.count(f.under(outputDetails, "thinking_tokens", "reasoning_tokens")...)
+	f.skip(f.under(outputDetails, "text_tokens")...)
 	if f.has("total_tokens") {
 		// Senders disagree on whether the total includes the cache.
 		if total := f.count("total_tokens"); total != c.input+c.output && total != f.count("input_tokens")+c.output {
@@ -178,7 +178,7 @@ func anthropicCounts(f *fields, path string) counts {
 	at := []string{path}
 	c := counts{
 		output:    f.count(path + ".output_tokens"),
-		lifetimes: readLifetimes(f, under(at, "cache_creation")),
+		lifetimes: readLifetimes(f, f.under(at, "cache_creation")),
 	}
 	for _, detail := range f.list(path + ".cacheDetails") {
 		switch f.text(detail + ".ttl") {
@@ -190,8 +190,8 @@ func anthropicCounts(f *fields, path string) counts {
 			c.lifetimes.twelveHours += f.count(detail + ".inputTokens")
 		}
 	}
-	c.cacheRead = f.count(under(at, "cache_read_input_tokens", "cacheReadInputTokenCount")...)
-	c.cacheWrite = max(c.lifetimes.sum(), f.count(under(at, "cache_creation_input_tokens", "cacheWriteInputTokens", "cacheWriteInputTokenCount")...))
+	c.cacheRead = f.count(f.under(at, "cache_read_input_tokens", "cacheReadInputTokenCount")...)
+	c.cacheWrite = max(c.lifetimes.sum(), f.count(f.under(at, "cache_creation_input_tokens", "cacheWriteInputTokens", "cacheWriteInputTokenCount")...))
 	c.input = f.count(path+".input_tokens") + c.cacheRead + c.cacheWrite
 	return c
 }
