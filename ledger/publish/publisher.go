@@ -110,6 +110,7 @@ type Publisher struct {
 		ownTime   int64                    // Unix seconds of own
 		pending   map[nhi.ID][]Cosignature // by voter, oldest first, at most keptCosignatures of different sizes
 		published published
+		assembled int           // voters in published, if it was assembled with own
 		changed   chan struct{} // closed and replaced when published or own changes
 	}
 }
@@ -279,6 +280,7 @@ func (p *Publisher) sign() error {
 	}
 	p.mu.Lock()
 	p.mu.mark, p.mu.own, p.mu.logLines, p.mu.ownTime = m, own, note.Signatures, unix
+	p.mu.assembled = 0
 	p.addLocked(*own)
 	p.wakeLocked()
 	p.mu.Unlock()

@@ -164,6 +164,7 @@ func (p *Publisher) assemble() error {
 		Signatures: slices.Clone(p.mu.logLines),
 	}
 	agree, contradict := 0, 0
+	var agreed [][]byte
 	against := DivergedError{Epoch: m.Epoch, Size: m.Size, Ours: m.Root}
 	for _, v := range voters {
 		c, ok := p.cosignatureLocked(v.ID, m.Size)
@@ -179,13 +180,7 @@ func (p *Publisher) assemble() error {
 			continue
 		}
 		agree++
-		for _, l := range c.Lines {
-			lines, err := verify.ParseSignatureLines(l)
-			if err != nil {
-				return err
-			}
-			note.Signatures = append(note.Signatures, lines...)
-		}
+		agreed = append(agreed, c.Lines...)
 	}
 	if contradict*2 > len(voters) {
 		if err := p.store.put(keyDiverged, &against); err != nil {
@@ -193,8 +188,15 @@ func (p *Publisher) assemble() error {
 		}
 		return &against
 	}
-	if agree*2 <= len(voters) {
+	if agree*2 <= len(voters) || agree <= p.mu.assembled {
 		return nil
+	}
+	for _, l := range agreed {
+		lines, err := verify.ParseSignatureLines(l)
+		if err != nil {
+			return err
+		}
+		note.Signatures = append(note.Signatures, lines...)
 	}
 	pub := published{Epoch: m.Epoch, Size: m.Size, Root: m.Root, Time: p.mu.ownTime, Note: note.Marshal()}
 	grown := pub.Size > p.mu.published.Size
@@ -204,7 +206,7 @@ func (p *Publisher) assemble() error {
 	if err := p.store.put(keyPublished, &pub); err != nil {
 		return err
 	}
-	p.mu.published = pub
+	p.mu.published, p.mu.assembled = pub, agree
 	if grown {
 		p.wakeLocked()
 	}
