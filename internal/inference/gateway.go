@@ -136,7 +136,9 @@ func (g *Gateway) dial(ctx context.Context) error {
 }
 
 func (c *ClusterConfig) dial(ctx context.Context, token func() string) (*creto.Client, error) {
-	return creto.Dial(ctx, creto.Options{Addrs: c.Addresses, CA: c.CAFile, TokenSource: token, Attempts: len(c.Addresses), AttemptTimeout: 3 * time.Second})
+	return creto.Dial(ctx, creto.Options{
+		Addrs: c.Addresses, CA: c.CAFile, TokenSource: token, Attempts: len(c.Addresses), AttemptTimeout: 3 * time.Second, Window: 1 << 20,
+	})
 }
 
 // load reads what the gateway needs from the cluster.

@@ -87,7 +87,8 @@ func whyNotOpen(b *kind.CallSettleBody, r *creto.Result) string {
 // sendSettlement submits a settlement. seg is nil if it could not be spooled.
 func (g *Gateway) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, answered func()) {
 	linger := g.ledger.traffic.linger(time.Now())
-	if len(b.ToolCalls) > 0 || b.Unresolved { // the agent's hook or its retry is about to read it
+	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
+	if len(b.ToolCalls) > 0 || b.Unresolved {
 		linger = minLinger
 	}
 	g.unsettled.Add(1)

@@ -65,6 +65,10 @@ type Options struct {
 	AttemptTimeout time.Duration
 	// Now is the clock that certificates are checked with; nil = time.Now.
 	Now func() time.Time
+
+	// Window fixes the flow control window, in bytes. By default gRPC sizes it with pings, which
+	// suits downloads but doubles the packets of small calls.
+	Window int32
 }
 
 // Client is a connection to a cluster. It is a grpc.ClientConnInterface, so the generated clients work over it, with
@@ -157,14 +161,18 @@ func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client,
 	if c.timeout <= 0 {
 		c.timeout = DefaultAttemptTimeout
 	}
+	var window []grpc.DialOption
+	if o.Window > 0 {
+		window = []grpc.DialOption{grpc.WithStaticStreamWindowSize(o.Window), grpc.WithStaticConnWindowSize(o.Window)}
+	}
 	for _, a := range o.Addrs {
-		conn, err := grpc.NewClient("passthrough:///"+a,
+		conn, err := grpc.NewClient("passthrough:///"+a, append(window,
 			grpc.WithTransportCredentials(tlsConfig),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithDefaultServiceConfig(streamRetries),
 			grpc.WithConnectParams(reconnect),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 30 * time.Second, Timeout: 5 * time.Second}),
-		)
+		)...)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("dial %s: %w", a, err), c.Close())
 		}
