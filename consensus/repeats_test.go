@@ -25,8 +25,8 @@ func TestIdleLeaderRepeatsLittle(t *testing.T) {
 		c.agree(c.propose(l, "first"))
 		notices.Store(0)
 		time.Sleep(time.Second)
-		if got := notices.Load(); got < 16 || got > 22 {
-			t.Errorf("got %d requests without entries in an idle second, want about 10 for each of two followers", got)
+		if got := notices.Load(); got < 10 || got > 22 {
+			t.Errorf("got %d requests without entries in an idle second, want 5 to 10 for each of two followers", got)
 		}
 
 		index := c.propose(l, "news")

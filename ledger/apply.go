@@ -44,9 +44,6 @@ type apply struct {
 	quality verify.Quality // of the command's stamps
 	next    int64          // next stamp
 	used    bool           // the command has used a stamp
-	leaf    []byte         // scratch
-	row     []byte         // scratch
-	request []byte         // scratch: key of the event's request row
 	touched []*tenantState
 	entry   Entry
 	fresh   map[compact.NodeID][]byte // nodes of the heads tree that seals of this Apply have made
@@ -98,12 +95,9 @@ func (l *Log) Apply(entries []Entry) (results []any, err error) {
 
 // batch applies entries in one store batch.
 func (l *Log) batch(entries []Entry, results []any) (err error) {
-	a := &apply{Log: l, x: store.NewTxn(l.db, l.rowCache, l.failure)}
-	a.x.Hashed = l.hashed
+	a := &apply{Log: l, x: l.txn}
+	l.txn.Reset()
 	defer func() {
-		if cap(a.x.Hashed) <= maxBatchBytes {
-			l.hashed = a.x.Hashed
-		}
 		if r := recover(); r != nil {
 			err = a.recovered(r)
 		}
@@ -261,7 +255,7 @@ func (a *apply) tenant(slot uint32) (*tenantState, error) {
 		}
 		a.tenants[slot] = ts
 	}
-	if ts.view == nil || ts.view.st != store.State(a.x) {
+	if ts.view == nil {
 		if err := a.attach(ts); err != nil {
 			return nil, err
 		}
@@ -272,7 +266,7 @@ func (a *apply) tenant(slot uint32) (*tenantState, error) {
 
 // attach gives the tenant a view over this Apply.
 func (a *apply) attach(ts *tenantState) error {
-	ts.view = &view{st: a.x, ledger: a.id, active: a.meta.Active, tenant: &ts.Tenant, next: ts.tree.Size(), epochs: ts.epochs}
+	ts.view = &view{st: a.x, ledger: a.id, active: a.meta.Active, tenant: &ts.Tenant, next: ts.tree.Size(), epochs: ts.epochs, tokens: &a.tokens}
 	ts.accounts = a.accounts(ts.view)
 	a.touched = append(a.touched, ts)
 	if ts.Slot == SystemSlot {

@@ -260,7 +260,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	}
 	in.ev = Event{
 		Event: ev, Payload: payload, PayloadDigest: digest, Key: in.env.KeyID, SignerSystem: in.auth.System, Verdict: noVerdict,
-		Relay: in.auth.Relay, Confirmed: in.auth.Confirmation != nil,
+		Relay: in.auth.Relay, Token: in.auth.Token, Confirmed: in.auth.Confirmation != nil,
 	}
 	if in.auth.Signer != nil {
 		in.ev.Signer = in.auth.Signer.Identity
@@ -340,13 +340,20 @@ func (a *apply) setRequest(key []byte, r *request) {
 // decide says what becomes of an event of a known signer; stale means that it must be decided again.
 func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, stale bool) {
 	k, v := in.kind, ts.view
-	cites := k.CitedBy(v, &in.ev)
+	// Most events need no exemption, and finding what a fact cites decodes its body and a row.
+	var asked, cited bool
+	cites := func() bool {
+		if !asked {
+			asked, cited = true, k.CitedBy(v, &in.ev)
+		}
+		return cited
+	}
 	if in.auth.Refused != registry.OK {
-		if !cites {
+		if !cites() {
 			return Decision{Outcome: OutcomeOf(in.auth.Refused), Detail: in.auth.Detail}, false
 		}
 		in.ev.Flagged = OutcomeOf(in.auth.Refused)
-	} else if in.ev.Signer != nil && !cites && NeedsVerdict(&k.Kind, in.ev.Signer.Type) {
+	} else if in.ev.Signer != nil && NeedsVerdict(&k.Kind, in.ev.Signer.Type) && !cites() {
 		verdict := &in.ev.Verdict
 		if verdict.Outcome == VerdictNone || verdict.Epochs != v.epochs {
 			return Decision{}, true
@@ -358,12 +365,12 @@ func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, sta
 			return Decision{Outcome: verify.OutcomeNeedsApproval, Detail: policyDetail(verdict.Chains, verdict.Policies)}, false
 		}
 	}
-	if !cites {
-		if refused := checkRight(v, &k.Right, &in.ev); refused != nil {
+	if !cited {
+		if refused := checkRight(v, &k.Right, &in.ev); refused != nil && !cites() {
 			return Decision{Outcome: verify.OutcomeUnauthorized, Detail: canon.MustMarshal(refused)}, false
 		}
 	}
-	if !cites && a.badTime(ts, &k.Kind) {
+	if a.badTime(ts, &k.Kind) && !cites() {
 		return Decision{Outcome: verify.OutcomeTimeQuality, Detail: staleDetail}, false
 	}
 	d = k.Handler.Decide(v, &in.ev, at)

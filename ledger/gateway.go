@@ -22,20 +22,11 @@ func (a *Authority) throughGateway(v View, k *Kind, ev *nhi.Event, at int64) err
 	if !a.System {
 		a.Relay = a.Signer.Identity.ID
 	}
-	last := tokenCacheOf(v)
-	if last.token == nil || last.token.ID != ev.Gateway.Token {
-		rv := RegistryView(v)
-		token, err := registry.ResolveToken(rv, ev.Gateway.Token, v.NextIndex())
-		if err != nil {
-			return ErrUnknownToken
-		}
-		agent, err := registry.ResolveIdentity(rv, token.Agent, v.NextIndex())
-		if err != nil {
-			return ErrWrongSigner
-		}
-		last.token, last.agent = token, agent
+	held, err := tokenCacheOf(v).resolve(v, ev.Gateway.Token)
+	if err != nil {
+		return err
 	}
-	a.Signer, a.System, a.Token = &registry.Signer{Key: a.Signer.Key, Identity: last.agent}, false, last.token
+	a.Signer, a.System, a.Token = &registry.Signer{Key: a.Signer.Key, Identity: held.agent}, false, held.token
 	return nil
 }
 
@@ -57,12 +48,43 @@ func (a *Authority) maySignForTokens(v View, k *Kind) bool {
 	return true
 }
 
-// tokenCache holds a view's last successful lookups, which the events of a batch repeat.
+// maxCachedTokens bounds a tokenCache, at about 1 KiB each.
+const maxCachedTokens = 4096
+
+// tokenCache holds successful lookups, which later events repeat. All views of Apply share one.
 type tokenCache struct {
 	writes uint64 // to the tables that the lookups read
-	token  *registry.Token
-	agent  *registry.Identity // the token's holder
+	tokens map[tokenKey]heldToken
 	node   *registry.Identity // may sign for tokens
+}
+
+type tokenKey struct {
+	slot uint32
+	id   nhi.Digest
+}
+
+type heldToken struct {
+	token *registry.Token
+	agent *registry.Identity
+}
+
+func (c *tokenCache) resolve(v View, id nhi.Digest) (held heldToken, err error) {
+	key := tokenKey{v.Tenant().Slot, id}
+	if held, ok := c.tokens[key]; ok {
+		return held, nil
+	}
+	rv := RegistryView(v)
+	if held.token, err = registry.ResolveToken(rv, id, v.NextIndex()); err != nil {
+		return held, ErrUnknownToken
+	}
+	if held.agent, err = registry.ResolveIdentity(rv, held.token.Agent, v.NextIndex()); err != nil {
+		return held, ErrWrongSigner
+	}
+	if c.tokens == nil || len(c.tokens) == maxCachedTokens {
+		c.tokens = make(map[tokenKey]heldToken)
+	}
+	c.tokens[key] = held
+	return held, nil
 }
 
 // tokenCacheOf returns the cache of a view. It is empty if Apply has since written a row that a
@@ -72,11 +94,14 @@ func tokenCacheOf(v View) *tokenCache {
 	if !ok {
 		return new(tokenCache)
 	}
+	if own.tokens == nil {
+		own.tokens = new(tokenCache)
+	}
 	if x, ok := own.st.(*store.Txn); ok {
 		n := x.Writes(store.TableMembers, registry.TableIdentity, registry.TableToken, registry.TableTokenEnd, registry.TableShortToken)
 		if n != own.tokens.writes {
-			own.tokens = tokenCache{writes: n}
+			*own.tokens = tokenCache{writes: n}
 		}
 	}
-	return &own.tokens
+	return own.tokens
 }

@@ -106,8 +106,14 @@ type Log struct {
 	time    timeState   // guarded by mu
 	broken  error       // guarded by mu; the FatalError that ended this Log
 	closed  bool        // guarded by mu
-	hashed  []byte      // guarded by mu; buffer of the rows that the state hash covers
-	opened  opened      // scratch of Apply
+
+	// Apply reuses these. They are guarded by mu.
+	txn     *store.Txn
+	tokens  tokenCache
+	opened  opened
+	leaf    []byte
+	row     []byte
+	request []byte // key of the event's request row
 
 	applied atomic.Uint64
 	synced  atomic.Uint64
@@ -193,7 +199,7 @@ func Open(cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open ledger: open state store: %w", err)
 	}
-	l.db = db
+	l.db, l.txn = db, store.NewTxn(db, l.rowCache, l.failure)
 	if err := l.load(); err != nil {
 		return nil, fmt.Errorf("open ledger: %w", errors.Join(err, db.Close()))
 	}

@@ -22,7 +22,7 @@ type view struct {
 	epochs verify.Epochs
 	system *view // itself in slot 0
 	key    []byte
-	tokens tokenCache
+	tokens *tokenCache
 
 	still  bool  // nothing changes under it: the view is a snapshot's
 	closed *bool // what closed has found, if still

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Hints of the refusals that a gateway reacts to.
@@ -115,8 +114,8 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if ev.Relay.IsZero() {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a service with the inference role can reserve a call")
 	}
-	token, err := registry.ResolveToken(ledger.RegistryView(v), ev.Gateway.Token, v.NextIndex())
-	if err != nil || b.DataClass < kind.TokenDataClass(token.Actions) {
+	token := ev.Token
+	if token == nil || b.DataClass < kind.TokenDataClass(token.Actions) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "the data class is less strict than the token's")
 	}
 	book, until, ok := billing.LookupBook(v, b.Book, versions.Latest)

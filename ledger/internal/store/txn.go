@@ -68,7 +68,8 @@ type overlay struct {
 	rows  map[string]*row
 	order []string // keys of written rows, sorted
 	fresh []string // keys of written rows that are not in order yet
-	spare []row    // for the next rows
+	spare []row    // for the next rows; the rest of slab
+	slab  []row
 }
 
 type row struct {
@@ -92,12 +93,36 @@ func (t *Txn) Close() error {
 	if t.iter != nil {
 		errs = append(errs, t.iter.Close())
 	}
-	for _, b := range t.blinds {
+	t.points, t.iter, t.iterOut = nil, nil, false
+	for table, b := range &t.blinds {
 		if b != nil {
 			errs = append(errs, b.Close())
+			t.blinds[table] = nil
+		}
+		if o := t.overlay[table]; o != nil && len(o.rows) > 0 {
+			o.empty()
 		}
 	}
+	if t.Hashed = t.Hashed[:0]; cap(t.Hashed) > maxRetained {
+		t.Hashed = nil
+	}
 	return errors.Join(errs...)
+}
+
+// Reset begins another Apply call with the memory of a closed Txn. Writes keeps counting.
+func (t *Txn) Reset() { t.cached = t.cached.cache.view() }
+
+// maxSlab is the most rows that an overlay allocates at once, and keeps for the next call.
+const maxSlab = 64
+
+func (o *overlay) empty() {
+	if len(o.rows) > maxSlab {
+		*o = overlay{rows: make(map[string]*row)}
+		return
+	}
+	clear(o.rows)
+	clear(o.slab)
+	o.order, o.fresh, o.spare = o.order[:0], o.fresh[:0], o.slab
 }
 
 func (t *Txn) table(tb byte) *overlay {
@@ -214,7 +239,7 @@ func (t *Txn) Commit() error {
 // Tables need not come in order, only the rows of each.
 func (t *Txn) largest() *pebble.Batch {
 	most := 0
-	for table, b := range t.blinds {
+	for table, b := range &t.blinds {
 		if b != nil && (t.blinds[most] == nil || b.Len() > t.blinds[most].Len()) {
 			most = table
 		}
@@ -264,7 +289,7 @@ const (
 func (t *Txn) PrefetchRequests(keys [][]byte) {
 	slices.SortFunc(keys, bytes.Compare)
 	o := t.table(TableRequests)
-	if len(o.rows) == 0 {
+	if len(o.rows) == 0 && len(keys) > maxSlab {
 		o.rows = make(map[string]*row, len(keys))
 	}
 	for len(keys) > 0 {
@@ -296,7 +321,8 @@ func (t *Txn) storesAny(first, last []byte) bool {
 // add notes that there is no row under a key that the overlay does not know yet.
 func (o *overlay) add(raw []byte) *row {
 	if len(o.spare) == 0 {
-		o.spare = make([]row, min(len(o.rows)+1, 64))
+		o.slab = make([]row, min(len(o.rows)+1, maxSlab))
+		o.spare = o.slab
 	}
 	r := &o.spare[0]
 	o.spare = o.spare[1:]
