@@ -189,6 +189,16 @@ func TestTokenChangesWithinOneApply(t *testing.T) {
 	}
 }
 
+// Apply remembers tokens from one call to the next.
+func TestUsedTokenEndsAtItsRevocation(t *testing.T) {
+	o := newOffice(t, ledger.SupportedLevel)
+	for id := range byte(8) {
+		o.Accepted(o.Submit(o.sent(o.Node, id+1, "request"))...)
+	}
+	o.Accepted(o.Submit(o.Event(o.Authority, registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: o.token}))...)
+	o.Want(verify.OutcomeRevoked, o.Submit(o.sent(o.Node, 9, "request"))...)
+}
+
 // TestAgentRevokesItsToken shows that whom a token speaks for can end it, whatever else its chain is for.
 func TestAgentRevokesItsToken(t *testing.T) {
 	o := newOffice(t, 2)

@@ -131,6 +131,7 @@ func (g *Gateway) dial(ctx context.Context) error {
 	g.ledger = &ledgerClient{client: client, key: key, tenant: tenant, wake: make(chan struct{}, 1), failed: func(err error) {
 		g.warnLedger(errors.Join(err, g.spool.sync()))
 	}}
+	g.ledger.turn = make(chan struct{}, 1)
 	rand.Read(g.ledger.instance[:]) // never fails
 	return nil
 }

@@ -21,6 +21,7 @@ const (
 	submitters    = 2 // batches in flight
 	maxBatch      = 128
 	maxBatchBytes = 96 << 10
+	overlapAfter  = 20 * time.Millisecond
 	retryPause    = 100 * time.Millisecond
 )
 
@@ -56,6 +57,7 @@ type ledgerClient struct {
 	traffic traffic
 
 	wake chan struct{}
+	turn chan struct{} // capacity 1
 	mu   sync.Mutex
 	// queue is ordered by arrival.
 	queue []*submission
@@ -150,9 +152,22 @@ func (l *ledgerClient) run(ctx context.Context) {
 			return
 		case <-l.wake:
 		}
+		endTurn := l.awaitTurn()
 		if batch := l.take(); len(batch) > 0 && !l.deliver(ctx, batch, l.send) {
 			return
 		}
+		endTurn()
+	}
+}
+
+// awaitTurn lets events gather while another batch is in flight. The leader would hold them until
+// then anyway, so overlapping pays only if the cluster is far away.
+func (l *ledgerClient) awaitTurn() (end func()) {
+	select {
+	case l.turn <- struct{}{}:
+		return func() { <-l.turn }
+	case <-time.After(overlapAfter):
+		return func() {}
 	}
 }
 

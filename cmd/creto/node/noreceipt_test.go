@@ -1,10 +1,14 @@
 package node
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"testing"
 
+	"google.golang.org/grpc/metadata"
+
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -31,6 +35,20 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 		})
 		if err != nil || r.GetState() != cretov1.Result_STATE_SEQUENCED || !verify.OutcomeCode(r.GetOutcomeCode()).Accepted() || r.GetReceipt() != nil {
 			t.Errorf("node %d: got %v, %v, want an accepted event without a receipt", i, r, err)
+		}
+	}
+}
+
+func TestCallerCanDeclineReceipts(t *testing.T) {
+	declining := metadata.NewIncomingContext(t.Context(), metadata.Pairs("creto-no-receipt", "1"))
+	for ctx, want := range map[context.Context]bool{t.Context(): false, declining: true} {
+		var got bool
+		commit := receiptsAsRequested(ctx, func(_ context.Context, _ nhi.ID, subs []edge.Submission) ([]edge.Result, error) {
+			got = subs[0].NoReceipt
+			return nil, nil
+		})
+		if _, err := commit(ctx, nhi.ID{}, make([]edge.Submission, 1)); err != nil || got != want {
+			t.Errorf("got NoReceipt %t, %v, want %t", got, err, want)
 		}
 	}
 }
