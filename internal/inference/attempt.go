@@ -52,7 +52,7 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	a := &attempt{exchange: x, g: g, target: t, ids: sealedIDs{g.idKey, x.caller.agent, t.Name}, observed: x.observation()}
 	a.observed.Start = time.Now()
 	model := t.upstreamModel()
-	if _, err := x.request.Encode(model, x.limitsOn(t), a.ids); err != nil { // before it costs a reservation
+	if err := x.request.CheckEncode(model, x.limitsOn(t), a.ids); err != nil { // before it costs a reservation
 		return &failure{Error: asAPIError(err)}
 	}
 	cred, refused := g.credential(x.r.Context(), t.deployment)

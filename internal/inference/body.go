@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -98,7 +99,7 @@ func readCharged(r io.Reader, t *ticket, limit int64) ([]byte, error) {
 			if e := t.take(size - int64(cap(buf))); e != nil {
 				return nil, e
 			}
-			buf = append(make([]byte, 0, size), buf...)
+			buf = growBuffer(buf, int(size))
 		}
 		n, err := r.Read(buf[len(buf):cap(buf)])
 		switch buf = buf[:len(buf)+n]; {
@@ -110,6 +111,31 @@ func readCharged(r io.Reader, t *ticket, limit int64) ([]byte, error) {
 			return nil, err
 		}
 	}
+}
+
+// outgrown holds zeroed buffers by capacity. A complete body is never put here, because the
+// transport can still be reading it after the call has ended.
+var outgrown = map[int]*sync.Pool{
+	firstBuffer: {}, firstBuffer << 1: {}, firstBuffer << 2: {}, firstBuffer << 3: {}, firstBuffer << 4: {}, firstBuffer << 5: {},
+}
+
+// growBuffer moves the content of a full buffer to one with the given capacity.
+func growBuffer(full []byte, size int) []byte {
+	var buf []byte
+	if pool := outgrown[size]; pool != nil {
+		if spare, ok := pool.Get().(*[]byte); ok {
+			buf = (*spare)[:0]
+		}
+	}
+	if buf == nil {
+		buf = make([]byte, 0, size)
+	}
+	buf = append(buf, full...)
+	if pool := outgrown[cap(full)]; pool != nil {
+		clear(full) // the next user can be another agent
+		pool.Put(&full)
+	}
+	return buf
 }
 
 // upload is a request body that fails if it arrives too slowly. The server clears the read deadline

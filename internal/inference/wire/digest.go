@@ -11,10 +11,11 @@ type digest struct {
 	hash.Hash
 	// skipped counts the bytes that were left out, because a template could print them.
 	skipped uint64
+	length  [binary.MaxVarintLen64]byte // scratch space for add
 }
 
 func (d *digest) add(text []byte) {
-	d.Write(binary.AppendUvarint(nil, uint64(len(text))))
+	d.Write(binary.AppendUvarint(d.length[:0], uint64(len(text))))
 	d.Write(text)
 }
 
@@ -57,7 +58,8 @@ func (d *digest) content(v value) {
 		d.add(v)
 		return
 	}
-	if first, end := v.child(1); isPlainText(first) {
+	first, end := v.child(1)
+	if isPlainText(first) {
 		if second, _ := v.child(end); second == nil && !isRequestMarker(first) {
 			d.add(first.get("text"))
 			d.skipped += jsonSize(first.get("cache_control"))
@@ -65,7 +67,7 @@ func (d *digest) content(v value) {
 		}
 	}
 	d.add([]byte("["))
-	for part := range v.elements() {
+	for part := first; part != nil; part, end = v.child(end) {
 		if isRequestMarker(part) {
 			d.skipped += jsonSize(part)
 		} else {

@@ -25,13 +25,27 @@ var sharedFiles = map[string]string{"file_id": "messages", "fileData": "contents
 // Encode returns the body for a deployment. It changes only the model, the output limit, sealed IDs
 // and include_usage. The result can be the original body. The error is an *[Error].
 func (r *Request) Encode(model string, l Limits, ids IDs) ([]byte, error) {
+	p, err := r.patchFor(model, l, ids)
+	if err != nil {
+		return nil, err
+	}
+	return p.result(), nil
+}
+
+// CheckEncode returns the error that [Request.Encode] would return, without copying the body.
+func (r *Request) CheckEncode(model string, l Limits, ids IDs) error {
+	_, err := r.patchFor(model, l, ids)
+	return err
+}
+
+func (r *Request) patchFor(model string, l Limits, ids IDs) (*patch, error) {
 	// Token counting has no bounds to refuse it by, but must not read another agent's file either.
 	for _, name := range r.unbounded {
 		if param := sharedFiles[name]; r.API.Counts() && param != "" && !slices.Contains(l.AllowFields, name) {
 			return nil, invalid(param, "this deployment does not allow %s; send the content of the file", name)
 		}
 	}
-	p, root := patch{doc: r.body}, trim(r.body)
+	p, root := patch{doc: r.body, root: r.root}, r.root.text
 	d := r.API.descriptor()
 	if model != r.Model && !d.routed {
 		p.set(root, "model", quote(model))
@@ -55,7 +69,7 @@ func (r *Request) Encode(model string, l Limits, ids IDs) ([]byte, error) {
 			}
 		}
 	}
-	return p.result(), nil
+	return &p, nil
 }
 
 // encodeTopLevelLimit lowers each limit that the client stated, or adds the default one.
@@ -66,7 +80,7 @@ func (r *Request) encodeTopLevelLimit(p *patch, root value, l Limits) {
 		return
 	}
 	for _, field := range []string{"max_tokens", "max_completion_tokens", "max_output_tokens"} {
-		if stated, _ := wholeNumber(root.get(field)); stated > limit && limit < r.limit {
+		if stated, _ := wholeNumber(r.root.get(field)); stated > limit && limit < r.limit {
 			p.set(root, field, strconv.FormatUint(limit, 10))
 		}
 	}

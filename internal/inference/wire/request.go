@@ -35,6 +35,7 @@ type Request struct {
 
 	route        Route
 	body         []byte
+	root         indexedObject
 	limit        uint64 // the stated output limit, or 0
 	refusesLimit bool   // the provider would refuse any output limit
 	choices      uint64
@@ -121,10 +122,11 @@ func ParseRoute(api API, route Route, body []byte) (*Request, error) {
 	if root.kind() != '{' {
 		return nil, invalid("", "the request body must be a JSON object")
 	}
-	if _, depth := root.skip(0); depth > maxDepth {
+	index, depth := indexObject(root)
+	if depth > maxDepth {
 		return nil, invalid("", "the request body is nested more than %d levels deep", maxDepth)
 	}
-	p := parser{Request: &Request{API: api, body: body, choices: 1}}
+	p := parser{Request: &Request{API: api, body: body, root: index, choices: 1}}
 	d := api.descriptor()
 	if d.routed {
 		if route.Model == "" || len(route.Model) > maxNameSize || !utf8.ValidString(route.Model) {
@@ -174,10 +176,10 @@ func (p *parser) fail(format string, args ...any) {
 }
 
 // typedFields reads a request in one of OpenAI's or Anthropic's formats, which share most names.
-func (p *parser) typedFields(root value) {
+func (p *parser) typedFields(value) {
 	d, hasPrompt := p.API.descriptor(), false
 	rules, promptField := d.fields, d.promptField
-	for key, v := range root.pairs() {
+	for key, v := range p.root.pairs() {
 		name := key.unquote()
 		if known := caseVariant(name, rules); known != "" {
 			p.field = known

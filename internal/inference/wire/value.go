@@ -164,6 +164,7 @@ func quote(s string) string {
 // to its methods must be slices of doc, and changes must not overlap.
 type patch struct {
 	doc   []byte
+	root  indexedObject // optional; it saves scanning doc for top-level members
 	edits []edit
 }
 
@@ -181,9 +182,16 @@ func (p *patch) replace(v value, text string) {
 	}
 }
 
+func (p *patch) get(object value, name string) value {
+	if len(object) == len(p.root.text) { // every other value is shorter than the root
+		return p.root.get(name)
+	}
+	return object.get(name)
+}
+
 // set replaces or appends a member. An empty object can get only one.
 func (p *patch) set(object value, name, text string) {
-	if old := object.get(name); old != nil {
+	if old := p.get(object, name); old != nil {
 		p.replace(old, text)
 		return
 	}
