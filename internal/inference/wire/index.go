@@ -13,9 +13,13 @@ type indexedObject struct {
 
 type indexedMember struct{ name, value value }
 
-// indexObject returns the index of a valid object, and how deeply the object is nested.
+// indexObject returns the index of a valid object, and how deeply the object is nested. Other
+// types have no members.
 func indexObject(v value) (indexedObject, int) {
-	o, deepest := indexedObject{text: v}, 0
+	if v.kind() != '{' {
+		return indexedObject{text: v}, 0
+	}
+	o, deepest := indexedObject{text: v, members: make([]indexedMember, 0, 4)}, 0
 	for name, i := v.child(1); name != nil; name, i = v.child(i) {
 		if len(o.members) == maxIndexed {
 			_, depth := v.skip(0)
@@ -43,9 +47,12 @@ func (o indexedObject) pairs() iter.Seq2[value, value] {
 }
 
 func (o indexedObject) get(name string) value {
-	for key, member := range o.pairs() {
-		if string(key.unquote()) == name {
-			return member
+	if o.members == nil {
+		return o.text.get(name)
+	}
+	for _, m := range o.members {
+		if string(m.name.unquote()) == name {
+			return m.value
 		}
 	}
 	return nil

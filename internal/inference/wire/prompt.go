@@ -55,28 +55,29 @@ func (p *parser) message(v value) {
 // item reads an input item of the Responses API.
 func (p *parser) item(v value) {
 	p.size += messageOverhead
-	name := p.object(v).get("type").text()
+	fields, _ := indexObject(p.object(v))
+	name := fields.get("type").text()
 	if name == "" {
-		if name = "message"; v.get("role").null() {
+		if name = "message"; fields.get("role").null() {
 			name = "item_reference"
 		}
 	}
-	rule, id := itemRules[name], v.get("id")
-	if name == "reasoning" && !id.null() && v.get("encrypted_content").empty() && v.get("content").empty() {
+	rule, id := itemRules[name], fields.get("id")
+	if name == "reasoning" && !id.null() && fields.get("encrypted_content").empty() && fields.get("content").empty() {
 		rule = storedItem
-	} else if name == "context_compaction" && !v.get("encrypted_content").empty() {
+	} else if name == "context_compaction" && !fields.get("encrypted_content").empty() {
 		rule = encryptedPart // the result of a compaction, not a request for one
-	} else if rule == encryptedPart && v.get("encrypted_content").empty() {
+	} else if rule == encryptedPart && fields.get("encrypted_content").empty() {
 		rule = opaquePart
 	}
 	switch {
 	case rule == storedItem && (name == "item_reference" || !id.null()):
 		p.reference(storedOutput, id)
 	case name == "local_shell_call_output": // its ID is that of the call
-	default:
+	case !id.null():
 		p.optionalReference(v, "id")
 	}
-	if approval := v.get("approval_request_id"); !approval.null() {
+	if approval := fields.get("approval_request_id"); !approval.null() {
 		p.features |= fillsWindow
 		p.reference(storedOutput, approval)
 	}
@@ -90,7 +91,7 @@ func (p *parser) item(v value) {
 	if rule == storedItem && name != "item_reference" && name != "reasoning" {
 		p.features |= fillsWindow
 	}
-	if options := v.get("reasoning"); options.kind() == '{' {
+	if options := fields.get("reasoning"); options.kind() == '{' {
 		p.reasoning(p.object(options))
 	}
 	p.members(v, rule)

@@ -115,7 +115,7 @@ type Route struct {
 
 // ParseRoute is [Parse] for any API. It ignores the route unless the API is [API.Routed].
 func ParseRoute(api API, route Route, body []byte) (*Request, error) {
-	if !jsontext.Value(body).IsValid() {
+	if !validJSON(body) {
 		return nil, syntaxError(body)
 	}
 	root := trim(body)
