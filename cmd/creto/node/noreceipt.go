@@ -26,9 +26,13 @@ func withoutReceipts(commit commitFunc) commitFunc {
 	}
 }
 
+func declinesReceipts(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, noReceiptHeader)) > 0
+}
+
 // receiptsAsRequested applies the caller's noReceiptHeader.
 func receiptsAsRequested(ctx context.Context, commit commitFunc) commitFunc {
-	if len(metadata.ValueFromIncomingContext(ctx, noReceiptHeader)) > 0 {
+	if declinesReceipts(ctx) {
 		return withoutReceipts(commit)
 	}
 	return commit

@@ -26,9 +26,10 @@ const (
 
 // usageBatchKey identifies the events that can share a signature.
 type usageBatchKey struct {
-	tenant  nhi.ID
-	token   nhi.Digest // the edge charges an envelope's refusals to one token
-	addenda bool       // only events with addenda need the key-encryption key
+	tenant    nhi.ID
+	token     nhi.Digest // the edge charges an envelope's refusals to one token
+	addenda   bool       // only events with addenda need the key-encryption key
+	noReceipt bool       // a batch is submitted with the metadata of its first caller
 }
 
 // unsignedEvent is an encoded event that the node has yet to sign.
@@ -50,7 +51,7 @@ func (g *gatewayService) commitOne(ctx context.Context, tenant nhi.ID, token nhi
 	for _, a := range e.addenda {
 		size += len(a.Data)
 	}
-	resp, shared, err := g.s.usageBatches.Do(ctx, usageBatchKey{tenant, token, len(e.addenda) > 0}, e, size)
+	resp, shared, err := g.s.usageBatches.Do(ctx, usageBatchKey{tenant, token, len(e.addenda) > 0, declinesReceipts(ctx)}, e, size)
 	if shared && mayBlameOthers(resp, err) {
 		return g.commit(ctx, tenant, [][]byte{e.payload}, [][]nhi.Addendum{e.addenda})
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -135,15 +136,20 @@ func TestConcurrentHTTPUsageAndRevocation(t *testing.T) {
 	s := openShop(t, DevConfig{Nodes: 1})
 	other := s.agentToken(s.service)
 	const callers = 16
+	emptyReceipt := regexp.MustCompile(`"receipt":\s*""`)
 	post := func(round string, want map[string]string) {
 		var wg sync.WaitGroup
 		for token, status := range want {
 			for i := range callers {
 				wg.Go(func() {
-					got := exchange(t, s.Servers()[0].APIURL(), fmt.Sprintf("POST /v1/tenants/-/usage\nAuthorization: Bearer %s\n"+
-						`{"usage":[{"id":"%s-%t-%d","account":"%s","quantities":[{"meter":"tokens","n":"1"}]}]}`, token, round, token == other, i, s.account))
+					receipts := i%2 == 0 // callers who decline must not cost the others their receipts
+					got := exchange(t, s.Servers()[0].APIURL(), fmt.Sprintf("POST /v1/tenants/-/usage?receipts=%t\nAuthorization: Bearer %s\n"+
+						`{"usage":[{"id":"%s-%t-%d","account":"%s","quantities":[{"meter":"tokens","n":"1"}]}]}`, receipts, token, round, token == other, i, s.account))
 					if !strings.HasPrefix(got, "< "+status) {
 						t.Errorf("%s revocation: got %s, want %s", round, got, status)
+					}
+					if status == "200" && emptyReceipt.MatchString(got) == receipts {
+						t.Errorf("got %s, want a receipt: %t", got, receipts)
 					}
 				})
 			}

@@ -216,10 +216,12 @@ func (h *handler) room(r *http.Request, gzipped bool) (end func(), err error) {
 	if n < 0 || n > MaxBody || gzipped { // unknown, or cut off there
 		n = MaxBody
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), bodiesWait)
-	defer cancel()
-	if err := h.bodies.Acquire(ctx, n); err != nil {
-		return nil, errBusy
+	if !h.bodies.TryAcquire(n) {
+		ctx, cancel := context.WithTimeout(r.Context(), bodiesWait)
+		defer cancel()
+		if err := h.bodies.Acquire(ctx, n); err != nil {
+			return nil, errBusy
+		}
 	}
 	return func() { h.bodies.Release(n) }, nil
 }

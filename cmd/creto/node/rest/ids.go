@@ -40,23 +40,40 @@ func isText(parameter string) bool {
 // named are the collections whose members have names and no ids.
 var named = map[string]bool{"invoices": true, "meters": true, "plans": true, "processes": true, "sandbox-templates": true}
 
+const tenantSegment = 3 // "", v1, tenants, tenant
+
+func hasTenant(parts []string) bool {
+	return len(parts) > tenantSegment && parts[tenantSegment-1] == "tenants"
+}
+
+// pathTenant returns the tenant that a path names, or zero. The tenant "-" is the token's.
+func pathTenant(path, token string) (nhi.ID, error) {
+	parts := strings.Split(path, "/")
+	if !hasTenant(parts) {
+		return nhi.ID{}, nil
+	}
+	if parts[tenantSegment] != "-" {
+		tenant, _ := nhi.ParseID(parts[tenantSegment]) // an invalid ID is refused later
+		return tenant, nil
+	}
+	if tenant, _, ok := registry.ParseToken(token); ok {
+		return tenant, nil
+	}
+	if strings.HasPrefix(token, readToken) {
+		return nhi.ID{}, errNoTenant
+	}
+	return nhi.ID{}, errNoToken
+}
+
 // rewrite turns the ids of a request's path and query, which people write as text, into what the translation to gRPC reads, and returns the
 // tenant that the path names.
 func rewrite(r *http.Request, token string) (tenant nhi.ID, err error) {
+	if tenant, err = pathTenant(r.URL.Path, token); err != nil {
+		return tenant, err
+	}
 	parts := strings.Split(r.URL.Path, "/")
-	const at = 3 // "", v1, tenants, tenant
-	if len(parts) > at && parts[at-1] == "tenants" {
-		if parts[at] == "-" {
-			var ok bool
-			if tenant, _, ok = registry.ParseToken(token); !ok {
-				if strings.HasPrefix(token, readToken) {
-					return tenant, errNoTenant
-				}
-				return tenant, errNoToken
-			}
-			parts[at] = tenant.String()
-		}
-		tenant, _ = nhi.ParseID(parts[at]) // what is none is refused by its length
+	if hasTenant(parts) && parts[tenantSegment] == "-" {
+		parts[tenantSegment] = tenant.String()
 	}
 	for i := range parts {
 		if i == 0 || !named[parts[i-1]] {

@@ -104,6 +104,10 @@ func respond(w http.ResponseWriter, code int, contentType string, body any) {
 	if err != nil {
 		code, b = http.StatusInternalServerError, []byte("{}")
 	}
+	respondEncoded(w, code, contentType, b)
+}
+
+func respondEncoded(w http.ResponseWriter, code int, contentType string, b []byte) {
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(code)
 	_, _ = w.Write(append(b, '\n'))

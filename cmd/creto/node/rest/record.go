@@ -50,9 +50,17 @@ func (h *handler) begin(w http.ResponseWriter, r *http.Request) (c caller, body 
 
 var errUnauthorized = errors.New("missing or invalid agent or service token")
 
+// recordContext adds the metadata of a Record call. Declining receipts saves the leader a signature.
+func recordContext(ctx context.Context, token string, receipts bool) context.Context {
+	if receipts {
+		return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
+	}
+	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token, "creto-no-receipt", "1")
+}
+
 // record commits usage in order, as the caller, and returns one result per item.
 func (h *handler) record(ctx context.Context, c caller, usage []*cretov1.Usage) (results []*cretov1.Result, err error) {
-	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.text)
+	ctx = recordContext(ctx, c.text, false)
 	for len(usage) > 0 {
 		n := chunkLength(usage)
 		resp, err := h.gateway.Record(ctx, &cretov1.RecordRequest{Tenant: c.tenant[:], Usage: usage[:n]})

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -21,7 +20,7 @@ var answerJSON = protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues
 // binary. With ?receipts=false the answer has no receipts.
 func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 	token := bearer(r)
-	tenant, err := rewrite(r, token)
+	tenant, err := pathTenant(r.URL.Path, token)
 	if err != nil {
 		refusalOf(err).write(w)
 		return
@@ -43,25 +42,22 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 	}
 	accountsInText(body, req.GetUsage())
 	req.Tenant = tenant[:]
-	resp, err := h.gateway.Record(metadata.AppendToOutgoingContext(r.Context(), "authorization", "Bearer "+token), req)
+	receipts := r.URL.Query().Get("receipts") != "false"
+	resp, err := h.gateway.Record(recordContext(r.Context(), token, receipts), req)
 	if err != nil {
 		problemOf(err).write(w)
 		return
 	}
 	for _, x := range resp.GetResults() {
 		x.Reason = reasonOf(x)
-		if r.URL.Query().Get("receipts") == "false" {
+		if !receipts { // an older leader, or a commit shared with other callers, still signs them
 			x.Receipt, x.ReceiptSignature, resp.ReceiptSignatures = nil, 0, nil
 		}
 	}
-	answer, err := answerJSON.Marshal(resp)
-	if err != nil {
-		problemOf(status.Error(codes.Internal, "cannot encode the response")).write(w)
-		return
-	}
+	answer := encodeRecorded(resp)
 	p := worst(resp.GetResults())
 	if p == nil {
-		respond(w, http.StatusOK, plainJSON, json.RawMessage(answer))
+		respondEncoded(w, http.StatusOK, plainJSON, answer)
 		return
 	}
 	out := refusedUsage{problem: p}
