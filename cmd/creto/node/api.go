@@ -101,10 +101,9 @@ func (s *Server) routes(jsonAPI, web http.Handler, signIn *oauth.Server) http.Ha
 
 // fedMeters are the meters that events over HTTP feed. They are read behind a barrier: whoever was told that a meter is defined can use it at any node.
 func (s *Server) fedMeters(ctx context.Context, tenant nhi.ID) (out map[string][]catalog.Definition, err error) {
-	err = s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
-		out, err = s.domains.Sources.Sources(snap, t)
-		return err
-	})
+	if err = s.barrier(ctx); err == nil {
+		out, err = s.views.meterSources(tenant, s.domains.Sources.Sources)
+	}
 	return out, toStatus(ctx, s.log, "meters of events", err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -30,6 +31,7 @@ type shared struct {
 	index   uint64
 	quality func() (verify.Quality, error)  // of its time, read once
 	members func() ([]ledger.Member, error) // read once; not to be modified
+	sources sync.Map                        // meterSources by tenant ID
 	users   int                             // guarded by views.mu; checks under way, and views.now
 	free    map[nhi.ID][]ledger.View        // guarded by views.mu
 }
@@ -91,6 +93,29 @@ func (p *views) members() ([]ledger.Member, error) {
 	}
 	defer p.drop(s)
 	return s.members()
+}
+
+// meterSources lists a tenant's meters by the event type that feeds them.
+type meterSources = map[string][]catalog.Definition
+
+// meterSources returns the result of read, which is kept until the next command. It must not be modified.
+func (p *views) meterSources(tenant nhi.ID, read func(*ledger.Snapshot, ledger.Tenant) (meterSources, error)) (sources meterSources, err error) {
+	v, err := p.open(tenant)
+	if err != nil {
+		return nil, err
+	}
+	defer p.put(v)
+	if cached, ok := v.of.sources.Load(tenant); ok {
+		return cached.(meterSources), nil
+	}
+	err = ledger.Guard(func() (err error) {
+		sources, err = read(v.of.snap, v.Tenant())
+		return err
+	})
+	if err == nil {
+		v.of.sources.Store(tenant, sources)
+	}
+	return sources, err
 }
 
 // useLocked returns the current snapshot, whose use ends with drop.
