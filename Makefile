@@ -324,7 +324,7 @@ clients: build usage-clients model-clients coding-agents idp ## coding agents (L
 bin/peers:
 	$(GO) build -C test/peers -o $(CURDIR)/$@ .
 
-bench: build bin/peers ## judge speed as ratios: three alternating rounds of ROUNDTIME (10s)
+bench: build bin/peers bench-gateways ## judge speed as ratios: three alternating rounds of ROUNDTIME (10s)
 	$(GO) run ./test/bench -time $(ROUNDTIME) -month $(MONTH) -o bin/bench.json -chart bin/bench.svg
 
 .PHONY: bench-sizing
@@ -358,7 +358,11 @@ bench-tools: build ## compare allowed tool calls, through the MCP gate and the h
 bench-console: build ## compare console pages at AGENTS (1000) and EVENTS (1000000) with a tenth of both
 	$(GO) run ./test/bench -only console -agents $(or $(AGENTS),1000) -events $(or $(EVENTS),1000000)
 
-.PHONY: bench-inference
-bench-inference: build ## compare the inference gateway with LiteLLM's proxy
+.PHONY: bench-inference bench-gateways
+bench-inference: build bin/peers bench-gateways ## run only the model call rows of `make bench`
+	$(GO) run ./test/bench -time $(ROUNDTIME) -only inference,prompt,disk
+
+# The gateways of LiteLLM and Portkey.
+bench-gateways:
 	-@tools/pinned.sh pip bin/clients/litellm-proxy test/bench/testdata/litellm-proxy.txt
-	$(GO) run ./test/bench -time $(BENCHTIME) -only inference -litellm bin/clients/litellm-proxy/
+	-@tools/pinned.sh npm bin/portkey test/bench/testdata/portkey --ignore-scripts

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"html"
 	"math"
+	"os"
 	"strings"
 )
 
@@ -19,13 +21,30 @@ const (
 
 // margin returns by what factor a value beats the figure's target. Below 1, it misses.
 func (f Figure) margin(value float64) float64 {
-	if f.upperLimit {
-		return f.limit / value
+	if f.UpperLimit {
+		return f.Limit / max(value, 0) // noise can make a difference negative
 	}
-	return value / f.limit
+	return value / f.Limit
 }
 
-// chart draws every ratio that has a target as an SVG bar, with the range of its rounds.
+// chartReports writes one chart of the reports that earlier runs saved with -o.
+func chartReports(path string, reports []string) error {
+	var figures []Figure
+	for _, name := range reports {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		var report Report
+		if err := json.Unmarshal(text, &report); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		figures = append(figures, report.Figures...)
+	}
+	return os.WriteFile(path, []byte(chart(figures)), 0o644)
+}
+
+// chart draws every figure that has a target and a range as an SVG bar.
 func chart(figures []Figure) string {
 	x := func(margin float64) float64 {
 		return min(max(chartTarget+chartOctave*math.Log2(margin), chartLabels), chartWidth-70)
@@ -33,7 +52,7 @@ func chart(figures []Figure) string {
 	var bars strings.Builder
 	y := chartTop
 	for _, f := range figures {
-		if _, isRatio := f.More["min"]; !isRatio || f.OK == nil {
+		if _, hasRange := f.More["min"]; !hasRange || f.OK == nil {
 			continue
 		}
 		end, color := x(f.margin(f.Value)), "#2f7d4f"

@@ -38,10 +38,11 @@ type sharedLoad struct {
 // fairness compares a quiet tenant's p99 while a noisy tenant offers ten times the cluster's
 // capacity with its p99 while that tenant offers half of the capacity.
 func (b *bench) fairness(ctx context.Context) error {
-	capacity, err := b.ingestRate(b.batchLoad())(ctx)
+	peak, err := b.ingestRate(b.batchLoad())(ctx)
 	if err != nil {
 		return err
 	}
+	capacity := peak.rate
 	var offered, committed []float64 // under overload, as multiples of the capacity
 	var retries int64
 	p99 := func(times float64) func(context.Context) (float64, error) {

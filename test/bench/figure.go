@@ -17,8 +17,8 @@ type Figure struct {
 	More     map[string]float64 `json:"more,omitempty"`
 	Note     string             `json:"note,omitempty"`
 
-	limit      float64 // the target
-	upperLimit bool    // lower values are better
+	Limit      float64 `json:"limit,omitempty"`       // the target
+	UpperLimit bool    `json:"upper_limit,omitempty"` // lower values are better
 }
 
 // ratioFigure reports the median of the rounds' ratios, their range, and the median of each side.
@@ -31,24 +31,33 @@ func ratioFigure(name, unit string, measured, base []float64) Figure {
 	return Figure{Name: name, Value: median(ratios), Unit: "x", More: more}
 }
 
+// column returns one value of each round.
+func column[T any](rounds []T, value func(T) float64) []float64 {
+	values := make([]float64, len(rounds))
+	for i, r := range rounds {
+		values[i] = value(r)
+	}
+	return values
+}
+
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // atLeast, atMost and below are the kinds of targets.
 func atLeast(f Figure, target float64) Figure {
 	ok := f.Value >= target
-	f.OK, f.Target, f.limit = &ok, fmt.Sprintf("≥ %g %s", target, f.Unit), target
+	f.OK, f.Target, f.Limit = &ok, fmt.Sprintf("≥ %g %s", target, f.Unit), target
 	return f
 }
 
 func atMost(f Figure, target float64) Figure {
 	ok := f.Value <= target
-	f.OK, f.Target, f.limit, f.upperLimit = &ok, fmt.Sprintf("≤ %g %s", target, f.Unit), target, true
+	f.OK, f.Target, f.Limit, f.UpperLimit = &ok, fmt.Sprintf("≤ %g %s", target, f.Unit), target, true
 	return f
 }
 
 func below(f Figure, target float64) Figure {
 	ok := f.Value < target
-	f.OK, f.Target, f.limit, f.upperLimit = &ok, fmt.Sprintf("< %g %s", target, f.Unit), target, true
+	f.OK, f.Target, f.Limit, f.UpperLimit = &ok, fmt.Sprintf("< %g %s", target, f.Unit), target, true
 	return f
 }
 

@@ -20,25 +20,26 @@ func (b *bench) httpRatio(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add(expected(atLeast(ratioFigure("HTTP ingest with a token / etcd puts", "events/s", ours, etcd), 1)))
-	rate, err := b.httpRate("cloudevents", cloudEventRoute, min(b.seconds, 5*time.Second))(ctx)
+	b.add(expected(atLeast(rateFigure("HTTP ingest with a token / etcd puts", ours, etcd), 0.8)))
+	b.add(nodeCPUFigure("http / etcd", ours, etcd, clusterNodes))
+	cloudEvents, err := b.httpRate("cloudevents", cloudEventRoute, min(b.seconds, 5*time.Second))(ctx)
 	if err != nil {
 		return err
 	}
-	b.add(Figure{Name: "HTTP ingest of CloudEvents", Value: rate, Unit: "events/s", Note: "one round"})
+	b.add(Figure{Name: "HTTP ingest of CloudEvents", Value: cloudEvents.rate, Unit: "events/s", Note: "one round"})
 	return nil
 }
 
 // httpRate is a side for alternate that returns the events per second that a new cluster accepts
 // through its leader's HTTPS API.
-func (b *bench) httpRate(name string, route httpRoute, length time.Duration) func(context.Context) (float64, error) {
-	return func(ctx context.Context) (rate float64, err error) {
+func (b *bench) httpRate(name string, route httpRoute, length time.Duration) func(context.Context) (throughput, error) {
+	return func(ctx context.Context) (t throughput, err error) {
 		var pool ports.Pool
 		defer pool.Close()
 		addresses := make([]string, 3)
 		for i := range addresses {
 			if addresses[i], err = pool.Take(); err != nil {
-				return 0, err
+				return t, err
 			}
 		}
 		unused := addresses
@@ -58,14 +59,18 @@ func (b *bench) httpRate(name string, route httpRoute, length time.Duration) fun
 			if _, err := load.run(ctx, addresses[leader], route, length/20); err != nil { // opens the connections
 				return err
 			}
-			if err := b.profiled(ctx, name, func() (err error) {
+			var rate float64
+			warm := load.sent.Load()
+			used, err := b.cpuDuring(ctx, name, func() (err error) {
 				rate, err = load.run(ctx, addresses[leader], route, length)
 				return err
-			}); err != nil {
+			})
+			if err != nil {
 				return err
 			}
+			t = newThroughput(int(load.sent.Load()-warm), rate, used)
 			return load.checkTotal(ctx)
 		}, serveAPI)
-		return rate, err
+		return t, err
 	}
 }

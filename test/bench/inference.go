@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
@@ -18,39 +17,35 @@ import (
 )
 
 const (
-	inferenceRounds = 4
-	openStreams     = 1000
-	maxCPURatio     = 0.2
-	maxGatewayMiB   = 100
+	openStreams   = 1000
+	maxGatewayMiB = 100
 )
 
-// callLoads are measured in this order. The gateway's targets apply at 32 concurrent calls.
+var singleCalls = callLoad{name: "call, 1 at a time", concurrency: 1, chunks: 16, cpuTarget: 0.12, p50Target: 0.12}
+
+// callLoads are measured in this order.
 var callLoads = []callLoad{
-	{name: "call, 1 at a time", concurrency: 1, chunks: 16},
-	{name: "call, 32 at a time", concurrency: 32, chunks: 16},
-	{name: "stream, 32 at a time", concurrency: 32, chunks: 100, stream: true, script: "delay=5ms"},
+	singleCalls,
+	{name: "call, 32 at a time", concurrency: 32, chunks: 16, cpuTarget: 0.06, p50Target: 1},
+	{name: "stream, 32 at a time", concurrency: 32, chunks: 100, stream: true, script: "delay=5ms", cpuTarget: 0.2, p50Target: 1},
 }
 
-// comparison has three ways to call one provider.
+// comparison has several ways to call one provider.
 type comparison struct {
 	*bench
 	upstream               *provider.Server
 	ledger                 *devCluster
-	direct, creto, litellm *endpoint
-	idleCores              float64 // used by the ledger without calls
-	billed                 int64   // by the provider for calls through Creto, in billionths of a dollar
+	servers                []*server
+	direct, creto          *endpoint
+	litellm, portkey, bare *endpoint // started by the rows that need them
+	idleCores              float64   // used by the ledger without calls
+	billed                 int64     // by the provider for calls through Creto, in billionths of a dollar
 }
 
-// inference compares Creto's gateway with LiteLLM's proxy.
-func (b *bench) inference(ctx context.Context, dir, litellmPackages string) (err error) {
-	if litellmPackages == "" {
-		return errors.New("-litellm is required; run `make bench-inference`")
-	}
-	// The servers' keys and agents are not reusable, so a kept directory gets a new child.
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	if dir, err = os.MkdirTemp(dir, "inference-"); err != nil {
+// withGateway runs fn with a new provider, ledger and gateway.
+func (b *bench) withGateway(ctx context.Context, fn func(*comparison) error) (err error) {
+	dir, err := os.MkdirTemp(b.dir, "inference-")
+	if err != nil {
 		return err
 	}
 	c := &comparison{bench: b}
@@ -59,21 +54,44 @@ func (b *bench) inference(ctx context.Context, dir, litellmPackages string) (err
 	}
 	defer c.upstream.Close()
 	c.direct = newEndpoint(c.upstream.URL, "unused")
-	proxy, err := c.startLiteLLM(ctx, dir, litellmPackages)
-	if err != nil {
-		return err
-	}
-	defer proxy.stop()
 	if err := c.startLedger(ctx, dir); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.ledger.stop()) }()
+	defer func() {
+		for _, s := range c.servers {
+			s.stop()
+		}
+		err = errors.Join(err, c.ledger.stop())
+	}()
 	gateway, err := c.startGateway(ctx)
 	if err != nil {
 		return err
 	}
-	defer gateway.stop()
+	c.servers = append(c.servers, gateway)
+	return fn(c)
+}
 
+// inference compares Creto's gateway with those of LiteLLM and Portkey.
+func (b *bench) inference(ctx context.Context) error {
+	return b.withGateway(ctx, func(c *comparison) error { return c.compareGateways(ctx) })
+}
+
+func (c *comparison) compareGateways(ctx context.Context) (err error) {
+	if c.portkey, err = c.startPortkey(ctx); err != nil {
+		return err
+	}
+	if c.litellm, err = c.startLiteLLM(ctx); err != nil {
+		return err
+	}
+	if c.bare, err = c.startBareProxy(ctx); err != nil {
+		return err
+	}
+	// LiteLLM imports modules during its first calls, and Node.js optimizes only code that has run.
+	for _, e := range []*endpoint{c.litellm, c.portkey, c.creto} {
+		if _, err := c.send(ctx, e, singleCalls, 3*time.Second); err != nil {
+			return err
+		}
+	}
 	if err := c.measureIdle(); err != nil {
 		return err
 	}
@@ -82,9 +100,12 @@ func (b *bench) inference(ctx context.Context, dir, litellmPackages string) (err
 			return fmt.Errorf("%s: %w", load.name, err)
 		}
 	}
-	b.add(expected(below(Figure{
+	c.add(expected(below(Figure{
 		Name: "gateway peak memory", Value: memoryMiB(c.creto.pid, "VmHWM"), Unit: "MiB",
-		More: map[string]float64{"litellm_MiB": memoryMiB(proxy.pid(), "VmHWM"), "ledger_MiB": memoryMiB(c.ledger.ready.PID, "VmHWM")},
+		More: map[string]float64{
+			"litellm_MiB": memoryMiB(c.litellm.pid, "VmHWM"), "portkey_MiB": memoryMiB(c.portkey.pid, "VmHWM"),
+			"ledger_MiB": memoryMiB(c.ledger.ready.PID, "VmHWM"),
+		},
 	}, maxGatewayMiB)))
 	if err := c.holdStreams(ctx); err != nil {
 		return fmt.Errorf("open streams: %w", err)
@@ -103,75 +124,6 @@ func (c *comparison) measureIdle() error {
 	after, err := processCPU(c.ledger.ready.PID)
 	c.idleCores = (after - before).Seconds() / window.Seconds()
 	return err
-}
-
-// compare runs a load against each endpoint in turn, several times, so that all meet the same noise.
-func (c *comparison) compare(ctx context.Context, load callLoad) error {
-	endpoints := []*endpoint{c.direct, c.creto, c.litellm}
-	for _, e := range endpoints { // opens connections, and lets LiteLLM finish its lazy imports
-		if _, err := c.send(ctx, e, load, 0); err != nil {
-			return err
-		}
-	}
-	// CPU time covers the other endpoints' turns too, so it includes deferred and idle work.
-	pids := []int{c.creto.pid, c.ledger.ready.PID, c.litellm.pid, os.Getpid()}
-	before, err := cpuSeconds(pids)
-	if err != nil {
-		return err
-	}
-	busyBefore, _ := busy()
-	start := time.Now()
-	times := map[*endpoint]latencies{}
-	for range inferenceRounds {
-		for _, e := range endpoints {
-			turn := c.seconds / 20
-			if e == c.direct {
-				turn /= 3
-			}
-			l, err := c.send(ctx, e, load, turn)
-			if err != nil {
-				return err
-			}
-			times[e] = append(times[e], l...)
-		}
-	}
-	cpu, err := cpuSeconds(pids)
-	if err != nil {
-		return err
-	}
-	busyAfter, _ := busy()
-	others := (busyAfter - busyBefore) / 100
-	for i := range cpu {
-		cpu[i] -= before[i]
-		others -= cpu[i]
-	}
-
-	ours, theirs := float64(len(times[c.creto])), float64(len(times[c.litellm]))
-	gateway, ledger, litellm := 1000*cpu[0]/ours, 1000*cpu[1]/ours, 1000*cpu[2]/theirs
-	figures := []Figure{below(Figure{
-		Name: load.name + ", CPU", Value: (gateway + ledger) / litellm, Unit: "× LiteLLM",
-		More: map[string]float64{
-			"gateway_ms": gateway, "ledger_ms": ledger, "litellm_ms": litellm, "creto_calls": ours, "litellm_calls": theirs,
-			"ledger_idle_cores": c.idleCores, "others_cores": max(0, others) / time.Since(start).Seconds(),
-		},
-	}, maxCPURatio)}
-	for _, l := range times {
-		slices.Sort(l)
-	}
-	for _, p := range []float64{0.5, 0.99} {
-		direct := times[c.direct].at(p)
-		f := below(Figure{
-			Name: fmt.Sprintf("%s, added p%.0f", load.name, 100*p), Value: times[c.creto].at(p) - direct, Unit: "ms",
-			More: map[string]float64{"direct_ms": direct, "litellm_added_ms": times[c.litellm].at(p) - direct},
-		}, times[c.litellm].at(p)-direct)
-		f.Target = "< LiteLLM"
-		figures = append(figures, f)
-	}
-	for _, f := range figures {
-		f.Expected = load.concurrency > 1
-		c.add(f)
-	}
-	return nil
 }
 
 // send runs a load against one endpoint and tracks the provider's bill for Creto's calls.
@@ -237,6 +189,22 @@ func (c *comparison) checkBill(ctx context.Context) error {
 	}
 	fmt.Fprintf(c.out, "  the ledger and the provider both billed %s USD\n", cost.Amount)
 	return nil
+}
+
+// cpuMillis returns the CPU time that each process used while fn ran.
+func cpuMillis(pids []int, fn func() error) ([]float64, error) {
+	before, err := cpuSeconds(pids)
+	if err != nil {
+		return nil, err
+	}
+	if err := fn(); err != nil {
+		return nil, err
+	}
+	used, err := cpuSeconds(pids)
+	for i := range used {
+		used[i] = 1000 * (used[i] - before[i])
+	}
+	return used, err
 }
 
 func cpuSeconds(pids []int) ([]float64, error) {

@@ -24,6 +24,10 @@ type callLoad struct {
 	chunks      int // output tokens, one per event of a stream
 	stream      bool
 	script      string // more settings for the provider
+
+	next func() []byte // if set, returns each request's body instead; for one caller only
+
+	cpuTarget, p50Target float64 // as shares of LiteLLM's CPU time and added latency
 }
 
 func (l callLoad) body() []byte {
@@ -34,7 +38,8 @@ func (l callLoad) body() []byte {
 // endpoint is a server with the OpenAI API.
 type endpoint struct {
 	url    string
-	keys   []string // shared among the callers
+	keys   []string          // shared among the callers
+	header map[string]string // added to each request
 	pid    int
 	client *http.Client
 }
@@ -60,6 +65,10 @@ func (e *endpoint) run(ctx context.Context, load callLoad, d time.Duration, allS
 	for i := range times {
 		g.Go(func() error {
 			for len(times[i]) == 0 || time.Now().Before(deadline) {
+				body := body
+				if load.next != nil {
+					body = load.next()
+				}
 				start := time.Now()
 				if err := e.call(ctx, e.keys[i%len(e.keys)], body, load.chunks, started); err != nil {
 					return fmt.Errorf("%s: %w", e.url, err)
@@ -81,6 +90,9 @@ func (e *endpoint) call(ctx context.Context, key string, body []byte, chunks int
 	}
 	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
+	for name, value := range e.header {
+		req.Header.Set(name, value)
+	}
 	resp, err := e.client.Do(req)
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 
 const (
 	budgetedAgents = 8
-	litellmKey     = "sk-benchmark-on-loopback-only"
+	proxyKey       = "sk-benchmark-on-loopback-only"
 )
 
 // litellmConfig has prices, so that LiteLLM computes each call's cost. It has no database, and
@@ -44,7 +44,10 @@ var litellmEnv = []string{
 }
 
 // server is a running process.
-type server struct{ cmd *exec.Cmd }
+type server struct {
+	cmd    *exec.Cmd
+	exited chan struct{}
+}
 
 // startServer starts a process with its output in a log file, and waits until ready succeeds.
 func startServer(ctx context.Context, cmd *exec.Cmd, log string, ready func(context.Context) error) (*server, error) {
@@ -57,7 +60,14 @@ func startServer(ctx context.Context, cmd *exec.Cmd, log string, ready func(cont
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	s := &server{cmd}
+	s := &server{cmd, make(chan struct{})}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		_ = cmd.Wait() // the log explains an early exit
+		cancel()
+		close(s.exited)
+	}()
 	if err := cluster.Eventually(ctx, 5*time.Minute, filepath.Base(log), ready); err != nil {
 		s.stop()
 		text, _ := os.ReadFile(log) // only to explain err
@@ -70,22 +80,12 @@ func (s *server) pid() int { return s.cmd.Process.Pid }
 
 func (s *server) stop() {
 	_ = s.cmd.Process.Kill() // fails only if the process has ended
-	_ = s.cmd.Wait()
+	<-s.exited
 }
 
-func (c *comparison) startLiteLLM(ctx context.Context, dir, packages string) (*server, error) {
-	packages, err := filepath.Abs(packages)
-	if err != nil {
-		return nil, err
-	}
-	program := filepath.Join(packages, "bin", "litellm")
-	if _, err := os.Stat(program); err != nil {
-		return nil, fmt.Errorf("LiteLLM's proxy is not installed: %w", err)
-	}
-	config := filepath.Join(dir, "litellm.yaml")
-	if err := os.WriteFile(config, fmt.Appendf(nil, litellmConfig, provider.Large, c.upstream.URL, litellmKey), 0o600); err != nil {
-		return nil, err
-	}
+// startProxy starts a server on a free port, and waits until it answers GET path. The server gets
+// PATH, a new HOME and the command's own variables. It runs until the comparison ends.
+func (c *comparison) startProxy(ctx context.Context, name, path string, command func(host, port string) *exec.Cmd) (*endpoint, error) {
 	var pool ports.Pool
 	defer pool.Close()
 	addr, err := pool.Take()
@@ -96,18 +96,70 @@ func (c *comparison) startLiteLLM(ctx context.Context, dir, packages string) (*s
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, "python3", "-S", program, "--config", config, "--host", host, "--port", port, "--num_workers", "1")
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "PYTHONPATH=" + packages}, litellmEnv...)
-	s, err := startServer(ctx, cmd, filepath.Join(dir, "litellm.log"), func(ctx context.Context) error {
-		_, err := cluster.Get(ctx, "http://"+addr+"/health/liveliness", "")
+	cmd := command(host, port)
+	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"), "HOME="+c.ledger.dir)
+	s, err := startServer(ctx, cmd, filepath.Join(c.ledger.dir, name+".log"), func(ctx context.Context) error {
+		_, err := cluster.Get(ctx, "http://"+addr+path, "")
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.litellm = newEndpoint("http://"+addr+"/v1", litellmKey)
-	c.litellm.pid = s.pid()
-	return s, nil
+	c.servers = append(c.servers, s)
+	e := newEndpoint("http://"+addr+"/v1", proxyKey)
+	e.pid = s.pid()
+	return e, nil
+}
+
+func (c *comparison) startLiteLLM(ctx context.Context) (*endpoint, error) {
+	packages, err := filepath.Abs(c.litellmDir)
+	if err != nil {
+		return nil, err
+	}
+	program := filepath.Join(packages, "bin", "litellm")
+	if _, err := os.Stat(program); err != nil {
+		return nil, fmt.Errorf("find LiteLLM (installed by `make bench-gateways`): %w", err)
+	}
+	config := filepath.Join(c.ledger.dir, "litellm.yaml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, litellmConfig, provider.Large, c.upstream.URL, proxyKey), 0o600); err != nil {
+		return nil, err
+	}
+	return c.startProxy(ctx, "litellm", "/health/liveliness", func(host, port string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, "python3", "-S", program, "--config", config, "--host", host, "--port", port, "--num_workers", "1")
+		cmd.Env = append([]string{"PYTHONPATH=" + packages}, litellmEnv...)
+		return cmd
+	})
+}
+
+// startPortkey starts Portkey's gateway without its console. It listens on every interface, which
+// in the benchmark's namespace is only loopback.
+func (c *comparison) startPortkey(ctx context.Context) (*endpoint, error) {
+	program := filepath.Join(c.portkeyDir, "node_modules", "@portkey-ai", "gateway", "build", "start-server.js")
+	if _, err := os.Stat(program); err != nil {
+		return nil, fmt.Errorf("find Portkey (installed by `make bench-gateways`): %w", err)
+	}
+	e, err := c.startProxy(ctx, "portkey", "/", func(_, port string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, "node", program, "--headless", "--port="+port)
+		cmd.Env = []string{"NODE_ENV=production"}
+		return cmd
+	})
+	if err != nil {
+		return nil, err
+	}
+	e.header = map[string]string{"X-Portkey-Provider": "openai", "X-Portkey-Custom-Host": c.upstream.URL}
+	return e, nil
+}
+
+func (c *comparison) startBareProxy(ctx context.Context) (*endpoint, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	return c.startProxy(ctx, "proxy", "/prices", func(host, port string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, self, net.JoinHostPort(host, port))
+		cmd.Env = []string{proxyEnv + "=" + c.upstream.URL}
+		return cmd
+	})
 }
 
 func (c *comparison) startLedger(ctx context.Context, dir string) (err error) {
@@ -123,7 +175,7 @@ func (c *comparison) startLedger(ctx context.Context, dir string) (err error) {
 func (c *comparison) startGateway(ctx context.Context) (*server, error) {
 	var keys []string
 	for i := range budgetedAgents {
-		out, _, err := c.ledger.run(ctx, "agent", "create", fmt.Sprint("bot", i), "--budget", "1000USD/day", "-o", "json")
+		out, _, err := c.ledger.run(ctx, "agent", "create", fmt.Sprint("bot", i), "--budget", "1000000USD/day", "-o", "json")
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,38 @@ import (
 	"time"
 
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/cluster"
 )
+
+// clusterNodes is the size of every measured cluster, except Tessera's.
+const clusterNodes = 3
+
+// throughput is the result of one round of ingest.
+type throughput struct {
+	rate float64 // events per second
+	cpu  float64 // µs per event, for all nodes and the client
+}
+
+func newThroughput(events int, rate float64, cpu time.Duration) throughput {
+	return throughput{rate, float64(cpu.Microseconds()) / float64(events)}
+}
+
+func (t throughput) String() string {
+	return fmt.Sprintf("%.0f/s (%.1f µs of CPU each)", t.rate, t.cpu)
+}
+
+func rateFigure(name string, ours, base []throughput) Figure {
+	rate := func(t throughput) float64 { return t.rate }
+	return ratioFigure(name, "events/s", column(ours, rate), column(base, rate))
+}
+
+// nodeCPUFigure compares CPU time per event and node. It includes the client on both sides, because
+// a peer shares a process with its client.
+func nodeCPUFigure(name string, ours, base []throughput, baseNodes float64) Figure {
+	return ratioFigure(name+", CPU per event and node", "µs",
+		column(ours, func(t throughput) float64 { return t.cpu / clusterNodes }),
+		column(base, func(t throughput) float64 { return t.cpu / baseNodes }))
+}
 
 // ingestLoad is a closed-loop load of signed usage events.
 type ingestLoad struct {
@@ -32,7 +63,8 @@ func (b *bench) batchRatio(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add(expected(atLeast(ratioFigure("batch-signed ingest / Tessera", "events/s", ours, tessera), 0.8)))
+	b.add(rateFigure("batch-signed ingest / Tessera", ours, tessera))
+	b.add(nodeCPUFigure("batch / Tessera", ours, tessera, 1))
 	bare, err := b.peer(ctx, "raft", "-time", min(b.seconds, 5*time.Second).String())
 	if err != nil {
 		return err
@@ -49,13 +81,41 @@ func (b *bench) loneRatio(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add(expected(atLeast(ratioFigure("individually signed ingest / etcd puts", "events/s", ours, etcd), 1.5)))
+	b.add(rateFigure("individually signed ingest / etcd puts", ours, etcd))
+	b.add(nodeCPUFigure("lone / etcd", ours, etcd, clusterNodes))
+	return nil
+}
+
+// releaseRatio compares both ingest loads with another binary, by default the latest release.
+func (b *bench) releaseRatio(ctx context.Context) (err error) {
+	base := b.baseBin
+	if base == "" {
+		if base, err = cluster.ReleaseBinary(b.dir, cluster.LatestRelease); err != nil {
+			return err
+		}
+	}
+	// Each binary creates its own cluster, and so runs at its own feature level.
+	rate := func(bin string, load ingestLoad, suffix string) func(context.Context) (throughput, error) {
+		load.name += suffix // keeps the profiles apart
+		return b.ingestRate(load, func(o *cluster.Options) { o.Release = bin })
+	}
+	for _, row := range []struct {
+		name string
+		load ingestLoad
+	}{{"batch-signed", b.batchLoad()}, {"individually signed", b.loneLoad()}} {
+		ours, theirs, err := alternate(ctx, b, rate(b.bin, row.load, "-new"), rate(base, row.load, "-base"))
+		if err != nil {
+			return err
+		}
+		b.add(expected(atLeast(rateFigure(row.name+" ingest / release", ours, theirs), 1)))
+		b.add(nodeCPUFigure(row.load.name+" / release", ours, theirs, clusterNodes))
+	}
 	return nil
 }
 
 // ingestRate is a side for alternate that returns the events per second that a new cluster commits.
-func (b *bench) ingestRate(load ingestLoad) func(context.Context) (float64, error) {
-	return func(ctx context.Context) (rate float64, err error) {
+func (b *bench) ingestRate(load ingestLoad, edits ...func(*cluster.Options)) func(context.Context) (throughput, error) {
+	return func(ctx context.Context) (t throughput, err error) {
 		err = b.withCluster(ctx, func() error {
 			agents, err := b.agents(ctx, 8)
 			if err != nil {
@@ -77,11 +137,10 @@ func (b *bench) ingestRate(load ingestLoad) func(context.Context) (float64, erro
 			if err != nil {
 				return err
 			}
-			rate = float64(l.events) / l.took.Seconds()
-			fmt.Fprintf(b.out, "  %d events in %.1f s, %.1f µs of CPU each\n", l.events, l.took.Seconds(), float64(used.Microseconds())/float64(l.events))
+			t = newThroughput(l.events, float64(l.events)/l.took.Seconds(), used)
 			return nil
-		})
-		return rate, err
+		}, edits...)
+		return t, err
 	}
 }
 

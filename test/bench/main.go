@@ -50,12 +50,15 @@ type bench struct {
 
 	monthEvents int // in the smaller month of the rollup row
 
-	rounds   int    // of each row
-	dir      string // for the servers' files
-	keep     bool   // leave those files behind
-	peers    string // the binary of test/peers
-	chart    string // file for the chart; empty: none
-	profiles string // directory for the nodes' CPU profiles; empty: none
+	rounds     int    // of each row
+	dir        string // for the servers' files
+	keep       bool   // leave those files behind
+	peers      string // the binary of test/peers
+	baseBin    string // the other binary of the release row; empty: the latest release
+	litellmDir string // directory with the packages of LiteLLM's proxy
+	portkeyDir string // directory with the node_modules of Portkey's gateway
+	chart      string // file for the chart; empty: none
+	profiles   string // directory for the nodes' CPU profiles; empty: none
 }
 
 func main() {
@@ -75,6 +78,8 @@ func main() {
 		err = serveQuiet(ctx)
 	case os.Getenv(toolServerEnv) != "":
 		err = serveTools()
+	case os.Getenv(proxyEnv) != "":
+		err = serveBareProxy(os.Args[1], os.Getenv(proxyEnv))
 	default:
 		err = run(ctx)
 	}
@@ -92,10 +97,10 @@ func run(ctx context.Context) (err error) {
 	flag.StringVar(&b.peers, "peers", "bin/peers", "binary of test/peers")
 	flag.StringVar(&b.profiles, "profile", "", "write CPU profiles of the nodes to this directory")
 	out := flag.String("o", "", "write the figures as JSON to this file")
-	flag.StringVar(&b.chart, "chart", "", "write a chart of the ratios to this SVG file")
+	flag.StringVar(&b.chart, "chart", "", "write a chart of the ratios to this SVG file; with -o files as arguments, draw those and measure nothing")
 	flag.StringVar(&b.bin, "bin", "", "creto binary (default: bin/creto, else one that is built now)")
 	flag.StringVar(&b.only, "only", "rows", "comma-separated parts: rows ("+partNames(b.rows())+") and details ("+partNames(b.details())+
-		"); or one of sizing, large, invoices, inference, messages, oversight, tools, console and sandbox")
+		"); or one of sizing, large, invoices, messages, oversight, tools, console and sandbox")
 	flag.IntVar(&b.lone, "envelopes", 16, "lone envelopes of one request")
 	flag.IntVar(&b.flight, "flight", 32, "requests under way")
 	profile := flag.String("cpuprofile", "", "write a profile of this process to a file")
@@ -106,17 +111,30 @@ func run(ctx context.Context) (err error) {
 	flag.IntVar(&month.events, "events", 1_000_000, "events of the parts invoices and console")
 	fleet := flag.Int("agents", 1000, "agents of the part console")
 	flag.StringVar(&month.prices, "prices", "", "LiteLLM price list of the part invoices (default: four models)")
-	litellm := flag.String("litellm", "", "directory with the packages of LiteLLM's proxy, for the part inference")
+	flag.StringVar(&b.litellmDir, "litellm", "bin/clients/litellm-proxy", "directory with the packages of LiteLLM's proxy")
+	flag.StringVar(&b.portkeyDir, "portkey", "bin/portkey", "directory with the node_modules of Portkey's gateway")
+	flag.StringVar(&b.baseBin, "base", "", "creto binary that the release row compares with (default: the latest release)")
 	claims := flag.Int("claims", 200, "claims of the part sandbox")
 	messages := flag.Int("messages", 4000, "messages in one load of the part messages")
 	dir := flag.String("dir", "", "directory for the nodes, kept (default: a temporary one, deleted)")
 	flag.Parse()
+	if flag.NArg() > 0 {
+		if b.chart == "" {
+			return fmt.Errorf("unexpected argument %q; select rows with -only", flag.Arg(0))
+		}
+		return chartReports(b.chart, flag.Args())
+	}
 	b.seconds, b.keep = *seconds, *dir != ""
 	if b.rounds < 1 || b.seconds <= 0 {
 		return errors.New("-rounds and -time must be positive")
 	}
 	if b.monthEvents < minMonthEvents {
 		return fmt.Errorf("-month (MONTH) is %d; it must be at least %d", b.monthEvents, minMonthEvents)
+	}
+	if len(chooseParts(strings.Split(b.only, ","), "rows", b.rows())) > 0 {
+		if err := isolate(ctx); err != nil {
+			return fmt.Errorf("create a network namespace (needs unshare, ip, and root or user namespaces): %w", err)
+		}
 	}
 	if *profile != "" {
 		f, err := os.Create(*profile)
@@ -163,12 +181,6 @@ func run(ctx context.Context) (err error) {
 	if b.only == "invoices" { // starts its own cluster
 		if err := b.invoices(ctx, *dir, month); err != nil {
 			return fmt.Errorf("invoices: %w", err)
-		}
-		return b.finish(*out)
-	}
-	if b.only == "inference" { // starts its own cluster
-		if err := b.inference(ctx, *dir, *litellm); err != nil {
-			return fmt.Errorf("inference: %w", err)
 		}
 		return b.finish(*out)
 	}

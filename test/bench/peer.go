@@ -13,6 +13,7 @@ import (
 type peerResult struct {
 	Rate float64 `json:"value"`
 	P50  float64 `json:"p50_ms"`
+	CPU  float64 `json:"cpu_us"` // per operation, for all nodes and the callers
 	P99  float64 `json:"p99_ms"`
 }
 
@@ -33,9 +34,9 @@ func (b *bench) peer(ctx context.Context, load string, flags ...string) (r peerR
 }
 
 // peerRate is a side for alternate that returns the rate of one load of test/peers.
-func (b *bench) peerRate(load string, flags ...string) func(context.Context) (float64, error) {
-	return func(ctx context.Context) (float64, error) {
+func (b *bench) peerRate(load string, flags ...string) func(context.Context) (throughput, error) {
+	return func(ctx context.Context) (throughput, error) {
 		r, err := b.peer(ctx, load, flags...)
-		return r.Rate, err
+		return throughput{r.Rate, r.CPU}, err
 	}
 }

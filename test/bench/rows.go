@@ -30,11 +30,15 @@ func partNames(parts []part) string {
 // rows are what `make bench` judges. Each starts and stops its own servers.
 func (b *bench) rows() []part {
 	return []part{
+		{"inference", b.inference},
+		{"prompt", b.promptRatio},
+		{"disk", b.diskPerCall},
 		{"rollup", b.monthRatio},
 		{"follower", b.followerRatio},
 		{"http", b.httpRatio},
 		{"batch", b.batchRatio},
 		{"lone", b.loneRatio},
+		{"release", b.releaseRatio},
 		{"policy", b.policyRatio},
 		{"fair", b.fairness},
 		{"idle", b.idleGrowth},
@@ -43,14 +47,18 @@ func (b *bench) rows() []part {
 
 // rowLegends say what the rounds of each row compare.
 var rowLegends = map[string]string{
-	"rollup":   "query times with ten times the events, against the smaller month",
-	"follower": "read latency, against etcd",
-	"http":     "events per second, against etcd",
-	"batch":    "events per second, against Tessera",
-	"lone":     "events per second, against etcd",
-	"policy":   "decisions per second, against cedar-go",
-	"fair":     "the quiet tenant's p99 in ms under overload, against half load",
-	"idle":     "Raft log growth; then the latency in ms of the first event, against the next",
+	"inference": "CPU time and added latency of model calls, against LiteLLM and Portkey",
+	"prompt":    "gateway CPU time per call by prompt, against a bare reverse proxy",
+	"disk":      "growth of a node's state store per model call",
+	"rollup":    "query times with ten times the events, against the smaller month",
+	"follower":  "read latency, against etcd",
+	"http":      "events per second, against etcd",
+	"batch":     "events per second, against Tessera",
+	"lone":      "events per second, against etcd",
+	"release":   "events per second, against another binary",
+	"policy":    "decisions per second, against cedar-go",
+	"fair":      "the quiet tenant's p99 in ms under overload, against half load",
+	"idle":      "Raft log growth; then the latency in ms of the first event, against the next",
 }
 
 // details are the parts that `make bench-details` runs, in this order, on one shared cluster.
@@ -62,6 +70,11 @@ func (b *bench) details() []part {
 	}
 }
 
+// chooseParts returns the named parts, or all of them if their group is named.
+func chooseParts(names []string, group string, parts []part) []part {
+	return slices.DeleteFunc(parts, func(p part) bool { return !slices.Contains(names, group) && !slices.Contains(names, p.name) })
+}
+
 // runParts runs the named rows and then the named details. A row that fails does not stop the others.
 func (b *bench) runParts(ctx context.Context, names []string) error {
 	known := slices.Concat(b.rows(), b.details(), []part{{name: "rows"}, {name: "details"}})
@@ -70,11 +83,8 @@ func (b *bench) runParts(ctx context.Context, names []string) error {
 			return fmt.Errorf("-only: unknown row or part %q; see -help", name)
 		}
 	}
-	choose := func(group string, parts []part) []part {
-		return slices.DeleteFunc(parts, func(p part) bool { return !slices.Contains(names, group) && !slices.Contains(names, p.name) })
-	}
 	var errs []error
-	for _, row := range choose("rows", b.rows()) {
+	for _, row := range chooseParts(names, "rows", b.rows()) {
 		fmt.Fprintf(b.out, "\n%s: %s\n", row.name, rowLegends[row.name])
 		start := time.Now()
 		if err := row.run(ctx); err != nil {
@@ -85,7 +95,7 @@ func (b *bench) runParts(ctx context.Context, names []string) error {
 		}
 		fmt.Fprintf(b.out, "  %s took %.0f s\n", row.name, time.Since(start).Seconds())
 	}
-	if details := choose("details", b.details()); len(details) > 0 {
+	if details := chooseParts(names, "details", b.details()); len(details) > 0 {
 		errs = append(errs, b.withCluster(ctx, func() error {
 			for _, p := range details {
 				if err := p.run(ctx); err != nil {

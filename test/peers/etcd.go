@@ -83,12 +83,11 @@ func withEtcd(ctx context.Context, o options, fn func(leader []*clientv3.Client,
 // etcdPuts measures closed-loop puts of new keys at the leader.
 func etcdPuts(ctx context.Context, o options) (result, error) {
 	r := result{Name: "etcd, puts, three members", Unit: "puts/s", Note: fmt.Sprintf("%d bytes each, %d callers", o.value, o.callers)}
-	err := withEtcd(ctx, o, func(leader []*clientv3.Client, _ *clientv3.Client) (err error) {
-		r.Value, r.P50, r.P99, err = drive(ctx, o.time, o.callers, func(ctx context.Context, w, n int) error {
+	err := withEtcd(ctx, o, func(leader []*clientv3.Client, _ *clientv3.Client) error {
+		return r.drive(ctx, o.time, o.callers, 1, func(ctx context.Context, w, n int) error {
 			_, err := leader[w%len(leader)].Put(ctx, fmt.Sprintf("event/%d/%d", w, n), string(entry(o.value)))
 			return err
 		})
-		return err
 	})
 	return r, err
 }
@@ -112,14 +111,13 @@ func getQuota(ctx context.Context, c *clientv3.Client) error {
 // etcdGets measures closed-loop linearizable reads at the leader.
 func etcdGets(ctx context.Context, o options) (result, error) {
 	r := result{Name: "etcd, linearizable reads", Unit: "reads/s", Note: "64 callers, at the leader"}
-	err := withEtcd(ctx, o, func(leader []*clientv3.Client, _ *clientv3.Client) (err error) {
+	err := withEtcd(ctx, o, func(leader []*clientv3.Client, _ *clientv3.Client) error {
 		if err := putQuota(ctx, leader[0]); err != nil {
 			return err
 		}
-		r.Value, r.P50, r.P99, err = drive(ctx, o.time, 64, func(ctx context.Context, w, _ int) error {
+		return r.drive(ctx, o.time, 64, 1, func(ctx context.Context, w, _ int) error {
 			return getQuota(ctx, leader[w%len(leader)])
 		})
-		return err
 	})
 	return r, err
 }

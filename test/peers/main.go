@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -38,6 +39,7 @@ type result struct {
 	Unit  string  `json:"unit"`
 	P50   float64 `json:"p50_ms"`
 	P99   float64 `json:"p99_ms"`
+	CPU   float64 `json:"cpu_us,omitempty"` // per operation, for all nodes and the callers
 	Note  string  `json:"note"`
 }
 
@@ -93,8 +95,13 @@ func run(ctx context.Context) (err error) {
 	return nil
 }
 
-// drive calls do from so many goroutines for a time, and returns calls a second and their latencies' percentiles in ms.
-func drive(ctx context.Context, limit time.Duration, flight int, do func(ctx context.Context, worker, n int) error) (perSecond, p50, p99 float64, err error) {
+// drive calls do from flight goroutines until limit has passed. Each call counts as ops operations.
+// It sets the rate, latencies and CPU time of r.
+func (r *result) drive(ctx context.Context, limit time.Duration, flight, ops int, do func(ctx context.Context, worker, n int) error) error {
+	before, err := cpuTime()
+	if err != nil {
+		return err
+	}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var all []time.Duration
@@ -119,16 +126,26 @@ func drive(ctx context.Context, limit time.Duration, flight int, do func(ctx con
 	wg.Wait()
 	took := time.Since(start)
 	if e := failed.Load(); e != nil {
-		return 0, 0, 0, *e
+		return *e
 	}
 	if err := ctx.Err(); err != nil {
-		return 0, 0, 0, err
+		return err
 	}
 	if len(all) == 0 {
-		return 0, 0, 0, errors.New("nothing was answered")
+		return errors.New("nothing was answered")
 	}
-	p50, p99 = percentiles(all)
-	return float64(len(all)) / took.Seconds(), p50, p99, nil
+	after, err := cpuTime()
+	total := float64(len(all) * ops)
+	r.Value, r.CPU = total/took.Seconds(), float64((after-before).Microseconds())/total
+	r.P50, r.P99 = percentiles(all)
+	return err
+}
+
+// cpuTime returns the user and system time of this process.
+func cpuTime() (time.Duration, error) {
+	var usage syscall.Rusage
+	err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), err
 }
 
 // percentiles returns p50 and p99 in milliseconds, by the same rule as test/bench.

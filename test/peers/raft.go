@@ -113,7 +113,11 @@ func bareRaft(ctx context.Context, o options) (_ result, err error) {
 	if err != nil {
 		return result{}, err
 	}
-	per, p50, p99, err := drive(ctx, o.time, o.flight, func(context.Context, int, int) error {
+	r := result{
+		Name: "hashicorp/raft, raft-wal, a bare tree, three nodes", Unit: "entries/s",
+		Note: fmt.Sprintf("%d bytes each, %d to a command, %d under way", o.small, o.batch, o.flight),
+	}
+	err = r.drive(ctx, o.time, o.flight, o.batch, func(context.Context, int, int) error {
 		f := leader.Apply(entry(o.small*o.batch), 10*time.Second)
 		if err := f.Error(); err != nil {
 			return fmt.Errorf("apply: %w", err)
@@ -129,10 +133,7 @@ func bareRaft(ctx context.Context, o options) (_ result, err error) {
 	if err := leader.Barrier(time.Minute).Error(); err != nil {
 		return result{}, err
 	}
-	return result{
-		Name: "hashicorp/raft, raft-wal, a bare tree, three nodes", Value: per * float64(o.batch), Unit: "entries/s", P50: p50, P99: p99,
-		Note: fmt.Sprintf("%d bytes each, %d to a command, %d under way", o.small, o.batch, o.flight),
-	}, nil
+	return r, nil
 }
 
 func leads(ctx context.Context, nodes []*raft.Raft) (*raft.Raft, error) {

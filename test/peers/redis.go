@@ -42,15 +42,16 @@ func redisBudgets(ctx context.Context, o options) (_ result, err error) {
 		}
 	}
 	script := redis.NewScript(budgetScript)
-	rate, p50, p99, err := drive(ctx, min(o.time, 10*time.Second), 4, func(ctx context.Context, w, n int) error {
+	r := result{
+		Name: "Redis, budgets of three levels in one script", Unit: "checks/s",
+		Note: "4 callers, unix socket, in memory only",
+	}
+	err = r.drive(ctx, min(o.time, 10*time.Second), 4, 1, func(ctx context.Context, w, n int) error {
 		keys := []string{"org", fmt.Sprintf("team%d", n%100), fmt.Sprintf("agent%d", (w+4*n)%100_000)}
 		return script.Run(ctx, client, keys, 1, 1<<52).Err()
 	})
 	if err != nil {
 		return result{}, err
 	}
-	return result{
-		Name: "Redis, budgets of three levels in one script", Value: rate, Unit: "checks/s", P50: p50, P99: p99,
-		Note: "4 callers, unix socket, in memory only",
-	}, nil
+	return r, nil
 }

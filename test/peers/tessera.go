@@ -39,7 +39,11 @@ func tesseraPosix(ctx context.Context, o options) (_ result, err error) {
 	if err != nil {
 		return result{}, err
 	}
-	per, p50, p99, err := drive(ctx, o.time, o.flight, func(ctx context.Context, _, _ int) error {
+	r := result{
+		Name: "Tessera POSIX, adds, one node", Unit: "entries/s",
+		Note: fmt.Sprintf("%d bytes each, %d under way", o.small, o.flight*o.batch),
+	}
+	err = r.drive(ctx, o.time, o.flight, o.batch, func(ctx context.Context, _, _ int) error {
 		waiting := make([]tessera.IndexFuture, o.batch)
 		for i := range waiting {
 			waiting[i] = appender.Add(ctx, tessera.NewEntry(entry(o.small)))
@@ -57,10 +61,7 @@ func tesseraPosix(ctx context.Context, o options) (_ result, err error) {
 	if err := shutdown(ctx); err != nil {
 		return result{}, fmt.Errorf("shut down: %w", err)
 	}
-	return result{
-		Name: "Tessera POSIX, adds, one node", Value: per * float64(o.batch), Unit: "entries/s", P50: p50, P99: p99,
-		Note: fmt.Sprintf("%d bytes each, %d under way", o.small, o.flight*o.batch),
-	}, nil
+	return r, nil
 }
 
 // entry is bytes that no other entry has.
