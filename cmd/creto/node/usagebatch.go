@@ -22,6 +22,8 @@ const (
 	usageOverhead = 512
 	// usageBatchWait limits the wait for the previous batch, which may have gone to a lost leader.
 	usageBatchWait = 50 * time.Millisecond
+	// usageBatchGather is about the time of one commit.
+	usageBatchGather = 3 * time.Millisecond
 )
 
 // usageBatchKey identifies the events that can share a signature.
@@ -41,7 +43,7 @@ type unsignedEvent struct {
 type usageBatches = coalesce.Group[usageBatchKey, unsignedEvent, *cretov1.SubmitResponse]
 
 func (s *Server) newUsageBatches() *usageBatches {
-	return &usageBatches{Run: (&gatewayService{s: s}).commitBatch, MaxSize: usageBatchBytes, MaxWait: usageBatchWait}
+	return &usageBatches{Run: (&gatewayService{s: s}).commitBatch, MaxSize: usageBatchBytes, MaxWait: usageBatchWait, Gather: usageBatchGather}
 }
 
 // commitOne commits the only event of a request. Concurrent requests with the same token share one

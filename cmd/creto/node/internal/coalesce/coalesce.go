@@ -11,6 +11,9 @@ import (
 // ErrPanicked is returned to the other callers of a batch whose Run panicked.
 var ErrPanicked = errors.New("the batch panicked")
 
+// busyBatch is the number of inputs from which Group.Gather applies.
+const busyBatch = 8
+
 // Group batches calls that have the same key. A call runs at once if no batch of its key is
 // running. Otherwise it joins the next batch, which starts when the previous one ends, when it is
 // full, or after MaxWait. A Group is safe for concurrent use and starts no lasting goroutines.
@@ -22,6 +25,8 @@ type Group[K comparable, In, Out any] struct {
 	MaxSize int
 	// MaxWait limits how long a slow batch can delay the next one.
 	MaxWait time.Duration
+	// Gather delays the batch after a busy one, whose callers are likely to come back at once.
+	Gather time.Duration
 
 	mu     sync.Mutex
 	newest map[K]*batch[In, Out] // guarded by mu; removed when that batch ends
@@ -98,6 +103,12 @@ func (g *Group[K, In, Out]) run(ctx context.Context, key K, b, previous *batch[I
 		timer := time.NewTimer(g.MaxWait)
 		select {
 		case <-previous.done:
+			if len(previous.inputs) >= busyBatch {
+				select {
+				case <-time.After(g.Gather):
+				case <-b.full:
+				}
+			}
 		case <-b.full:
 		case <-timer.C:
 		case <-ctx.Done():
