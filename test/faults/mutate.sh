@@ -87,7 +87,7 @@ mutation stale-verdict-counts ./ledger 'TestVerdictOfOtherEpochsIsStale|TestEpoc
 mutation handler-writes-anywhere ./ledger TestHandlerThatExceedsWhatItDeclaredStopsTheNode ledger/events.go \
 	'case !h.tables[w.Table]:' 'case !h.tables[w.Table] && w.Table == 0:'
 mutation asks-need-no-authority ./ledger TestAskAndFactWhenAuthorityIsGone ledger/events.go \
-	'		if !cites {
+	'		if !cites() {
 ' '		if false {
 '
 mutation stamps-repeat ./ledger TestStampsRiseWhateverIsProposed ledger/apply.go \

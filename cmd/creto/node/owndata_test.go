@@ -226,7 +226,10 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
 	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true, "FilterOperations": true}
 	// These validate the empty request before they find that the token lacks their actions.
-	for _, name := range []protoreflect.Name{"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile"} {
+	for _, name := range []protoreflect.Name{
+		"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile",
+		"WriteSandboxArchive", "ReadSandboxArchive", "StatSandboxFile", "RemoveSandboxFile", "RenameSandboxFile", "MakeSandboxDirectory",
+	} {
 		forTokens[name] = true
 	}
 	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true}

@@ -70,7 +70,7 @@ func runAgentGuide(t *testing.T, client string) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "prices.json"), provider.CodingPriceList(), 0o600))
 
-	guide := docs.GuideScript(t, guides+"sandbox-coding-agents.md", "sh")
+	guide := docs.GuideScript(t, "../../../docs/guides/sandbox-coding-agents.md", "sh")
 	sandboxtest.RunScript(t, dir, beforeAgentGuide+guide+afterAgentGuide,
 		"VENV="+venv, "CLIENT="+client, "IMAGE=host", "MODEL="+provider.Claude, "UPSTREAM_URL="+upstream.URL, "UPSTREAM_KEY="+key)
 

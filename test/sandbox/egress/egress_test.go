@@ -19,8 +19,6 @@ import (
 
 func TestMain(m *testing.M) { sandboxtest.Main(m) }
 
-const guides = "../../../docs/guides/"
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -79,7 +79,7 @@ func runPackagesRecipe(t *testing.T, checks string) {
 	mux.Handle("/", http.FileServer(http.Dir(files)))
 	serveHosts(t, dir, mux, "pypi.org", "files.pythonhosted.org", "registry.npmjs.org", "github.com")
 
-	recipe := docs.GuideScript(t, guides+"sandbox-egress.md", "sh sandbox")
+	recipe := docs.GuideScript(t, "../../../docs/guides/sandbox-egress.md", "sh sandbox")
 	sandboxtest.RunScript(t, dir, buildWheel+strings.Replace(recipe, "--sandbox", "--sandbox --sandbox-config node.yaml", 1)+checks)
 }
 
