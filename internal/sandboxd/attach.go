@@ -2,6 +2,7 @@ package sandboxd
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -85,7 +86,9 @@ func (n *Node) reportPools(ctx context.Context, send func(*cretov1.AttachRequest
 	}
 }
 
-// dispatch serves a relayed call of SandboxProcessService.
+var relayedMethods = slices.Concat(cretov1.SandboxProcessService_ServiceDesc.Methods, cretov1.SandboxWorkspaceService_ServiceDesc.Methods)
+
+// dispatch serves a relayed call.
 func (n *Node) dispatch(ctx context.Context, call *cretov1.RelayedCall) *cretov1.RelayedReply {
 	decode := func(request any) error {
 		if proto.Unmarshal(call.GetRequest(), request.(proto.Message)) != nil {
@@ -95,7 +98,7 @@ func (n *Node) dispatch(ctx context.Context, call *cretov1.RelayedCall) *cretov1
 	}
 	var response any
 	err := status.Errorf(codes.Unimplemented, "the sandbox node does not support %q; upgrade it", call.GetMethod())
-	for _, method := range cretov1.SandboxProcessService_ServiceDesc.Methods {
+	for _, method := range relayedMethods {
 		if method.MethodName == call.GetMethod() {
 			response, err = method.Handler(&processService{node: n}, ctx, decode, nil)
 		}

@@ -18,10 +18,11 @@ import (
 // callTimeout bounds a call whose sandbox does not answer. It is above the longest wait_ms.
 const callTimeout = 30 * time.Second
 
-// processService serves SandboxProcessService. The relaying server has validated and authorized
-// each request.
+// processService serves SandboxProcessService and SandboxWorkspaceService. The relaying server has
+// validated and authorized each request.
 type processService struct {
 	cretov1.UnsafeSandboxProcessServiceServer
+	cretov1.UnsafeSandboxWorkspaceServiceServer
 	node *Node
 }
 

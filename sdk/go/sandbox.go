@@ -26,6 +26,8 @@ type Sandboxes struct {
 	reads     cretov1.SandboxServiceClient
 	sessions  cretov1.SandboxSessionServiceClient
 	processes cretov1.SandboxProcessServiceClient
+	workspace cretov1.SandboxWorkspaceServiceClient
+	list      cretov1.SandboxListServiceClient
 }
 
 // Sandboxes returns the sandbox API for the client's token. It requires feature level 3.
@@ -37,6 +39,8 @@ func (c *Client) Sandboxes() (*Sandboxes, error) {
 	return &Sandboxes{
 		tenant: tenant, reads: cretov1.NewSandboxServiceClient(c), sessions: cretov1.NewSandboxSessionServiceClient(sandboxConn{c}),
 		processes: cretov1.NewSandboxProcessServiceClient(sandboxConn{c}),
+		workspace: cretov1.NewSandboxWorkspaceServiceClient(sandboxConn{c}),
+		list:      cretov1.NewSandboxListServiceClient(sandboxConn{c}),
 	}, nil
 }
 
@@ -109,7 +113,7 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 
 // List returns the running sandboxes that the token can use, newest first and without receipts.
 func (s *Sandboxes) List(ctx context.Context) ([]*cretov1.Sandbox, error) {
-	resp, err := s.sessions.ListRunningSandboxes(ctx, &cretov1.ListRunningSandboxesRequest{Tenant: s.tenant[:]})
+	resp, err := s.list.ListRunningSandboxes(ctx, &cretov1.ListRunningSandboxesRequest{Tenant: s.tenant[:]})
 	return resp.GetSandboxes(), sandboxError(err)
 }
 
@@ -137,7 +141,7 @@ func (s *Sandbox) Info(ctx context.Context) (*cretov1.Sandbox, error) {
 func (s *Sandbox) Dir(ctx context.Context) (string, error) { return s.configure(ctx, nil, "") }
 
 func (s *Sandbox) configure(ctx context.Context, env map[string]string, dir string) (string, error) {
-	resp, err := s.api.processes.ConfigureSandbox(ctx, &cretov1.ConfigureSandboxRequest{Tenant: s.api.tenant[:], Claim: s.id, Env: env, Directory: dir})
+	resp, err := s.api.workspace.ConfigureSandbox(ctx, &cretov1.ConfigureSandboxRequest{Tenant: s.api.tenant[:], Claim: s.id, Env: env, Directory: dir})
 	return resp.GetDirectory(), sandboxError(err)
 }
 

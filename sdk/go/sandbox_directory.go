@@ -31,7 +31,7 @@ type UploadDirOptions struct {
 func (s *Sandbox) UploadDir(ctx context.Context, local, remote string, o UploadDirOptions) error {
 	return pipe(func(w io.Writer) error { return tartree.Pack(w, local, o.Skipped) }, func(r io.Reader) error {
 		return upload(ctx, remote, r, func(ctx context.Context, c uploadChunk) error {
-			_, err := s.api.processes.WriteSandboxArchive(ctx, &cretov1.WriteSandboxArchiveRequest{
+			_, err := s.api.workspace.WriteSandboxArchive(ctx, &cretov1.WriteSandboxArchiveRequest{
 				Tenant: s.api.tenant[:], Claim: s.id, Path: remote, TransferId: c.id, Offset: c.offset, Data: c.data, Last: c.last, Cancel: c.cancel,
 			})
 			return err
@@ -60,7 +60,7 @@ func (s *Sandbox) DownloadDir(ctx context.Context, remote, local string, o Downl
 	id := rand.Text()
 	return pipe(func(w io.Writer) error {
 		return download(remote, w, func(offset uint64) (downloadChunk, error) {
-			return s.api.processes.ReadSandboxArchive(ctx, &cretov1.ReadSandboxArchiveRequest{
+			return s.api.workspace.ReadSandboxArchive(ctx, &cretov1.ReadSandboxArchiveRequest{
 				Tenant: s.api.tenant[:], Claim: s.id, Path: remote, TransferId: id, Offset: offset,
 			})
 		})

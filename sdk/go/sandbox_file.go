@@ -123,7 +123,7 @@ func (s *Sandbox) Stat(ctx context.Context, path string) (*cretov1.SandboxFile, 
 	if err := checkSandboxPath(path); err != nil {
 		return nil, err
 	}
-	resp, err := s.api.processes.StatSandboxFile(ctx, &cretov1.StatSandboxFileRequest{Tenant: s.api.tenant[:], Claim: s.id, Path: path})
+	resp, err := s.api.workspace.StatSandboxFile(ctx, &cretov1.StatSandboxFileRequest{Tenant: s.api.tenant[:], Claim: s.id, Path: path})
 	return resp.GetFile(), sandboxError(err)
 }
 
@@ -132,7 +132,7 @@ func (s *Sandbox) MkdirAll(ctx context.Context, path string) error {
 	if err := checkSandboxPath(path); err != nil {
 		return err
 	}
-	_, err := s.api.processes.MakeSandboxDirectory(ctx, &cretov1.MakeSandboxDirectoryRequest{Tenant: s.api.tenant[:], Claim: s.id, Path: path})
+	_, err := s.api.workspace.MakeSandboxDirectory(ctx, &cretov1.MakeSandboxDirectoryRequest{Tenant: s.api.tenant[:], Claim: s.id, Path: path})
 	return sandboxError(err)
 }
 
@@ -146,7 +146,7 @@ func (s *Sandbox) remove(ctx context.Context, path string, recursive bool) error
 	if err := checkSandboxPath(path); err != nil {
 		return err
 	}
-	_, err := s.api.processes.RemoveSandboxFile(ctx, &cretov1.RemoveSandboxFileRequest{
+	_, err := s.api.workspace.RemoveSandboxFile(ctx, &cretov1.RemoveSandboxFileRequest{
 		Tenant: s.api.tenant[:], Claim: s.id, Path: path, Recursive: recursive,
 	})
 	return sandboxError(err)
@@ -158,7 +158,7 @@ func (s *Sandbox) Rename(ctx context.Context, from, to string) error {
 	if err := cmp.Or(checkSandboxPath(from), checkSandboxPath(to)); err != nil {
 		return err
 	}
-	_, err := s.api.processes.RenameSandboxFile(ctx, &cretov1.RenameSandboxFileRequest{
+	_, err := s.api.workspace.RenameSandboxFile(ctx, &cretov1.RenameSandboxFileRequest{
 		Tenant: s.api.tenant[:], Claim: s.id, Path: from, NewPath: to, RequestId: rand.Text(),
 	})
 	return sandboxError(err)

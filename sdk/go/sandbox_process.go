@@ -122,7 +122,7 @@ func (s *Sandbox) StartDetached(ctx context.Context, c Command) (id string, err 
 
 // Processes returns up to 128 running and ended commands, oldest first.
 func (s *Sandbox) Processes(ctx context.Context) ([]*cretov1.SandboxProcess, error) {
-	resp, err := s.api.processes.ListProcesses(ctx, &cretov1.ListProcessesRequest{Tenant: s.api.tenant[:], Claim: s.id})
+	resp, err := s.api.workspace.ListProcesses(ctx, &cretov1.ListProcessesRequest{Tenant: s.api.tenant[:], Claim: s.id})
 	return resp.GetProcesses(), sandboxError(err)
 }
 

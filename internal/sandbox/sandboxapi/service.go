@@ -39,11 +39,13 @@ type Config struct {
 	Now func() int64
 }
 
-// Service implements SandboxSessionService, SandboxProcessService and SandboxNodeService. All
+// Service implements the gRPC services for long-lived sandboxes and for their nodes. All
 // listeners of a server must share one, because it holds the nodes' streams.
 type Service struct {
 	cretov1.UnimplementedSandboxSessionServiceServer
 	cretov1.UnimplementedSandboxProcessServiceServer
+	cretov1.UnimplementedSandboxListServiceServer
+	cretov1.UnimplementedSandboxWorkspaceServiceServer
 	cretov1.UnimplementedSandboxNodeServiceServer
 	cfg Config
 

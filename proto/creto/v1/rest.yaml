@@ -244,27 +244,27 @@ http:
       body: "*"
     - selector: creto.v1.SandboxProcessService.ListSandboxFiles
       get: /v1/tenants/{tenant}/sandboxes/{claim}/files
-    - selector: creto.v1.SandboxSessionService.ListRunningSandboxes
+    - selector: creto.v1.SandboxListService.ListRunningSandboxes
       get: /v1/tenants/{tenant}/running-sandboxes
-    - selector: creto.v1.SandboxProcessService.ConfigureSandbox
+    - selector: creto.v1.SandboxWorkspaceService.ConfigureSandbox
       post: /v1/tenants/{tenant}/sandboxes/{claim}/configure
       body: "*"
-    - selector: creto.v1.SandboxProcessService.ListProcesses
+    - selector: creto.v1.SandboxWorkspaceService.ListProcesses
       get: /v1/tenants/{tenant}/sandboxes/{claim}/processes
-    - selector: creto.v1.SandboxProcessService.WriteSandboxArchive
+    - selector: creto.v1.SandboxWorkspaceService.WriteSandboxArchive
       post: /v1/tenants/{tenant}/sandboxes/{claim}/archive
       body: "*"
-    - selector: creto.v1.SandboxProcessService.ReadSandboxArchive
+    - selector: creto.v1.SandboxWorkspaceService.ReadSandboxArchive
       get: /v1/tenants/{tenant}/sandboxes/{claim}/archive
-    - selector: creto.v1.SandboxProcessService.StatSandboxFile
+    - selector: creto.v1.SandboxWorkspaceService.StatSandboxFile
       get: /v1/tenants/{tenant}/sandboxes/{claim}/file/stat
-    - selector: creto.v1.SandboxProcessService.RemoveSandboxFile
+    - selector: creto.v1.SandboxWorkspaceService.RemoveSandboxFile
       post: /v1/tenants/{tenant}/sandboxes/{claim}/file/remove
       body: "*"
-    - selector: creto.v1.SandboxProcessService.RenameSandboxFile
+    - selector: creto.v1.SandboxWorkspaceService.RenameSandboxFile
       post: /v1/tenants/{tenant}/sandboxes/{claim}/file/rename
       body: "*"
-    - selector: creto.v1.SandboxProcessService.MakeSandboxDirectory
+    - selector: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory
       post: /v1/tenants/{tenant}/sandboxes/{claim}/directory
       body: "*"
 

@@ -396,7 +396,7 @@ func (x *NodePool) GetProblem() string {
 	return ""
 }
 
-// RelayedCall is a call of SandboxProcessService that the server has authorized.
+// RelayedCall is an authorized call of SandboxProcessService or SandboxWorkspaceService.
 type RelayedCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`

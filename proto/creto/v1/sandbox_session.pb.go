@@ -3820,17 +3820,17 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\routput_offset\x18\t \x01(\x04R\foutputOffset\x12!\n" +
 	"\finput_offset\x18\n" +
 	" \x01(\x04R\vinputOffset\x12!\n" +
-	"\finput_closed\x18\v \x01(\bR\vinputClosed2\x81\x06\n" +
+	"\finput_closed\x18\v \x01(\bR\vinputClosed2\x9a\x05\n" +
 	"\x15SandboxSessionService\x12P\n" +
 	"\rCreateSandbox\x12\x1e.creto.v1.CreateSandboxRequest\x1a\x1f.creto.v1.CreateSandboxResponse\x12P\n" +
 	"\rExtendSandbox\x12\x1e.creto.v1.ExtendSandboxRequest\x1a\x1f.creto.v1.ExtendSandboxResponse\x12J\n" +
-	"\vKillSandbox\x12\x1c.creto.v1.KillSandboxRequest\x1a\x1d.creto.v1.KillSandboxResponse\x12e\n" +
-	"\x14ListRunningSandboxes\x12%.creto.v1.ListRunningSandboxesRequest\x1a&.creto.v1.ListRunningSandboxesResponse\x12_\n" +
+	"\vKillSandbox\x12\x1c.creto.v1.KillSandboxRequest\x1a\x1d.creto.v1.KillSandboxResponse\x12_\n" +
 	"\x12ListSandboxSamples\x12#.creto.v1.ListSandboxSamplesRequest\x1a$.creto.v1.ListSandboxSamplesResponse\x12_\n" +
 	"\x12SetSandboxTemplate\x12#.creto.v1.SetSandboxTemplateRequest\x1a$.creto.v1.SetSandboxTemplateResponse\x12h\n" +
 	"\x15DeleteSandboxTemplate\x12&.creto.v1.DeleteSandboxTemplateRequest\x1a'.creto.v1.DeleteSandboxTemplateResponse\x12e\n" +
-	"\x14ListSandboxTemplates\x12%.creto.v1.ListSandboxTemplatesRequest\x1a&.creto.v1.ListSandboxTemplatesResponse2\xc1\n" +
-	"\n" +
+	"\x14ListSandboxTemplates\x12%.creto.v1.ListSandboxTemplatesRequest\x1a&.creto.v1.ListSandboxTemplatesResponse2{\n" +
+	"\x12SandboxListService\x12e\n" +
+	"\x14ListRunningSandboxes\x12%.creto.v1.ListRunningSandboxesRequest\x1a&.creto.v1.ListRunningSandboxesResponse2\xd4\x04\n" +
 	"\x15SandboxProcessService\x12F\n" +
 	"\fStartProcess\x12\x1d.creto.v1.StartProcessRequest\x1a\x17.creto.v1.ProcessOutput\x12D\n" +
 	"\vReadProcess\x12\x1c.creto.v1.ReadProcessRequest\x1a\x17.creto.v1.ProcessOutput\x12M\n" +
@@ -3838,7 +3838,8 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\rSignalProcess\x12\x1e.creto.v1.SignalProcessRequest\x1a\x1f.creto.v1.SignalProcessResponse\x12V\n" +
 	"\x0fReadSandboxFile\x12 .creto.v1.ReadSandboxFileRequest\x1a!.creto.v1.ReadSandboxFileResponse\x12Y\n" +
 	"\x10WriteSandboxFile\x12!.creto.v1.WriteSandboxFileRequest\x1a\".creto.v1.WriteSandboxFileResponse\x12Y\n" +
-	"\x10ListSandboxFiles\x12!.creto.v1.ListSandboxFilesRequest\x1a\".creto.v1.ListSandboxFilesResponse\x12Y\n" +
+	"\x10ListSandboxFiles\x12!.creto.v1.ListSandboxFilesRequest\x1a\".creto.v1.ListSandboxFilesResponse2\x86\x06\n" +
+	"\x17SandboxWorkspaceService\x12Y\n" +
 	"\x10ConfigureSandbox\x12!.creto.v1.ConfigureSandboxRequest\x1a\".creto.v1.ConfigureSandboxResponse\x12P\n" +
 	"\rListProcesses\x12\x1e.creto.v1.ListProcessesRequest\x1a\x1f.creto.v1.ListProcessesResponse\x12b\n" +
 	"\x13WriteSandboxArchive\x12$.creto.v1.WriteSandboxArchiveRequest\x1a%.creto.v1.WriteSandboxArchiveResponse\x12_\n" +
@@ -3947,11 +3948,11 @@ var file_creto_v1_sandbox_session_proto_depIdxs = []int32{
 	0,  // 22: creto.v1.SandboxSessionService.CreateSandbox:input_type -> creto.v1.CreateSandboxRequest
 	2,  // 23: creto.v1.SandboxSessionService.ExtendSandbox:input_type -> creto.v1.ExtendSandboxRequest
 	4,  // 24: creto.v1.SandboxSessionService.KillSandbox:input_type -> creto.v1.KillSandboxRequest
-	33, // 25: creto.v1.SandboxSessionService.ListRunningSandboxes:input_type -> creto.v1.ListRunningSandboxesRequest
-	6,  // 26: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
-	11, // 27: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
-	13, // 28: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
-	15, // 29: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
+	6,  // 25: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
+	11, // 26: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
+	13, // 27: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
+	15, // 28: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
+	33, // 29: creto.v1.SandboxListService.ListRunningSandboxes:input_type -> creto.v1.ListRunningSandboxesRequest
 	19, // 30: creto.v1.SandboxProcessService.StartProcess:input_type -> creto.v1.StartProcessRequest
 	20, // 31: creto.v1.SandboxProcessService.ReadProcess:input_type -> creto.v1.ReadProcessRequest
 	22, // 32: creto.v1.SandboxProcessService.WriteProcess:input_type -> creto.v1.WriteProcessRequest
@@ -3959,22 +3960,22 @@ var file_creto_v1_sandbox_session_proto_depIdxs = []int32{
 	26, // 34: creto.v1.SandboxProcessService.ReadSandboxFile:input_type -> creto.v1.ReadSandboxFileRequest
 	28, // 35: creto.v1.SandboxProcessService.WriteSandboxFile:input_type -> creto.v1.WriteSandboxFileRequest
 	30, // 36: creto.v1.SandboxProcessService.ListSandboxFiles:input_type -> creto.v1.ListSandboxFilesRequest
-	35, // 37: creto.v1.SandboxProcessService.ConfigureSandbox:input_type -> creto.v1.ConfigureSandboxRequest
-	37, // 38: creto.v1.SandboxProcessService.ListProcesses:input_type -> creto.v1.ListProcessesRequest
-	39, // 39: creto.v1.SandboxProcessService.WriteSandboxArchive:input_type -> creto.v1.WriteSandboxArchiveRequest
-	41, // 40: creto.v1.SandboxProcessService.ReadSandboxArchive:input_type -> creto.v1.ReadSandboxArchiveRequest
-	43, // 41: creto.v1.SandboxProcessService.StatSandboxFile:input_type -> creto.v1.StatSandboxFileRequest
-	45, // 42: creto.v1.SandboxProcessService.RemoveSandboxFile:input_type -> creto.v1.RemoveSandboxFileRequest
-	47, // 43: creto.v1.SandboxProcessService.RenameSandboxFile:input_type -> creto.v1.RenameSandboxFileRequest
-	49, // 44: creto.v1.SandboxProcessService.MakeSandboxDirectory:input_type -> creto.v1.MakeSandboxDirectoryRequest
+	35, // 37: creto.v1.SandboxWorkspaceService.ConfigureSandbox:input_type -> creto.v1.ConfigureSandboxRequest
+	37, // 38: creto.v1.SandboxWorkspaceService.ListProcesses:input_type -> creto.v1.ListProcessesRequest
+	39, // 39: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:input_type -> creto.v1.WriteSandboxArchiveRequest
+	41, // 40: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:input_type -> creto.v1.ReadSandboxArchiveRequest
+	43, // 41: creto.v1.SandboxWorkspaceService.StatSandboxFile:input_type -> creto.v1.StatSandboxFileRequest
+	45, // 42: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:input_type -> creto.v1.RemoveSandboxFileRequest
+	47, // 43: creto.v1.SandboxWorkspaceService.RenameSandboxFile:input_type -> creto.v1.RenameSandboxFileRequest
+	49, // 44: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:input_type -> creto.v1.MakeSandboxDirectoryRequest
 	1,  // 45: creto.v1.SandboxSessionService.CreateSandbox:output_type -> creto.v1.CreateSandboxResponse
 	3,  // 46: creto.v1.SandboxSessionService.ExtendSandbox:output_type -> creto.v1.ExtendSandboxResponse
 	5,  // 47: creto.v1.SandboxSessionService.KillSandbox:output_type -> creto.v1.KillSandboxResponse
-	34, // 48: creto.v1.SandboxSessionService.ListRunningSandboxes:output_type -> creto.v1.ListRunningSandboxesResponse
-	7,  // 49: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
-	12, // 50: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
-	14, // 51: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
-	16, // 52: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
+	7,  // 48: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
+	12, // 49: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
+	14, // 50: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
+	16, // 51: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
+	34, // 52: creto.v1.SandboxListService.ListRunningSandboxes:output_type -> creto.v1.ListRunningSandboxesResponse
 	21, // 53: creto.v1.SandboxProcessService.StartProcess:output_type -> creto.v1.ProcessOutput
 	21, // 54: creto.v1.SandboxProcessService.ReadProcess:output_type -> creto.v1.ProcessOutput
 	23, // 55: creto.v1.SandboxProcessService.WriteProcess:output_type -> creto.v1.WriteProcessResponse
@@ -3982,14 +3983,14 @@ var file_creto_v1_sandbox_session_proto_depIdxs = []int32{
 	27, // 57: creto.v1.SandboxProcessService.ReadSandboxFile:output_type -> creto.v1.ReadSandboxFileResponse
 	29, // 58: creto.v1.SandboxProcessService.WriteSandboxFile:output_type -> creto.v1.WriteSandboxFileResponse
 	31, // 59: creto.v1.SandboxProcessService.ListSandboxFiles:output_type -> creto.v1.ListSandboxFilesResponse
-	36, // 60: creto.v1.SandboxProcessService.ConfigureSandbox:output_type -> creto.v1.ConfigureSandboxResponse
-	38, // 61: creto.v1.SandboxProcessService.ListProcesses:output_type -> creto.v1.ListProcessesResponse
-	40, // 62: creto.v1.SandboxProcessService.WriteSandboxArchive:output_type -> creto.v1.WriteSandboxArchiveResponse
-	42, // 63: creto.v1.SandboxProcessService.ReadSandboxArchive:output_type -> creto.v1.ReadSandboxArchiveResponse
-	44, // 64: creto.v1.SandboxProcessService.StatSandboxFile:output_type -> creto.v1.StatSandboxFileResponse
-	46, // 65: creto.v1.SandboxProcessService.RemoveSandboxFile:output_type -> creto.v1.RemoveSandboxFileResponse
-	48, // 66: creto.v1.SandboxProcessService.RenameSandboxFile:output_type -> creto.v1.RenameSandboxFileResponse
-	50, // 67: creto.v1.SandboxProcessService.MakeSandboxDirectory:output_type -> creto.v1.MakeSandboxDirectoryResponse
+	36, // 60: creto.v1.SandboxWorkspaceService.ConfigureSandbox:output_type -> creto.v1.ConfigureSandboxResponse
+	38, // 61: creto.v1.SandboxWorkspaceService.ListProcesses:output_type -> creto.v1.ListProcessesResponse
+	40, // 62: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:output_type -> creto.v1.WriteSandboxArchiveResponse
+	42, // 63: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:output_type -> creto.v1.ReadSandboxArchiveResponse
+	44, // 64: creto.v1.SandboxWorkspaceService.StatSandboxFile:output_type -> creto.v1.StatSandboxFileResponse
+	46, // 65: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:output_type -> creto.v1.RemoveSandboxFileResponse
+	48, // 66: creto.v1.SandboxWorkspaceService.RenameSandboxFile:output_type -> creto.v1.RenameSandboxFileResponse
+	50, // 67: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:output_type -> creto.v1.MakeSandboxDirectoryResponse
 	45, // [45:68] is the sub-list for method output_type
 	22, // [22:45] is the sub-list for method input_type
 	22, // [22:22] is the sub-list for extension type_name
@@ -4012,7 +4013,7 @@ func file_creto_v1_sandbox_session_proto_init() {
 			NumEnums:      0,
 			NumMessages:   54,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   4,
 		},
 		GoTypes:           file_creto_v1_sandbox_session_proto_goTypes,
 		DependencyIndexes: file_creto_v1_sandbox_session_proto_depIdxs,

@@ -202,45 +202,6 @@ func local_request_SandboxSessionService_KillSandbox_0(ctx context.Context, mars
 	return msg, metadata, err
 }
 
-func request_SandboxSessionService_ListRunningSandboxes_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxSessionServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
-	var (
-		protoReq ListRunningSandboxesRequest
-		metadata runtime.ServerMetadata
-		err      error
-	)
-	val, ok := pathParams["tenant"]
-	if !ok {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "tenant")
-	}
-	protoReq.Tenant, err = runtime.Bytes(val)
-	if err != nil {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
-	}
-	if req.Body != nil {
-		_, _ = io.Copy(io.Discard, req.Body)
-	}
-	msg, err := client.ListRunningSandboxes(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
-	return msg, metadata, err
-}
-
-func local_request_SandboxSessionService_ListRunningSandboxes_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxSessionServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
-	var (
-		protoReq ListRunningSandboxesRequest
-		metadata runtime.ServerMetadata
-		err      error
-	)
-	val, ok := pathParams["tenant"]
-	if !ok {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "tenant")
-	}
-	protoReq.Tenant, err = runtime.Bytes(val)
-	if err != nil {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
-	}
-	msg, err := server.ListRunningSandboxes(ctx, &protoReq)
-	return msg, metadata, err
-}
-
 var filter_SandboxSessionService_ListSandboxSamples_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "claim": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
 
 func request_SandboxSessionService_ListSandboxSamples_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxSessionServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
@@ -446,6 +407,45 @@ func local_request_SandboxSessionService_ListSandboxTemplates_0(ctx context.Cont
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
 	}
 	msg, err := server.ListSandboxTemplates(ctx, &protoReq)
+	return msg, metadata, err
+}
+
+func request_SandboxListService_ListRunningSandboxes_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxListServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ListRunningSandboxesRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["tenant"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "tenant")
+	}
+	protoReq.Tenant, err = runtime.Bytes(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ListRunningSandboxes(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_SandboxListService_ListRunningSandboxes_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxListServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ListRunningSandboxesRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["tenant"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "tenant")
+	}
+	protoReq.Tenant, err = runtime.Bytes(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "tenant", err)
+	}
+	msg, err := server.ListRunningSandboxes(ctx, &protoReq)
 	return msg, metadata, err
 }
 
@@ -948,7 +948,7 @@ func local_request_SandboxProcessService_ListSandboxFiles_0(ctx context.Context,
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_ConfigureSandbox_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_ConfigureSandbox_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ConfigureSandboxRequest
 		metadata runtime.ServerMetadata
@@ -980,7 +980,7 @@ func request_SandboxProcessService_ConfigureSandbox_0(ctx context.Context, marsh
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_ConfigureSandbox_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_ConfigureSandbox_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ConfigureSandboxRequest
 		metadata runtime.ServerMetadata
@@ -1009,7 +1009,7 @@ func local_request_SandboxProcessService_ConfigureSandbox_0(ctx context.Context,
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_ListProcesses_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_ListProcesses_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ListProcessesRequest
 		metadata runtime.ServerMetadata
@@ -1038,7 +1038,7 @@ func request_SandboxProcessService_ListProcesses_0(ctx context.Context, marshale
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_ListProcesses_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_ListProcesses_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ListProcessesRequest
 		metadata runtime.ServerMetadata
@@ -1064,7 +1064,7 @@ func local_request_SandboxProcessService_ListProcesses_0(ctx context.Context, ma
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_WriteSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_WriteSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq WriteSandboxArchiveRequest
 		metadata runtime.ServerMetadata
@@ -1096,7 +1096,7 @@ func request_SandboxProcessService_WriteSandboxArchive_0(ctx context.Context, ma
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_WriteSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_WriteSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq WriteSandboxArchiveRequest
 		metadata runtime.ServerMetadata
@@ -1125,9 +1125,9 @@ func local_request_SandboxProcessService_WriteSandboxArchive_0(ctx context.Conte
 	return msg, metadata, err
 }
 
-var filter_SandboxProcessService_ReadSandboxArchive_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "claim": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
+var filter_SandboxWorkspaceService_ReadSandboxArchive_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "claim": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
 
-func request_SandboxProcessService_ReadSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_ReadSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ReadSandboxArchiveRequest
 		metadata runtime.ServerMetadata
@@ -1152,7 +1152,7 @@ func request_SandboxProcessService_ReadSandboxArchive_0(ctx context.Context, mar
 	if err := req.ParseForm(); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
-	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxProcessService_ReadSandboxArchive_0); err != nil {
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxWorkspaceService_ReadSandboxArchive_0); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	if req.Body != nil {
@@ -1162,7 +1162,7 @@ func request_SandboxProcessService_ReadSandboxArchive_0(ctx context.Context, mar
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_ReadSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_ReadSandboxArchive_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ReadSandboxArchiveRequest
 		metadata runtime.ServerMetadata
@@ -1187,16 +1187,16 @@ func local_request_SandboxProcessService_ReadSandboxArchive_0(ctx context.Contex
 	if err := req.ParseForm(); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
-	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxProcessService_ReadSandboxArchive_0); err != nil {
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxWorkspaceService_ReadSandboxArchive_0); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	msg, err := server.ReadSandboxArchive(ctx, &protoReq)
 	return msg, metadata, err
 }
 
-var filter_SandboxProcessService_StatSandboxFile_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "claim": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
+var filter_SandboxWorkspaceService_StatSandboxFile_0 = &utilities.DoubleArray{Encoding: map[string]int{"tenant": 0, "claim": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
 
-func request_SandboxProcessService_StatSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_StatSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq StatSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1221,7 +1221,7 @@ func request_SandboxProcessService_StatSandboxFile_0(ctx context.Context, marsha
 	if err := req.ParseForm(); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
-	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxProcessService_StatSandboxFile_0); err != nil {
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxWorkspaceService_StatSandboxFile_0); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	if req.Body != nil {
@@ -1231,7 +1231,7 @@ func request_SandboxProcessService_StatSandboxFile_0(ctx context.Context, marsha
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_StatSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_StatSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq StatSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1256,14 +1256,14 @@ func local_request_SandboxProcessService_StatSandboxFile_0(ctx context.Context, 
 	if err := req.ParseForm(); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
-	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxProcessService_StatSandboxFile_0); err != nil {
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_SandboxWorkspaceService_StatSandboxFile_0); err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	msg, err := server.StatSandboxFile(ctx, &protoReq)
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_RemoveSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_RemoveSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq RemoveSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1295,7 +1295,7 @@ func request_SandboxProcessService_RemoveSandboxFile_0(ctx context.Context, mars
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_RemoveSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_RemoveSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq RemoveSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1324,7 +1324,7 @@ func local_request_SandboxProcessService_RemoveSandboxFile_0(ctx context.Context
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_RenameSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_RenameSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq RenameSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1356,7 +1356,7 @@ func request_SandboxProcessService_RenameSandboxFile_0(ctx context.Context, mars
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_RenameSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_RenameSandboxFile_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq RenameSandboxFileRequest
 		metadata runtime.ServerMetadata
@@ -1385,7 +1385,7 @@ func local_request_SandboxProcessService_RenameSandboxFile_0(ctx context.Context
 	return msg, metadata, err
 }
 
-func request_SandboxProcessService_MakeSandboxDirectory_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxProcessServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_SandboxWorkspaceService_MakeSandboxDirectory_0(ctx context.Context, marshaler runtime.Marshaler, client SandboxWorkspaceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq MakeSandboxDirectoryRequest
 		metadata runtime.ServerMetadata
@@ -1417,7 +1417,7 @@ func request_SandboxProcessService_MakeSandboxDirectory_0(ctx context.Context, m
 	return msg, metadata, err
 }
 
-func local_request_SandboxProcessService_MakeSandboxDirectory_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxProcessServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_SandboxWorkspaceService_MakeSandboxDirectory_0(ctx context.Context, marshaler runtime.Marshaler, server SandboxWorkspaceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq MakeSandboxDirectoryRequest
 		metadata runtime.ServerMetadata
@@ -1512,26 +1512,6 @@ func RegisterSandboxSessionServiceHandlerServer(ctx context.Context, mux *runtim
 		}
 		forward_SandboxSessionService_KillSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxSessionService_ListRunningSandboxes_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
-		ctx, cancel := context.WithCancel(req.Context())
-		defer cancel()
-		var stream runtime.ServerTransportStream
-		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
-		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxSessionService/ListRunningSandboxes", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/running-sandboxes"))
-		if err != nil {
-			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		resp, md, err := local_request_SandboxSessionService_ListRunningSandboxes_0(annotatedContext, inboundMarshaler, server, req, pathParams)
-		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
-		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
-		if err != nil {
-			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		forward_SandboxSessionService_ListRunningSandboxes_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
-	})
 	mux.Handle(http.MethodGet, pattern_SandboxSessionService_ListSandboxSamples_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -1611,6 +1591,36 @@ func RegisterSandboxSessionServiceHandlerServer(ctx context.Context, mux *runtim
 			return
 		}
 		forward_SandboxSessionService_ListSandboxTemplates_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+
+	return nil
+}
+
+// RegisterSandboxListServiceHandlerServer registers the http handlers for service SandboxListService to "mux".
+// UnaryRPC     :call SandboxListServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterSandboxListServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterSandboxListServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server SandboxListServiceServer) error {
+	mux.Handle(http.MethodGet, pattern_SandboxListService_ListRunningSandboxes_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxListService/ListRunningSandboxes", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/running-sandboxes"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_SandboxListService_ListRunningSandboxes_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_SandboxListService_ListRunningSandboxes_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -1762,165 +1772,175 @@ func RegisterSandboxProcessServiceHandlerServer(ctx context.Context, mux *runtim
 		}
 		forward_SandboxProcessService_ListSandboxFiles_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_ConfigureSandbox_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+
+	return nil
+}
+
+// RegisterSandboxWorkspaceServiceHandlerServer registers the http handlers for service SandboxWorkspaceService to "mux".
+// UnaryRPC     :call SandboxWorkspaceServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterSandboxWorkspaceServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterSandboxWorkspaceServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server SandboxWorkspaceServiceServer) error {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_ConfigureSandbox_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ConfigureSandbox", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/configure"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ConfigureSandbox", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/configure"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_ConfigureSandbox_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_ConfigureSandbox_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ConfigureSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ConfigureSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_ListProcesses_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_ListProcesses_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ListProcesses", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/processes"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ListProcesses", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/processes"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_ListProcesses_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_ListProcesses_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ListProcesses_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ListProcesses_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_WriteSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_WriteSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/WriteSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/WriteSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_WriteSandboxArchive_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_WriteSandboxArchive_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_WriteSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_WriteSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_ReadSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_ReadSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ReadSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ReadSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_ReadSandboxArchive_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_ReadSandboxArchive_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ReadSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ReadSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_StatSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_StatSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/StatSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/stat"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/StatSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/stat"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_StatSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_StatSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_StatSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_StatSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_RemoveSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_RemoveSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/RemoveSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/remove"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/RemoveSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/remove"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_RemoveSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_RemoveSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_RemoveSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_RemoveSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_RenameSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_RenameSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/RenameSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/rename"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/RenameSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/rename"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_RenameSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_RenameSandboxFile_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_RenameSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_RenameSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_MakeSandboxDirectory_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_MakeSandboxDirectory_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxProcessService/MakeSandboxDirectory", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/directory"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/MakeSandboxDirectory", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/directory"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_SandboxProcessService_MakeSandboxDirectory_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_SandboxWorkspaceService_MakeSandboxDirectory_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_MakeSandboxDirectory_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_MakeSandboxDirectory_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -2013,23 +2033,6 @@ func RegisterSandboxSessionServiceHandlerClient(ctx context.Context, mux *runtim
 		}
 		forward_SandboxSessionService_KillSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxSessionService_ListRunningSandboxes_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
-		ctx, cancel := context.WithCancel(req.Context())
-		defer cancel()
-		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxSessionService/ListRunningSandboxes", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/running-sandboxes"))
-		if err != nil {
-			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		resp, md, err := request_SandboxSessionService_ListRunningSandboxes_0(annotatedContext, inboundMarshaler, client, req, pathParams)
-		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
-		if err != nil {
-			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		forward_SandboxSessionService_ListRunningSandboxes_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
-	})
 	mux.Handle(http.MethodGet, pattern_SandboxSessionService_ListSandboxSamples_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -2105,7 +2108,6 @@ var (
 	pattern_SandboxSessionService_CreateSandbox_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "tenants", "tenant", "sandboxes"}, ""))
 	pattern_SandboxSessionService_ExtendSandbox_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "extend"}, ""))
 	pattern_SandboxSessionService_KillSandbox_0           = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "kill"}, ""))
-	pattern_SandboxSessionService_ListRunningSandboxes_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "tenants", "tenant", "running-sandboxes"}, ""))
 	pattern_SandboxSessionService_ListSandboxSamples_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "samples"}, ""))
 	pattern_SandboxSessionService_SetSandboxTemplate_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "tenants", "tenant", "sandbox-templates"}, ""))
 	pattern_SandboxSessionService_DeleteSandboxTemplate_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"v1", "tenants", "tenant", "sandbox-templates", "name"}, ""))
@@ -2116,11 +2118,74 @@ var (
 	forward_SandboxSessionService_CreateSandbox_0         = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_ExtendSandbox_0         = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_KillSandbox_0           = runtime.ForwardResponseMessage
-	forward_SandboxSessionService_ListRunningSandboxes_0  = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_ListSandboxSamples_0    = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_SetSandboxTemplate_0    = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_DeleteSandboxTemplate_0 = runtime.ForwardResponseMessage
 	forward_SandboxSessionService_ListSandboxTemplates_0  = runtime.ForwardResponseMessage
+)
+
+// RegisterSandboxListServiceHandlerFromEndpoint is same as RegisterSandboxListServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterSandboxListServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterSandboxListServiceHandler(ctx, mux, conn)
+}
+
+// RegisterSandboxListServiceHandler registers the http handlers for service SandboxListService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterSandboxListServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterSandboxListServiceHandlerClient(ctx, mux, NewSandboxListServiceClient(conn))
+}
+
+// RegisterSandboxListServiceHandlerClient registers the http handlers for service SandboxListService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "SandboxListServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "SandboxListServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "SandboxListServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterSandboxListServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client SandboxListServiceClient) error {
+	mux.Handle(http.MethodGet, pattern_SandboxListService_ListRunningSandboxes_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxListService/ListRunningSandboxes", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/running-sandboxes"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_SandboxListService_ListRunningSandboxes_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_SandboxListService_ListRunningSandboxes_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	return nil
+}
+
+var (
+	pattern_SandboxListService_ListRunningSandboxes_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "tenants", "tenant", "running-sandboxes"}, ""))
+)
+
+var (
+	forward_SandboxListService_ListRunningSandboxes_0 = runtime.ForwardResponseMessage
 )
 
 // RegisterSandboxProcessServiceHandlerFromEndpoint is same as RegisterSandboxProcessServiceHandler but
@@ -2278,177 +2343,222 @@ func RegisterSandboxProcessServiceHandlerClient(ctx context.Context, mux *runtim
 		}
 		forward_SandboxProcessService_ListSandboxFiles_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_ConfigureSandbox_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	return nil
+}
+
+var (
+	pattern_SandboxProcessService_StartProcess_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes"}, ""))
+	pattern_SandboxProcessService_ReadProcess_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "output"}, ""))
+	pattern_SandboxProcessService_WriteProcess_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "input"}, ""))
+	pattern_SandboxProcessService_SignalProcess_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "signal"}, ""))
+	pattern_SandboxProcessService_ReadSandboxFile_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file"}, ""))
+	pattern_SandboxProcessService_WriteSandboxFile_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file"}, ""))
+	pattern_SandboxProcessService_ListSandboxFiles_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "files"}, ""))
+)
+
+var (
+	forward_SandboxProcessService_StartProcess_0     = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_ReadProcess_0      = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_WriteProcess_0     = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_SignalProcess_0    = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_ReadSandboxFile_0  = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_WriteSandboxFile_0 = runtime.ForwardResponseMessage
+	forward_SandboxProcessService_ListSandboxFiles_0 = runtime.ForwardResponseMessage
+)
+
+// RegisterSandboxWorkspaceServiceHandlerFromEndpoint is same as RegisterSandboxWorkspaceServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterSandboxWorkspaceServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterSandboxWorkspaceServiceHandler(ctx, mux, conn)
+}
+
+// RegisterSandboxWorkspaceServiceHandler registers the http handlers for service SandboxWorkspaceService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterSandboxWorkspaceServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterSandboxWorkspaceServiceHandlerClient(ctx, mux, NewSandboxWorkspaceServiceClient(conn))
+}
+
+// RegisterSandboxWorkspaceServiceHandlerClient registers the http handlers for service SandboxWorkspaceService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "SandboxWorkspaceServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "SandboxWorkspaceServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "SandboxWorkspaceServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterSandboxWorkspaceServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client SandboxWorkspaceServiceClient) error {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_ConfigureSandbox_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ConfigureSandbox", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/configure"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ConfigureSandbox", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/configure"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_ConfigureSandbox_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_ConfigureSandbox_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ConfigureSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ConfigureSandbox_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_ListProcesses_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_ListProcesses_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ListProcesses", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/processes"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ListProcesses", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/processes"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_ListProcesses_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_ListProcesses_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ListProcesses_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ListProcesses_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_WriteSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_WriteSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/WriteSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/WriteSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_WriteSandboxArchive_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_WriteSandboxArchive_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_WriteSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_WriteSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_ReadSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_ReadSandboxArchive_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/ReadSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/ReadSandboxArchive", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/archive"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_ReadSandboxArchive_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_ReadSandboxArchive_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_ReadSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_ReadSandboxArchive_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodGet, pattern_SandboxProcessService_StatSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodGet, pattern_SandboxWorkspaceService_StatSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/StatSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/stat"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/StatSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/stat"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_StatSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_StatSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_StatSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_StatSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_RemoveSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_RemoveSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/RemoveSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/remove"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/RemoveSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/remove"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_RemoveSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_RemoveSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_RemoveSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_RemoveSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_RenameSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_RenameSandboxFile_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/RenameSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/rename"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/RenameSandboxFile", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/file/rename"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_RenameSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_RenameSandboxFile_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_RenameSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_RenameSandboxFile_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_SandboxProcessService_MakeSandboxDirectory_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+	mux.Handle(http.MethodPost, pattern_SandboxWorkspaceService_MakeSandboxDirectory_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxProcessService/MakeSandboxDirectory", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/directory"))
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/creto.v1.SandboxWorkspaceService/MakeSandboxDirectory", runtime.WithHTTPPathPattern("/v1/tenants/{tenant}/sandboxes/{claim}/directory"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := request_SandboxProcessService_MakeSandboxDirectory_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		resp, md, err := request_SandboxWorkspaceService_MakeSandboxDirectory_0(annotatedContext, inboundMarshaler, client, req, pathParams)
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_SandboxProcessService_MakeSandboxDirectory_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_SandboxWorkspaceService_MakeSandboxDirectory_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 	return nil
 }
 
 var (
-	pattern_SandboxProcessService_StartProcess_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes"}, ""))
-	pattern_SandboxProcessService_ReadProcess_0          = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "output"}, ""))
-	pattern_SandboxProcessService_WriteProcess_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "input"}, ""))
-	pattern_SandboxProcessService_SignalProcess_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6, 2, 7}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes", "process_id", "signal"}, ""))
-	pattern_SandboxProcessService_ReadSandboxFile_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file"}, ""))
-	pattern_SandboxProcessService_WriteSandboxFile_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file"}, ""))
-	pattern_SandboxProcessService_ListSandboxFiles_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "files"}, ""))
-	pattern_SandboxProcessService_ConfigureSandbox_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "configure"}, ""))
-	pattern_SandboxProcessService_ListProcesses_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes"}, ""))
-	pattern_SandboxProcessService_WriteSandboxArchive_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "archive"}, ""))
-	pattern_SandboxProcessService_ReadSandboxArchive_0   = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "archive"}, ""))
-	pattern_SandboxProcessService_StatSandboxFile_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "stat"}, ""))
-	pattern_SandboxProcessService_RemoveSandboxFile_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "remove"}, ""))
-	pattern_SandboxProcessService_RenameSandboxFile_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "rename"}, ""))
-	pattern_SandboxProcessService_MakeSandboxDirectory_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "directory"}, ""))
+	pattern_SandboxWorkspaceService_ConfigureSandbox_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "configure"}, ""))
+	pattern_SandboxWorkspaceService_ListProcesses_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "processes"}, ""))
+	pattern_SandboxWorkspaceService_WriteSandboxArchive_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "archive"}, ""))
+	pattern_SandboxWorkspaceService_ReadSandboxArchive_0   = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "archive"}, ""))
+	pattern_SandboxWorkspaceService_StatSandboxFile_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "stat"}, ""))
+	pattern_SandboxWorkspaceService_RemoveSandboxFile_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "remove"}, ""))
+	pattern_SandboxWorkspaceService_RenameSandboxFile_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 2, 6}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "file", "rename"}, ""))
+	pattern_SandboxWorkspaceService_MakeSandboxDirectory_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "tenants", "tenant", "sandboxes", "claim", "directory"}, ""))
 )
 
 var (
-	forward_SandboxProcessService_StartProcess_0         = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ReadProcess_0          = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_WriteProcess_0         = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_SignalProcess_0        = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ReadSandboxFile_0      = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_WriteSandboxFile_0     = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ListSandboxFiles_0     = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ConfigureSandbox_0     = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ListProcesses_0        = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_WriteSandboxArchive_0  = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_ReadSandboxArchive_0   = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_StatSandboxFile_0      = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_RemoveSandboxFile_0    = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_RenameSandboxFile_0    = runtime.ForwardResponseMessage
-	forward_SandboxProcessService_MakeSandboxDirectory_0 = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_ConfigureSandbox_0     = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_ListProcesses_0        = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_WriteSandboxArchive_0  = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_ReadSandboxArchive_0   = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_StatSandboxFile_0      = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_RemoveSandboxFile_0    = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_RenameSandboxFile_0    = runtime.ForwardResponseMessage
+	forward_SandboxWorkspaceService_MakeSandboxDirectory_0 = runtime.ForwardResponseMessage
 )

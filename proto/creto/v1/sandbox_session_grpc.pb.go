@@ -22,7 +22,6 @@ const (
 	SandboxSessionService_CreateSandbox_FullMethodName         = "/creto.v1.SandboxSessionService/CreateSandbox"
 	SandboxSessionService_ExtendSandbox_FullMethodName         = "/creto.v1.SandboxSessionService/ExtendSandbox"
 	SandboxSessionService_KillSandbox_FullMethodName           = "/creto.v1.SandboxSessionService/KillSandbox"
-	SandboxSessionService_ListRunningSandboxes_FullMethodName  = "/creto.v1.SandboxSessionService/ListRunningSandboxes"
 	SandboxSessionService_ListSandboxSamples_FullMethodName    = "/creto.v1.SandboxSessionService/ListSandboxSamples"
 	SandboxSessionService_SetSandboxTemplate_FullMethodName    = "/creto.v1.SandboxSessionService/SetSandboxTemplate"
 	SandboxSessionService_DeleteSandboxTemplate_FullMethodName = "/creto.v1.SandboxSessionService/DeleteSandboxTemplate"
@@ -44,8 +43,6 @@ type SandboxSessionServiceClient interface {
 	ExtendSandbox(ctx context.Context, in *ExtendSandboxRequest, opts ...grpc.CallOption) (*ExtendSandboxResponse, error)
 	// KillSandbox ends a sandbox and waits up to 10 seconds for its final usage. It can be repeated.
 	KillSandbox(ctx context.Context, in *KillSandboxRequest, opts ...grpc.CallOption) (*KillSandboxResponse, error)
-	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
-	ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error)
 	// ListSandboxSamples returns what a sandbox's node recorded: usage, commands and egress decisions.
 	ListSandboxSamples(ctx context.Context, in *ListSandboxSamplesRequest, opts ...grpc.CallOption) (*ListSandboxSamplesResponse, error)
 	// SetSandboxTemplate creates or replaces a template. Running sandboxes keep the old one.
@@ -88,16 +85,6 @@ func (c *sandboxSessionServiceClient) KillSandbox(ctx context.Context, in *KillS
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(KillSandboxResponse)
 	err := c.cc.Invoke(ctx, SandboxSessionService_KillSandbox_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxSessionServiceClient) ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListRunningSandboxesResponse)
-	err := c.cc.Invoke(ctx, SandboxSessionService_ListRunningSandboxes_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +146,6 @@ type SandboxSessionServiceServer interface {
 	ExtendSandbox(context.Context, *ExtendSandboxRequest) (*ExtendSandboxResponse, error)
 	// KillSandbox ends a sandbox and waits up to 10 seconds for its final usage. It can be repeated.
 	KillSandbox(context.Context, *KillSandboxRequest) (*KillSandboxResponse, error)
-	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
-	ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error)
 	// ListSandboxSamples returns what a sandbox's node recorded: usage, commands and egress decisions.
 	ListSandboxSamples(context.Context, *ListSandboxSamplesRequest) (*ListSandboxSamplesResponse, error)
 	// SetSandboxTemplate creates or replaces a template. Running sandboxes keep the old one.
@@ -187,9 +172,6 @@ func (UnimplementedSandboxSessionServiceServer) ExtendSandbox(context.Context, *
 }
 func (UnimplementedSandboxSessionServiceServer) KillSandbox(context.Context, *KillSandboxRequest) (*KillSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillSandbox not implemented")
-}
-func (UnimplementedSandboxSessionServiceServer) ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListRunningSandboxes not implemented")
 }
 func (UnimplementedSandboxSessionServiceServer) ListSandboxSamples(context.Context, *ListSandboxSamplesRequest) (*ListSandboxSamplesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxSamples not implemented")
@@ -274,24 +256,6 @@ func _SandboxSessionService_KillSandbox_Handler(srv interface{}, ctx context.Con
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SandboxSessionServiceServer).KillSandbox(ctx, req.(*KillSandboxRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxSessionService_ListRunningSandboxes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListRunningSandboxesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxSessionServiceServer).ListRunningSandboxes(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxSessionService_ListRunningSandboxes_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxSessionServiceServer).ListRunningSandboxes(ctx, req.(*ListRunningSandboxesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -388,10 +352,6 @@ var SandboxSessionService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _SandboxSessionService_KillSandbox_Handler,
 		},
 		{
-			MethodName: "ListRunningSandboxes",
-			Handler:    _SandboxSessionService_ListRunningSandboxes_Handler,
-		},
-		{
 			MethodName: "ListSandboxSamples",
 			Handler:    _SandboxSessionService_ListSandboxSamples_Handler,
 		},
@@ -413,21 +373,121 @@ var SandboxSessionService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	SandboxProcessService_StartProcess_FullMethodName         = "/creto.v1.SandboxProcessService/StartProcess"
-	SandboxProcessService_ReadProcess_FullMethodName          = "/creto.v1.SandboxProcessService/ReadProcess"
-	SandboxProcessService_WriteProcess_FullMethodName         = "/creto.v1.SandboxProcessService/WriteProcess"
-	SandboxProcessService_SignalProcess_FullMethodName        = "/creto.v1.SandboxProcessService/SignalProcess"
-	SandboxProcessService_ReadSandboxFile_FullMethodName      = "/creto.v1.SandboxProcessService/ReadSandboxFile"
-	SandboxProcessService_WriteSandboxFile_FullMethodName     = "/creto.v1.SandboxProcessService/WriteSandboxFile"
-	SandboxProcessService_ListSandboxFiles_FullMethodName     = "/creto.v1.SandboxProcessService/ListSandboxFiles"
-	SandboxProcessService_ConfigureSandbox_FullMethodName     = "/creto.v1.SandboxProcessService/ConfigureSandbox"
-	SandboxProcessService_ListProcesses_FullMethodName        = "/creto.v1.SandboxProcessService/ListProcesses"
-	SandboxProcessService_WriteSandboxArchive_FullMethodName  = "/creto.v1.SandboxProcessService/WriteSandboxArchive"
-	SandboxProcessService_ReadSandboxArchive_FullMethodName   = "/creto.v1.SandboxProcessService/ReadSandboxArchive"
-	SandboxProcessService_StatSandboxFile_FullMethodName      = "/creto.v1.SandboxProcessService/StatSandboxFile"
-	SandboxProcessService_RemoveSandboxFile_FullMethodName    = "/creto.v1.SandboxProcessService/RemoveSandboxFile"
-	SandboxProcessService_RenameSandboxFile_FullMethodName    = "/creto.v1.SandboxProcessService/RenameSandboxFile"
-	SandboxProcessService_MakeSandboxDirectory_FullMethodName = "/creto.v1.SandboxProcessService/MakeSandboxDirectory"
+	SandboxListService_ListRunningSandboxes_FullMethodName = "/creto.v1.SandboxListService/ListRunningSandboxes"
+)
+
+// SandboxListServiceClient is the client API for SandboxListService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SandboxListService finds sandboxes to reconnect to.
+type SandboxListServiceClient interface {
+	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
+	ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error)
+}
+
+type sandboxListServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSandboxListServiceClient(cc grpc.ClientConnInterface) SandboxListServiceClient {
+	return &sandboxListServiceClient{cc}
+}
+
+func (c *sandboxListServiceClient) ListRunningSandboxes(ctx context.Context, in *ListRunningSandboxesRequest, opts ...grpc.CallOption) (*ListRunningSandboxesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRunningSandboxesResponse)
+	err := c.cc.Invoke(ctx, SandboxListService_ListRunningSandboxes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SandboxListServiceServer is the server API for SandboxListService service.
+// All implementations must embed UnimplementedSandboxListServiceServer
+// for forward compatibility.
+//
+// SandboxListService finds sandboxes to reconnect to.
+type SandboxListServiceServer interface {
+	// ListRunningSandboxes returns the running sandboxes that the caller can use, newest first.
+	ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error)
+	mustEmbedUnimplementedSandboxListServiceServer()
+}
+
+// UnimplementedSandboxListServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSandboxListServiceServer struct{}
+
+func (UnimplementedSandboxListServiceServer) ListRunningSandboxes(context.Context, *ListRunningSandboxesRequest) (*ListRunningSandboxesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRunningSandboxes not implemented")
+}
+func (UnimplementedSandboxListServiceServer) mustEmbedUnimplementedSandboxListServiceServer() {}
+func (UnimplementedSandboxListServiceServer) testEmbeddedByValue()                            {}
+
+// UnsafeSandboxListServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SandboxListServiceServer will
+// result in compilation errors.
+type UnsafeSandboxListServiceServer interface {
+	mustEmbedUnimplementedSandboxListServiceServer()
+}
+
+func RegisterSandboxListServiceServer(s grpc.ServiceRegistrar, srv SandboxListServiceServer) {
+	// If the following call panics, it indicates UnimplementedSandboxListServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SandboxListService_ServiceDesc, srv)
+}
+
+func _SandboxListService_ListRunningSandboxes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRunningSandboxesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxListServiceServer).ListRunningSandboxes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxListService_ListRunningSandboxes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxListServiceServer).ListRunningSandboxes(ctx, req.(*ListRunningSandboxesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SandboxListService_ServiceDesc is the grpc.ServiceDesc for SandboxListService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SandboxListService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.SandboxListService",
+	HandlerType: (*SandboxListServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ListRunningSandboxes",
+			Handler:    _SandboxListService_ListRunningSandboxes_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/sandbox_session.proto",
+}
+
+const (
+	SandboxProcessService_StartProcess_FullMethodName     = "/creto.v1.SandboxProcessService/StartProcess"
+	SandboxProcessService_ReadProcess_FullMethodName      = "/creto.v1.SandboxProcessService/ReadProcess"
+	SandboxProcessService_WriteProcess_FullMethodName     = "/creto.v1.SandboxProcessService/WriteProcess"
+	SandboxProcessService_SignalProcess_FullMethodName    = "/creto.v1.SandboxProcessService/SignalProcess"
+	SandboxProcessService_ReadSandboxFile_FullMethodName  = "/creto.v1.SandboxProcessService/ReadSandboxFile"
+	SandboxProcessService_WriteSandboxFile_FullMethodName = "/creto.v1.SandboxProcessService/WriteSandboxFile"
+	SandboxProcessService_ListSandboxFiles_FullMethodName = "/creto.v1.SandboxProcessService/ListSandboxFiles"
 )
 
 // SandboxProcessServiceClient is the client API for SandboxProcessService service.
@@ -457,26 +517,6 @@ type SandboxProcessServiceClient interface {
 	WriteSandboxFile(ctx context.Context, in *WriteSandboxFileRequest, opts ...grpc.CallOption) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(ctx context.Context, in *ListSandboxFilesRequest, opts ...grpc.CallOption) (*ListSandboxFilesResponse, error)
-	// ConfigureSandbox sets environment variables and the working directory for later calls. The
-	// node keeps them in memory; they are not recorded in the log.
-	ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error)
-	// ListProcesses returns up to 128 running and ended commands, oldest first.
-	ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error)
-	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
-	// which it creates. It replaces existing files. After a failure, complete files remain.
-	WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error)
-	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
-	// sandbox creates the archive, so treat it as untrusted.
-	ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error)
-	// StatSandboxFile describes a file, directory or symbolic link.
-	StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error)
-	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
-	RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error)
-	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
-	// directories. It replaces an existing file.
-	RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error)
-	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
-	MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error)
 }
 
 type sandboxProcessServiceClient struct {
@@ -557,86 +597,6 @@ func (c *sandboxProcessServiceClient) ListSandboxFiles(ctx context.Context, in *
 	return out, nil
 }
 
-func (c *sandboxProcessServiceClient) ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ConfigureSandboxResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_ConfigureSandbox_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListProcessesResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_ListProcesses_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(WriteSandboxArchiveResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_WriteSandboxArchive_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ReadSandboxArchiveResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_ReadSandboxArchive_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(StatSandboxFileResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_StatSandboxFile_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RemoveSandboxFileResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_RemoveSandboxFile_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RenameSandboxFileResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_RenameSandboxFile_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *sandboxProcessServiceClient) MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(MakeSandboxDirectoryResponse)
-	err := c.cc.Invoke(ctx, SandboxProcessService_MakeSandboxDirectory_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // SandboxProcessServiceServer is the server API for SandboxProcessService service.
 // All implementations must embed UnimplementedSandboxProcessServiceServer
 // for forward compatibility.
@@ -664,26 +624,6 @@ type SandboxProcessServiceServer interface {
 	WriteSandboxFile(context.Context, *WriteSandboxFileRequest) (*WriteSandboxFileResponse, error)
 	// ListSandboxFiles lists a directory of up to 10,000 entries.
 	ListSandboxFiles(context.Context, *ListSandboxFilesRequest) (*ListSandboxFilesResponse, error)
-	// ConfigureSandbox sets environment variables and the working directory for later calls. The
-	// node keeps them in memory; they are not recorded in the log.
-	ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error)
-	// ListProcesses returns up to 128 running and ended commands, oldest first.
-	ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error)
-	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
-	// which it creates. It replaces existing files. After a failure, complete files remain.
-	WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error)
-	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
-	// sandbox creates the archive, so treat it as untrusted.
-	ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error)
-	// StatSandboxFile describes a file, directory or symbolic link.
-	StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error)
-	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
-	RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error)
-	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
-	// directories. It replaces an existing file.
-	RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error)
-	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
-	MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error)
 	mustEmbedUnimplementedSandboxProcessServiceServer()
 }
 
@@ -714,30 +654,6 @@ func (UnimplementedSandboxProcessServiceServer) WriteSandboxFile(context.Context
 }
 func (UnimplementedSandboxProcessServiceServer) ListSandboxFiles(context.Context, *ListSandboxFilesRequest) (*ListSandboxFilesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxFiles not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ConfigureSandbox not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListProcesses not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method WriteSandboxArchive not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReadSandboxArchive not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method StatSandboxFile not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RemoveSandboxFile not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RenameSandboxFile not implemented")
-}
-func (UnimplementedSandboxProcessServiceServer) MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method MakeSandboxDirectory not implemented")
 }
 func (UnimplementedSandboxProcessServiceServer) mustEmbedUnimplementedSandboxProcessServiceServer() {}
 func (UnimplementedSandboxProcessServiceServer) testEmbeddedByValue()                               {}
@@ -886,150 +802,6 @@ func _SandboxProcessService_ListSandboxFiles_Handler(srv interface{}, ctx contex
 	return interceptor(ctx, in, info, handler)
 }
 
-func _SandboxProcessService_ConfigureSandbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ConfigureSandboxRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).ConfigureSandbox(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_ConfigureSandbox_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).ConfigureSandbox(ctx, req.(*ConfigureSandboxRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_ListProcesses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListProcessesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).ListProcesses(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_ListProcesses_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).ListProcesses(ctx, req.(*ListProcessesRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_WriteSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(WriteSandboxArchiveRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).WriteSandboxArchive(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_WriteSandboxArchive_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).WriteSandboxArchive(ctx, req.(*WriteSandboxArchiveRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_ReadSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReadSandboxArchiveRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).ReadSandboxArchive(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_ReadSandboxArchive_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).ReadSandboxArchive(ctx, req.(*ReadSandboxArchiveRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_StatSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(StatSandboxFileRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).StatSandboxFile(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_StatSandboxFile_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).StatSandboxFile(ctx, req.(*StatSandboxFileRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_RemoveSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RemoveSandboxFileRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).RemoveSandboxFile(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_RemoveSandboxFile_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).RemoveSandboxFile(ctx, req.(*RemoveSandboxFileRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_RenameSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RenameSandboxFileRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).RenameSandboxFile(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_RenameSandboxFile_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).RenameSandboxFile(ctx, req.(*RenameSandboxFileRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _SandboxProcessService_MakeSandboxDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(MakeSandboxDirectoryRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SandboxProcessServiceServer).MakeSandboxDirectory(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SandboxProcessService_MakeSandboxDirectory_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SandboxProcessServiceServer).MakeSandboxDirectory(ctx, req.(*MakeSandboxDirectoryRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // SandboxProcessService_ServiceDesc is the grpc.ServiceDesc for SandboxProcessService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1065,37 +837,404 @@ var SandboxProcessService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "ListSandboxFiles",
 			Handler:    _SandboxProcessService_ListSandboxFiles_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/sandbox_session.proto",
+}
+
+const (
+	SandboxWorkspaceService_ConfigureSandbox_FullMethodName     = "/creto.v1.SandboxWorkspaceService/ConfigureSandbox"
+	SandboxWorkspaceService_ListProcesses_FullMethodName        = "/creto.v1.SandboxWorkspaceService/ListProcesses"
+	SandboxWorkspaceService_WriteSandboxArchive_FullMethodName  = "/creto.v1.SandboxWorkspaceService/WriteSandboxArchive"
+	SandboxWorkspaceService_ReadSandboxArchive_FullMethodName   = "/creto.v1.SandboxWorkspaceService/ReadSandboxArchive"
+	SandboxWorkspaceService_StatSandboxFile_FullMethodName      = "/creto.v1.SandboxWorkspaceService/StatSandboxFile"
+	SandboxWorkspaceService_RemoveSandboxFile_FullMethodName    = "/creto.v1.SandboxWorkspaceService/RemoveSandboxFile"
+	SandboxWorkspaceService_RenameSandboxFile_FullMethodName    = "/creto.v1.SandboxWorkspaceService/RenameSandboxFile"
+	SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName = "/creto.v1.SandboxWorkspaceService/MakeSandboxDirectory"
+)
+
+// SandboxWorkspaceServiceClient is the client API for SandboxWorkspaceService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SandboxWorkspaceService manages a sandbox's environment and directories, and lists its commands.
+// Its calls are authorized, relayed and repeated like those of SandboxProcessService.
+type SandboxWorkspaceServiceClient interface {
+	// ConfigureSandbox sets environment variables and the working directory for later calls. The
+	// node keeps them in memory; they are not recorded in the log.
+	ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error)
+	// ListProcesses returns up to 128 running and ended commands, oldest first.
+	ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error)
+	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
+	// which it creates. It replaces existing files. After a failure, complete files remain.
+	WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error)
+	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
+	// sandbox creates the archive, so treat it as untrusted.
+	ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error)
+	// StatSandboxFile describes a file, directory or symbolic link.
+	StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error)
+	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
+	RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error)
+	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
+	// directories. It replaces an existing file.
+	RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error)
+	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
+	MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error)
+}
+
+type sandboxWorkspaceServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSandboxWorkspaceServiceClient(cc grpc.ClientConnInterface) SandboxWorkspaceServiceClient {
+	return &sandboxWorkspaceServiceClient{cc}
+}
+
+func (c *sandboxWorkspaceServiceClient) ConfigureSandbox(ctx context.Context, in *ConfigureSandboxRequest, opts ...grpc.CallOption) (*ConfigureSandboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfigureSandboxResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_ConfigureSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListProcessesResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_ListProcesses_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) WriteSandboxArchive(ctx context.Context, in *WriteSandboxArchiveRequest, opts ...grpc.CallOption) (*WriteSandboxArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteSandboxArchiveResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_WriteSandboxArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) ReadSandboxArchive(ctx context.Context, in *ReadSandboxArchiveRequest, opts ...grpc.CallOption) (*ReadSandboxArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadSandboxArchiveResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_ReadSandboxArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) StatSandboxFile(ctx context.Context, in *StatSandboxFileRequest, opts ...grpc.CallOption) (*StatSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StatSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_StatSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) RemoveSandboxFile(ctx context.Context, in *RemoveSandboxFileRequest, opts ...grpc.CallOption) (*RemoveSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_RemoveSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) RenameSandboxFile(ctx context.Context, in *RenameSandboxFileRequest, opts ...grpc.CallOption) (*RenameSandboxFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RenameSandboxFileResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_RenameSandboxFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sandboxWorkspaceServiceClient) MakeSandboxDirectory(ctx context.Context, in *MakeSandboxDirectoryRequest, opts ...grpc.CallOption) (*MakeSandboxDirectoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MakeSandboxDirectoryResponse)
+	err := c.cc.Invoke(ctx, SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SandboxWorkspaceServiceServer is the server API for SandboxWorkspaceService service.
+// All implementations must embed UnimplementedSandboxWorkspaceServiceServer
+// for forward compatibility.
+//
+// SandboxWorkspaceService manages a sandbox's environment and directories, and lists its commands.
+// Its calls are authorized, relayed and repeated like those of SandboxProcessService.
+type SandboxWorkspaceServiceServer interface {
+	// ConfigureSandbox sets environment variables and the working directory for later calls. The
+	// node keeps them in memory; they are not recorded in the log.
+	ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error)
+	// ListProcesses returns up to 128 running and ended commands, oldest first.
+	ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error)
+	// WriteSandboxArchive extracts the next 256 KiB of an uncompressed tar archive into a directory,
+	// which it creates. It replaces existing files. After a failure, complete files remain.
+	WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error)
+	// ReadSandboxArchive returns the next 256 KiB of a tar archive of a directory's contents. The
+	// sandbox creates the archive, so treat it as untrusted.
+	ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error)
+	// StatSandboxFile describes a file, directory or symbolic link.
+	StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error)
+	// RemoveSandboxFile removes a file, link or directory. A missing path is not an error.
+	RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error)
+	// RenameSandboxFile moves a file or directory within one file system, and creates the new parent
+	// directories. It replaces an existing file.
+	RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error)
+	// MakeSandboxDirectory creates a directory and its parents, unless they exist.
+	MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error)
+	mustEmbedUnimplementedSandboxWorkspaceServiceServer()
+}
+
+// UnimplementedSandboxWorkspaceServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSandboxWorkspaceServiceServer struct{}
+
+func (UnimplementedSandboxWorkspaceServiceServer) ConfigureSandbox(context.Context, *ConfigureSandboxRequest) (*ConfigureSandboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfigureSandbox not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListProcesses not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) WriteSandboxArchive(context.Context, *WriteSandboxArchiveRequest) (*WriteSandboxArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteSandboxArchive not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) ReadSandboxArchive(context.Context, *ReadSandboxArchiveRequest) (*ReadSandboxArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadSandboxArchive not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) StatSandboxFile(context.Context, *StatSandboxFileRequest) (*StatSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StatSandboxFile not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) RemoveSandboxFile(context.Context, *RemoveSandboxFileRequest) (*RemoveSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveSandboxFile not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) RenameSandboxFile(context.Context, *RenameSandboxFileRequest) (*RenameSandboxFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenameSandboxFile not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) MakeSandboxDirectory(context.Context, *MakeSandboxDirectoryRequest) (*MakeSandboxDirectoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MakeSandboxDirectory not implemented")
+}
+func (UnimplementedSandboxWorkspaceServiceServer) mustEmbedUnimplementedSandboxWorkspaceServiceServer() {
+}
+func (UnimplementedSandboxWorkspaceServiceServer) testEmbeddedByValue() {}
+
+// UnsafeSandboxWorkspaceServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SandboxWorkspaceServiceServer will
+// result in compilation errors.
+type UnsafeSandboxWorkspaceServiceServer interface {
+	mustEmbedUnimplementedSandboxWorkspaceServiceServer()
+}
+
+func RegisterSandboxWorkspaceServiceServer(s grpc.ServiceRegistrar, srv SandboxWorkspaceServiceServer) {
+	// If the following call panics, it indicates UnimplementedSandboxWorkspaceServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SandboxWorkspaceService_ServiceDesc, srv)
+}
+
+func _SandboxWorkspaceService_ConfigureSandbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfigureSandboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).ConfigureSandbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_ConfigureSandbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).ConfigureSandbox(ctx, req.(*ConfigureSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_ListProcesses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListProcessesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).ListProcesses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_ListProcesses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).ListProcesses(ctx, req.(*ListProcessesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_WriteSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteSandboxArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).WriteSandboxArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_WriteSandboxArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).WriteSandboxArchive(ctx, req.(*WriteSandboxArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_ReadSandboxArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadSandboxArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).ReadSandboxArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_ReadSandboxArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).ReadSandboxArchive(ctx, req.(*ReadSandboxArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_StatSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).StatSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_StatSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).StatSandboxFile(ctx, req.(*StatSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_RemoveSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).RemoveSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_RemoveSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).RemoveSandboxFile(ctx, req.(*RemoveSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_RenameSandboxFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenameSandboxFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).RenameSandboxFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_RenameSandboxFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).RenameSandboxFile(ctx, req.(*RenameSandboxFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SandboxWorkspaceService_MakeSandboxDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MakeSandboxDirectoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxWorkspaceServiceServer).MakeSandboxDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxWorkspaceServiceServer).MakeSandboxDirectory(ctx, req.(*MakeSandboxDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SandboxWorkspaceService_ServiceDesc is the grpc.ServiceDesc for SandboxWorkspaceService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SandboxWorkspaceService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.SandboxWorkspaceService",
+	HandlerType: (*SandboxWorkspaceServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "ConfigureSandbox",
-			Handler:    _SandboxProcessService_ConfigureSandbox_Handler,
+			Handler:    _SandboxWorkspaceService_ConfigureSandbox_Handler,
 		},
 		{
 			MethodName: "ListProcesses",
-			Handler:    _SandboxProcessService_ListProcesses_Handler,
+			Handler:    _SandboxWorkspaceService_ListProcesses_Handler,
 		},
 		{
 			MethodName: "WriteSandboxArchive",
-			Handler:    _SandboxProcessService_WriteSandboxArchive_Handler,
+			Handler:    _SandboxWorkspaceService_WriteSandboxArchive_Handler,
 		},
 		{
 			MethodName: "ReadSandboxArchive",
-			Handler:    _SandboxProcessService_ReadSandboxArchive_Handler,
+			Handler:    _SandboxWorkspaceService_ReadSandboxArchive_Handler,
 		},
 		{
 			MethodName: "StatSandboxFile",
-			Handler:    _SandboxProcessService_StatSandboxFile_Handler,
+			Handler:    _SandboxWorkspaceService_StatSandboxFile_Handler,
 		},
 		{
 			MethodName: "RemoveSandboxFile",
-			Handler:    _SandboxProcessService_RemoveSandboxFile_Handler,
+			Handler:    _SandboxWorkspaceService_RemoveSandboxFile_Handler,
 		},
 		{
 			MethodName: "RenameSandboxFile",
-			Handler:    _SandboxProcessService_RenameSandboxFile_Handler,
+			Handler:    _SandboxWorkspaceService_RenameSandboxFile_Handler,
 		},
 		{
 			MethodName: "MakeSandboxDirectory",
-			Handler:    _SandboxProcessService_MakeSandboxDirectory_Handler,
+			Handler:    _SandboxWorkspaceService_MakeSandboxDirectory_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -62,6 +62,7 @@ var register = []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) erro
 	cretov1.RegisterInvoiceServiceHandler, cretov1.RegisterInferenceServiceHandler, cretov1.RegisterBudgetServiceHandler, cretov1.RegisterApprovalServiceHandler,
 	cretov1.RegisterOversightServiceHandler, cretov1.RegisterSandboxServiceHandler, cretov1.RegisterRetentionServiceHandler, cretov1.RegisterWatchServiceHandler,
 	cretov1.RegisterChannelServiceHandler, cretov1.RegisterSandboxSessionServiceHandler, cretov1.RegisterSandboxProcessServiceHandler,
+	cretov1.RegisterSandboxWorkspaceServiceHandler, cretov1.RegisterSandboxListServiceHandler,
 }
 
 // New returns the handler of everything that is served over HTTP with JSON.
