@@ -356,7 +356,7 @@ func (a *attempt) settleUnknown(mayBeBilled bool, reason string) {
 
 func (a *attempt) finish(outcome string) {
 	a.announceSettlement()
-	a.g.settleThen(a.caller.attribution, &a.settlement, a.answered)
+	a.g.settleThen(a.caller.attribution, &a.settlement, a.grant.tight, a.answered)
 	c := a.observed
 	c.ID, c.Deployment, c.Provider, c.Model = a.grant.id, a.target.Name, a.target.Provider, a.target.model
 	c.Outcome, c.End, c.Cost, c.Currency = outcome, time.Now(), a.settlement.Cost, a.grant.book.Currency

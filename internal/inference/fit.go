@@ -58,6 +58,13 @@ func (t *turns) hasRoom(cost uint64) bool {
 	return true
 }
 
+// mayLackRoom reports whether the caller's budget is unknown, or had little room when last read.
+func (t *turns) mayLackRoom(cost uint64) bool {
+	t.turnsMu.Lock()
+	defer t.turnsMu.Unlock()
+	return cost > t.roomy/roomyCalls
+}
+
 func (t *turns) setRoom(remaining uint64) {
 	t.turnsMu.Lock()
 	defer t.turnsMu.Unlock()

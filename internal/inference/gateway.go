@@ -48,11 +48,12 @@ type Gateway struct {
 	numbering   sync.Mutex // see spoolSettlement
 	settlements uint64     // the last sequence number
 
-	requests     atomic.Int64  // being served
-	unsettled    atomic.Int64  // settlements and abandoned reservations that the ledger has not decided
-	lastWarning  atomic.Int64  // Unix seconds
-	featureLevel atomic.Uint32 // of the cluster, when it was last read
-	levelRead    atomic.Int64  // Unix seconds
+	requests     atomic.Int64       // being served
+	unsettled    atomic.Int64       // settlements and abandoned reservations that the ledger has not decided
+	pending      pendingSettlements // of all callers
+	lastWarning  atomic.Int64       // Unix seconds
+	featureLevel atomic.Uint32      // of the cluster, when it was last read
+	levelRead    atomic.Int64       // Unix seconds
 }
 
 // Start starts a gateway and returns once it serves requests. It waits for the cluster until ctx

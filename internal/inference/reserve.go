@@ -31,6 +31,8 @@ type grant struct {
 	lowered uint64      // the output limit, if the gateway set or lowered it
 	unknown []string    // forwarded fields that the gateway does not know
 	quote   *quote
+	// tight means that the hold is a large part of a budget, so it can lower other calls' output limits.
+	tight bool
 }
 
 // counts returns the token counts that bound the caller's next turn.
@@ -142,6 +144,10 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	if canLower(t, x.request, limits, q) && (failures > 0 || !x.caller.hasRoom(q.reservation.MaxCost)) {
 		currency = b.Currency
 		defer x.caller.startFitting(ctx, x.deadline)()
+		if x.caller.mayLackRoom(q.reservation.MaxCost) {
+			// Other agents' finished calls may still hold part of a shared budget.
+			g.pending.awaitSettlements(ctx, g.ledger.signal)
+		}
 	}
 	if currency != "" || len(keys) > 0 && q.reservation.MaxCost > 0 || g.levelIsStale() {
 		remaining, err := g.readState(ctx, x, limits.History, keys, currency)
@@ -171,6 +177,7 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 		return nil, nil, g.unavailable(err)
 	}
 	offer := &grant{book: b, maxCost: body.MaxCost, limits: limits, unknown: q.bounds.Unknown, quote: q}
+	offer.tight = currency != "" && x.caller.mayLackRoom(body.MaxCost)
 	if limit := x.request.OutputLimit(limits); q.bounds.Output > 0 && x.api.LimitsOutput() && limit != x.request.StatedLimit() {
 		offer.lowered = limit
 	}

@@ -21,10 +21,13 @@ import (
 const settleMargin = 30 * time.Second
 
 // settle spools a settlement and sends it in the background.
-func (g *Gateway) settle(by attribution, b *kind.CallSettleBody) { g.settleThen(by, b, func() {}) }
+func (g *Gateway) settle(by attribution, b *kind.CallSettleBody) {
+	g.settleThen(by, b, true, func() {})
+}
 
 // settleThen is settle with a function to call once the ledger has answered. It must not block.
-func (g *Gateway) settleThen(by attribution, b *kind.CallSettleBody, answered func()) {
+// An urgent settlement does not wait for the next reservation.
+func (g *Gateway) settleThen(by attribution, b *kind.CallSettleBody, urgent bool, answered func()) {
 	if !g.levelFour() {
 		b.Reserved = 0
 	}
@@ -43,7 +46,7 @@ func (g *Gateway) settleThen(by attribution, b *kind.CallSettleBody, answered fu
 		answered()
 		return
 	}
-	g.sendSettlement(b, payload, seg, answered)
+	g.sendSettlement(b, payload, seg, urgent, answered)
 }
 
 // spoolSettlement numbers a settlement and spools it in one step, so that a crash leaves no gap.
@@ -85,16 +88,17 @@ func whyNotOpen(b *kind.CallSettleBody, r *creto.Result) string {
 }
 
 // sendSettlement submits a settlement. seg is nil if it could not be spooled.
-func (g *Gateway) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, answered func()) {
-	linger := g.ledger.traffic.linger(time.Now())
+func (g *Gateway) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, urgent bool, answered func()) {
+	linger, settled := minLinger, g.pending.settling()
 	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
-	if len(b.ToolCalls) > 0 || b.Unresolved {
-		linger = minLinger
+	if !urgent && len(b.ToolCalls) == 0 && !b.Unresolved {
+		linger = g.ledger.traffic.linger(time.Now())
 	}
 	g.unsettled.Add(1)
 	g.ledger.submit(&submission{payload: payload, done: func(r *creto.Result) {
 		defer g.unsettled.Add(-1)
 		defer answered()
+		defer settled()
 		switch {
 		case r.State == creto.StateInvalid:
 			g.log.Error("the ledger rejected a settlement; the next start sends it again", "call", b.Call, "err", r.Err())
@@ -145,7 +149,7 @@ func (g *Gateway) recover(ctx context.Context, left []spooled) error {
 			continue
 		}
 		spooledCalls[b.Call] = true
-		g.sendSettlement(b, payload, s.segment, func() {})
+		g.sendSettlement(b, payload, s.segment, true, func() {})
 	}
 	for _, c := range open {
 		if string(c.GetReplica()) == string(g.spool.replica[:]) && !c.GetUnresolved() && !spooledCalls[c.GetId()] {

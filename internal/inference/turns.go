@@ -6,44 +6,50 @@ import (
 	"time"
 )
 
-// maxSettlementWait is how long a request waits for the settlements of its caller's earlier calls.
+// maxSettlementWait is how long a request waits for the settlements of earlier calls.
 const maxSettlementWait = time.Second
 
 // turns orders the reservations of one caller after its earlier settlements. A settlement frees
 // part of the budget and records the token counts that bound the next turn.
 type turns struct {
+	pendingSettlements
 	turnsMu sync.Mutex
 	fitting chan struct{} // see startFitting
-	pending map[chan struct{}]bool
-	roomy   uint64    // the remaining budget at the last read
-	readAt  time.Time // of roomy
+	roomy   uint64        // the remaining budget at the last read
+	readAt  time.Time     // of roomy
+}
+
+// pendingSettlements is a set of settlements that the ledger has not answered.
+type pendingSettlements struct {
+	pendingMu sync.Mutex
+	pending   map[chan struct{}]bool
 }
 
 // settling records a settlement on its way to the ledger. Call done once the ledger has answered.
-func (t *turns) settling() (done func()) {
+func (p *pendingSettlements) settling() (done func()) {
 	answered := make(chan struct{})
-	t.turnsMu.Lock()
-	defer t.turnsMu.Unlock()
-	if t.pending == nil {
-		t.pending = map[chan struct{}]bool{}
+	p.pendingMu.Lock()
+	defer p.pendingMu.Unlock()
+	if p.pending == nil {
+		p.pending = map[chan struct{}]bool{}
 	}
-	t.pending[answered] = true
+	p.pending[answered] = true
 	return sync.OnceFunc(func() {
-		t.turnsMu.Lock()
-		defer t.turnsMu.Unlock()
-		delete(t.pending, answered)
+		p.pendingMu.Lock()
+		defer p.pendingMu.Unlock()
+		delete(p.pending, answered)
 		close(answered)
 	})
 }
 
 // awaitSettlements waits for the settlements that are pending now. flush ends their wait for a batch.
-func (t *turns) awaitSettlements(ctx context.Context, flush func()) {
+func (p *pendingSettlements) awaitSettlements(ctx context.Context, flush func()) {
 	var pending []chan struct{}
-	t.turnsMu.Lock()
-	for answered := range t.pending {
+	p.pendingMu.Lock()
+	for answered := range p.pending {
 		pending = append(pending, answered)
 	}
-	t.turnsMu.Unlock()
+	p.pendingMu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, maxSettlementWait)
 	defer cancel()
 	for _, answered := range pending {

@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -186,6 +187,23 @@ func outputLimitFitsTheBudget(t *testing.T, s *scenario) {
 		equal(t, "recorded limit of a complete reply", c.settled.OutputLimit, 0)
 		equal(t, "lowest limit", g.succeed(s.newAgent(dollar/8), long).Header.Get("Creto-Output-Limit"), "4096")
 		g.fail(s.newAgent(dollar/20), long, http.StatusBadRequest, "budget_exceeded")
+	}
+}
+
+// In steady traffic, the settlement of one agent's call is still waiting when the other's arrives.
+func finishedCallLowersNoLimit(t *testing.T, s *scenario) {
+	g, parent := s.codingGateway(s.startProvider(provider.Options{Key: providerKey}), nil), s.newAgent(12*dollar)
+	agents := []*agent{s.newAgent(0, "--parent", parent.name), s.newAgent(0, "--parent", parent.name)}
+	var lowest uint64
+	for i := range 30 {
+		r := g.succeed(agents[i%2], (&codingSession{api: messages}).next(10, "thinking=1 output=2"))
+		limit, err := strconv.ParseUint(cmp.Or(r.Header.Get("Creto-Output-Limit"), "128000"), 10, 64)
+		must(t, err)
+		if i == 0 {
+			lowest = limit / 100 * 99
+		} else if limit < lowest {
+			t.Fatalf("call %d: got an output limit of %d, want at least %d", i, limit, lowest)
+		}
 	}
 }
 

@@ -66,6 +66,7 @@ var parallelCases = []testCase{
 	{"CountsSurviveRestart", countsSurviveRestart, 0},
 	{"RewrittenHistoryStaysWithinBudget", rewrittenHistoryStaysWithinBudget, 0},
 	{"OutputLimitFitsTheBudget", outputLimitFitsTheBudget, 0},
+	{"FinishedCallLowersNoLimit", finishedCallLowersNoLimit, 0},
 	{"OutageHoldsLittle", outageHoldsLittle, 3},
 	{"ProviderCountIsAnEstimate", providerCountIsAnEstimate, 0},
 	{"UnknownFieldIsAnEstimate", unknownFieldIsAnEstimate, 0},
