@@ -62,6 +62,8 @@ func newCallsCmd(env *cmdenv.Env) *cobra.Command {
 
 A call is unresolved if its gateway did not learn the usage or did not settle it before the deadline.
 Look up its request ID in the provider's records, then end it with creto inference resolve.
+A call that a gateway crash interrupted has no request ID. Compare the provider's total for its
+model and time with the ledger's instead.
 
 --all reads the log and also lists finished calls, with their tokens and cost. The status is running,
 unresolved, settled, unbilled or resolved. TRUNCATED means that the reply reached an output limit that
