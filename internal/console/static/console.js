@@ -204,9 +204,17 @@ document.addEventListener("change", (event) => {
 // An element with data-live polls through htmx. It is replaced only if the response changed.
 const lastResponses = new Map();
 
+/** @returns {boolean} */
+const submitting = () => document.querySelector('form[aria-busy="true"]') !== null;
+
 document.addEventListener("htmx:beforeRequest", (event) => {
-  const paused = document.hidden || document.querySelector('form[aria-busy="true"]');
+  const paused = document.hidden || submitting();
   if (paused && "live" in event.detail.elt.dataset) event.preventDefault();
+});
+
+// A poll that started earlier can see a form's effect. Its reload would discard the form's result.
+document.addEventListener("htmx:beforeOnLoad", (event) => {
+  if (submitting() && event.detail.xhr.getResponseHeader("HX-Redirect")) event.preventDefault();
 });
 
 document.addEventListener("htmx:beforeSwap", ({ detail }) => {
