@@ -47,9 +47,9 @@ func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry
 	return authz.Request{}, nil, fmt.Errorf("kind %q is not judged as an action", ev.Kind)
 }
 
-// ClaimAuthz is AuthzRequest for a claim. The approval satisfies its soft policies only while the policy in force says the
-// same about them as when it was asked for: the soft text and the chains must be equal, and what is hard is judged afresh.
-// After any other change the soft policies match again, and the claim is refused as one that needs approval.
+// ClaimAuthz is AuthzRequest for a claim. The approval satisfies those of its soft policies that are
+// unchanged, while its chains are unchanged too. Hard policies are evaluated again. If another soft policy
+// matches, the claim is refused as one that needs approval.
 func (o *Oversight) ClaimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error) {
 	return o.claimAuthz(v, ev, chain, nil)
 }
@@ -66,22 +66,7 @@ func (o *Oversight) claimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Cha
 	if req, err = o.authzRequest(v, ev.Agent, &r.Action, arguments, chain); err != nil {
 		return authz.Request{}, nil, err
 	}
-	if r.stillSatisfies(v) {
-		satisfied = r.Policies
-	}
-	return req, satisfied, nil
-}
-
-func (r *request) stillSatisfies(v ledger.View) bool {
-	policy, index := currentPolicy(v)
-	if policy.SoftDigest != r.Soft {
-		return false
-	}
-	names := make([]string, len(r.Chains))
-	for i := range r.Chains {
-		names[i] = r.Chains[i].Name
-	}
-	return chainsDigest(chainsNamed(policy.chains(index), names)) == r.Defined
+	return req, r.satisfied(v), nil
 }
 
 func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, arguments []byte, chain *registry.Chain) (authz.Request, error) {

@@ -39,9 +39,18 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		})
 	}
 	r.settle(v, at.Time)
+	if b.Prompted && !r.promptable() {
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
+			Reason: kind.ReasonNotEligible, Hint: "a client's prompt can confirm only a tool call that is left to the agent's owner",
+		})
+	}
+	prompted := b.Prompted && r.status.State == kind.StatePending
 	switch r.status.State {
 	case kind.StateApproved:
 	case kind.StatePending:
+		if prompted {
+			break
+		}
 		if len(r.status.Restores) > 0 {
 			return refuseRestored(verify.OutcomeNeedsApproval, r.status.lastRestore(), r.status.State,
 				"the action may already have run or been denied; its approvers must check that and approve it again, so wait for them or cancel the request")
@@ -61,7 +70,7 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 	if stop, ok := Stopped(v, r.Members); ok {
 		return refuseStopped(stop)
 	}
-	if t := r.tally(v); !r.quorum(&t) && (!r.byBreakGlass() || !mayDecide(v, r.status.BreakGlass)) {
+	if t := r.tally(v); !prompted && !r.quorum(&t) && (!r.byBreakGlass() || !mayDecide(v, r.status.BreakGlass)) {
 		return refuse(verify.OutcomeRevoked, kind.Refusal{
 			Reason: kind.ReasonApproverGone, State: r.status.State, Hint: r.lostQuorumHint(),
 		})
@@ -75,6 +84,9 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		return *refused
 	}
 	s := &r.status
+	if s.Prompted = prompted; prompted { // the owner may take a while to answer
+		s.StartBy, s.ReportBy = r.End, r.End+int64(ReportWindow)
+	}
 	writes, done, refused := o.perform(v, at, &r.requestRow, r.id)
 	switch {
 	case refused != nil:

@@ -116,7 +116,7 @@ func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.Decide
 // the request as it is now.
 func (r *request) checkBallot(v ledger.View, human nhi.ID, b *kind.Ballot) *ledger.Decision {
 	switch {
-	case samePerson(v, human, r.Members...):
+	case r.excludes(v, human):
 		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "whoever stands in the requester's delegation chain cannot decide"}))
 	case b.ActionDigest != r.Digest || b.RequestDigest != r.Request:
 		return new(refuse(verify.OutcomeConflict, kind.Refusal{Reason: kind.ReasonDigest, Hint: "the vote is about another action or request"}))

@@ -124,7 +124,7 @@ func (r *requestRow) lostSeats(v ledger.View, human nhi.ID) (lost uint32) {
 // asks reports whether a human can vote now. After the request is decided, that is everybody whom
 // any step would have asked.
 func (r *request) asks(v ledger.View, human nhi.ID) bool {
-	if barred(v, human) != "" || samePerson(v, human, r.Members...) {
+	if barred(v, human) != "" || r.excludes(v, human) {
 		return false
 	}
 	lost := r.lostSeats(v, human)

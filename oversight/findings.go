@@ -48,6 +48,8 @@ type Evaluator struct {
 	Engine    *authz.Engine  // the tenant's policy
 	Guards    []*authz.Guard // of the delegation chain
 	Plaintext ledger.Plaintext
+
+	draft *authz.Bundle // see Voids
 }
 
 // Question is an action that policy is about to decide.
@@ -85,12 +87,18 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if q.Request, satisfied, err = o.ArgumentsAuthz(v, ev, chain, erasable); err != nil {
 		return authz.Decision{}, "", err
 	}
+	policy, _ := currentPolicy(v)
+	chains := policy.Chains
+	if e.draft != nil {
+		r, _ := load(v, q.Claimed)
+		chains, satisfied = e.draft.Chains, r.satisfiedUnder(v, e.draft)
+	}
 	if err := q.Request.Validate(); err != nil {
 		return authz.Decision{}, "", err
 	}
 	epochs := v.Epochs()
 	q.Decide = func(req *authz.Request) authz.Decision {
-		return e.Engine.Decide(req, satisfied, e.Guards, authz.Epochs{Policy: epochs.Policy, Entities: epochs.Entities, Revocation: epochs.Revocation})
+		return DecideAction(e.Engine, chains, req, satisfied, e.Guards, authz.Epochs{Policy: epochs.Policy, Entities: epochs.Entities, Revocation: epochs.Revocation})
 	}
 	if v.Active() < level.ToolControl {
 		return q.Decide(&q.Request), "", nil
@@ -101,7 +109,11 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	}
 	f := findings{Totals: totals}
 	d.Policies = DecidingRules(q.Action, &d)
-	if erasable != nil && ev.Kind == kind.Request && d.Outcome == authz.NeedsOversight {
+	switch {
+	case ev.Kind != kind.Request || d.Outcome != authz.NeedsOversight:
+	case LeftToOwner(&d, chains):
+		f.Grants = o.matchingAlways(v, q)
+	case erasable != nil:
 		f.Grants = matchingGrants(v, q.Action, erasable)
 	}
 	encoded, err := f.encode()

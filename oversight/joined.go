@@ -59,7 +59,7 @@ func (r *request) applyJoins(v ledger.View) {
 		return one.Cast && one.Withdrawn == 0 && one.lost != allChains && one.Choice != kind.Abstain && one.Choice != kind.BreakGlass
 	}
 	for i := range r.votes {
-		if one := &r.votes[i]; samePerson(v, one.human, r.Members...) {
+		if one := &r.votes[i]; r.excludes(v, one.human) {
 			one.lost, one.void = allChains, one.void || one.Choice == kind.BreakGlass
 		}
 	}

@@ -93,10 +93,40 @@ func level3Error(v ledger.View, ev *nhi.Event) error {
 	return nil
 }
 
-// checkLevel reports level3Error and level2Error at the edge, with the fix.
+// level4Error returns the error that a level 4 binary gives when it decodes a claim or a standing grant,
+// while the ledger is below level.OwnerConfirms.
+func level4Error(v ledger.View, ev *nhi.Event) error {
+	const maxBody = 64 << 10
+	switch {
+	case v.Active() >= level.OwnerConfirms:
+	case ev.Kind == kind.Claim:
+		return canon.UnmarshalMax(ev.Body, new(struct {
+			Request      uint64     `cbor:"1,keyasint"`
+			ActionDigest nhi.Digest `cbor:"2,keyasint"`
+			Call         nhi.Digest `cbor:"3,keyasint,omitzero"`
+			Conversation nhi.Digest `cbor:"4,keyasint,omitzero"`
+		}), maxBody)
+	case ev.Kind == kind.Standing:
+		return canon.UnmarshalMax(ev.Body, new(struct {
+			Agent     nhi.ID     `cbor:"1,keyasint"`
+			Operation string     `cbor:"2,keyasint"`
+			Resource  string     `cbor:"3,keyasint"`
+			Equal     []byte     `cbor:"4,keyasint,omitempty"`
+			AtMost    []byte     `cbor:"5,keyasint,omitempty"`
+			Uses      uint32     `cbor:"6,keyasint"`
+			Duration  int64      `cbor:"7,keyasint"`
+			By        kind.Actor `cbor:"20,keyasint,omitzero"`
+		}), maxBody)
+	}
+	return nil
+}
+
+// checkLevel reports the errors of earlier levels at the edge, with the fix.
 func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
 	var needed int
 	switch {
+	case level4Error(v, ev) != nil:
+		needed = level.OwnerConfirms
 	case level3Error(v, ev) != nil:
 		needed = level.ToolControl
 	case level2Error(v, ev) != nil:

@@ -1,6 +1,7 @@
 package oversight
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -68,6 +69,9 @@ type Config struct {
 	Notifier Notifier
 	// ParseTool is optional. It describes the input of a tool.* action to policies, as context.parsed.
 	ParseTool func(req *authz.Request) (authz.Value, bool)
+	// ParseToolWithout is ParseTool without some entries of context.parsed.commands. It also returns those
+	// of them that the call has. It is optional: an owner's "always" then covers only whole tools.
+	ParseToolWithout func(req *authz.Request, commands []string) (parsed authz.Value, removed []string)
 	// PeriodEnd returns the end of the calendar period that contains a time, in the tenant's time zone.
 	// It must be a pure function, and is optional: periods then roll.
 	PeriodEnd func(v ledger.View, period kind.Period, at int64) int64
@@ -108,6 +112,8 @@ func (o *Oversight) Kinds() []ledger.Kind {
 	}
 	decide := act(kind.Decide)
 	decide.Hold = holdAll(checkLevel, checkEditForm)
+	standing := act(kind.Standing)
+	standing.Hold = checkLevel
 	publish := ledger.AdminRight()
 	publish.Permit = true
 	return withArguments(append([]ledger.Kind{
@@ -121,7 +127,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		forTokens(ledger.Kind{Name: kind.Claim, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: eventbody.Check(kind.DecodeClaimBody), Hold: holdAll(checkLevel, checkUnrecordedRestore)}),
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: eventbody.Check(kind.DecodeReportBody)}),
 		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
-		forTokens(act(kind.Comment)), decide, act(kind.Review), act(kind.Standing), act(kind.RevokeStanding), act(kind.Stop),
+		forTokens(act(kind.Comment)), decide, act(kind.Review), standing, act(kind.RevokeStanding), act(kind.Stop),
 	}, approver.Kinds()...))
 }
 
@@ -210,7 +216,7 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 			return *refused
 		}
 	}
-	if err := level3Error(v, ev.Event); err != nil {
+	if err := cmp.Or(level3Error(v, ev.Event), level4Error(v, ev.Event)); err != nil {
 		return refuseInvalid(err)
 	}
 	switch ev.Kind {

@@ -124,7 +124,7 @@ func CheckPolicy(b *kind.PublishBody) error {
 		return err
 	}
 	for _, name := range e.Chains() {
-		if len(chainsNamed(chains, []string{name})) == 0 {
+		if name != kind.OwnerChain && len(chainsNamed(chains, []string{name})) == 0 {
 			return &kind.InvalidError{Field: "soft", Reason: fmt.Sprintf("names the chain %q, which chains does not define: nobody could approve", name)}
 		}
 	}
@@ -146,6 +146,9 @@ func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Deci
 	}
 	if ev.Signer == nil || ev.Signer.Type != registry.Authority && ev.Signer.Type != registry.Human {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "the tenant's authority or a human publishes policies"})
+	}
+	if refused := checkReplaced(v, ev); refused != nil {
+		return *refused
 	}
 	chains, err := kind.DecodeChains(b.Chains)
 	if err != nil {

@@ -71,6 +71,9 @@ type Approval struct {
 	Conversation       nhi.Digest // in the same way
 	ArgumentsErased    bool       // so it cannot be approved or claimed
 	SuggestedArguments nhi.Digest // addendum of the leaf at Denial; replaces Suggested for an erasable action
+
+	Owner    nhi.ID // set if the policy left the action to the agent's owner, who alone is asked
+	Prompted bool   // the client reported that it asks the owner itself, so there is no vote
 }
 
 // RestoredTo returns the cutoff of the last restore that voided the request's approvals, or 0.
@@ -141,6 +144,7 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 		Comments: int(s.Comments), Supersedes: r.Supersedes, SupersededBy: s.SupersededBy, BreakGlass: s.BreakGlass,
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
 		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
+		Owner: r.Owner, Prompted: s.Prompted,
 	}
 	if one := r.denial(); one != nil {
 		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments
@@ -162,7 +166,7 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 	if s.State == kind.StatePending {
 		a.Deadline = min(a.Deadline, r.End)
 		a.Eligible = slices.DeleteFunc(slices.Clone(a.Eligible), func(id nhi.ID) bool {
-			return r.hasVoted(id) || samePerson(v, id, r.Members...) || len(r.rivals(v, id)) > 0 || len(r.Bases) > 0 && !r.asks(v, id)
+			return r.hasVoted(id) || r.excludes(v, id) || len(r.rivals(v, id)) > 0 || len(r.Bases) > 0 && !r.asks(v, id)
 		})
 	}
 	for i := range r.votes {

@@ -122,7 +122,14 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	policy, index := currentPolicy(v)
 	r.Epoch, r.Policy, r.Soft = policy.Epoch, policy.Digest, policy.SoftDigest
 	defined := chainsNamed(policy.chains(index), ev.Verdict.Chains)
+	forOwner := len(defined) == 0 && asksOwner(v, &ev.Verdict)
 	switch {
+	case forOwner && (ev.Chain == nil || ev.Chain.RootType != registry.Human):
+		return refuse(verify.OutcomeNotFound, kind.Refusal{
+			Reason: kind.ReasonNoApprovers, Hint: "the policy leaves this action to the agent's owner, but no person is at the root of its delegation chain",
+		})
+	case forOwner:
+		r.Owner = ev.Chain.Root
 	case len(defined) < len(ev.Verdict.Chains) || len(defined) == 0:
 		return refuse(verify.OutcomeNotFound, kind.Refusal{
 			Reason: kind.ReasonChainUndefined, Hint: fmt.Sprintf("the policy in force does not define all of the chains %q that are to approve this", ev.Verdict.Chains),
@@ -139,6 +146,9 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 	r.Defined = chainsDigest(defined)
 	r.Chains, r.Bases = freeze(v, defined, r.Members, at.Time)
+	if forOwner {
+		r.Chains = []kind.Chain{kind.AskOwner(r.Owner)}
+	}
 	if v.Active() >= level.Oversight {
 		r.PolicyIndex = index
 	}

@@ -122,6 +122,8 @@ type requestRow struct {
 	Execution    nhi.Digest `cbor:"29,keyasint,omitzero"` // set only for an allowed action
 	Call         nhi.Digest `cbor:"30,keyasint,omitzero"`
 	Conversation nhi.Digest `cbor:"31,keyasint,omitzero"`
+
+	Owner nhi.ID `cbor:"32,keyasint,omitzero"` // set if the request asks kind.OwnerChain; from feature level 5
 }
 
 // statusRow is where a request stands.
@@ -160,6 +162,8 @@ type statusRow struct {
 	Allowed      *requestRow `cbor:"23,keyasint,omitempty"`
 	Call         nhi.Digest  `cbor:"24,keyasint,omitzero"` // of the claim
 	Conversation nhi.Digest  `cbor:"25,keyasint,omitzero"` // of the claim
+
+	Prompted bool `cbor:"26,keyasint,omitzero"` // the client claimed it to ask the owner; from feature level 5
 }
 
 // stepRow is where one chain of a request stands.

@@ -220,7 +220,10 @@ func (a *Approval) Proto() *cretov1.Approval {
 		Resource: a.Action.Resource, Parameters: a.Action.Parameters, ActionDigest: a.ActionDigest[:], RequestDigest: a.RequestDigest[:],
 		Policies: a.Policies, Eligible: protoIDs(a.Eligible), CreatedNs: a.Created, DeadlineNs: a.Deadline, NotAfterNs: a.NotAfter,
 		StartByNs: a.StartBy, PayloadDigest: a.PayloadDigest[:], PolicyDigest: a.PolicyDigest[:], RenderedDigest: a.Rendered[:],
-		RestoredToNs: a.RestoredTo(), Allowed: a.Allowed,
+		RestoredToNs: a.RestoredTo(), Allowed: a.Allowed, Prompted: a.Prompted,
+	}
+	if !a.Owner.IsZero() {
+		out.Owner = a.Owner[:]
 	}
 	if a.Action.Erasable() {
 		// Released clients must not take {} for the arguments.

@@ -108,7 +108,7 @@ func (r *request) settle(v ledger.View, at int64) {
 		if at >= r.status.ReportBy {
 			r.become(kind.StateUnknown, r.status.ReportBy)
 			r.leaf(kind.Unknown, kind.Resolution{State: kind.StateUnknown, Time: r.status.ReportBy})
-			if v.Active() >= level.Oversight && r.status.Allowed == nil {
+			if v.Active() >= level.Oversight && r.status.Allowed == nil && r.Owner.IsZero() {
 				r.requireReview()
 			}
 		}
@@ -258,7 +258,7 @@ func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledg
 	if string(now) != string(was) {
 		r.writes = append(r.writes, ledger.Write{Table: TableStatus, Key: requestKey(r.id), Value: now})
 	}
-	if o.cfg.Notifier != nil && v.Active() >= level.Channels {
+	if o.cfg.Notifier != nil && v.Active() >= level.Channels && r.Owner.IsZero() { // channels reach colleagues
 		for _, n := range r.notices {
 			n.Sequence = cmp.Or(n.Sequence, r.status.lastRestore().Index)
 			writes, timers := o.cfg.Notifier.Notify(v, at, n)

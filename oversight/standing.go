@@ -15,8 +15,11 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// MaxStandingGrants is the most standing grants that one agent can have at a time.
-const MaxStandingGrants = 32
+// Limits of the standing grants that are in force at a time.
+const (
+	MaxStandingGrants = 32  // of one agent
+	MaxAlwaysGrants   = 256 // of one owner
+)
 
 // StandingGrant is a person's approval in advance.
 type StandingGrant struct {
@@ -25,7 +28,7 @@ type StandingGrant struct {
 	Assurance kind.Assurance    `cbor:"3,keyasint"`
 	Passkey   uint64            `cbor:"4,keyasint,omitzero"`
 	Terms     kind.StandingBody `cbor:"5,keyasint"` // without By
-	End       int64             `cbor:"6,keyasint"`
+	End       int64             `cbor:"6,keyasint"` // with Terms.Always, when it was made
 	Used      uint32            `cbor:"7,keyasint"`
 	Revoked   uint64            `cbor:"8,keyasint,omitzero"` // index of the revocation
 }
@@ -62,7 +65,7 @@ func StandingGrants(v ledger.View, agent nhi.ID, limit int) (grants []*StandingG
 func (g *StandingGrant) writes() []ledger.Write {
 	return []ledger.Write{
 		{Table: TableStanding, Key: requestKey(g.ID), Value: canon.MustMarshal(g)},
-		{Table: TableStandingByAgent, Key: agentKey(g.Terms.Agent, g.ID), Delete: g.Revoked != 0 || g.Used >= g.Terms.Uses},
+		{Table: TableStandingByAgent, Key: agentKey(g.Terms.Agent, g.ID), Delete: g.Revoked != 0 || !g.Terms.Always && g.Used >= g.Terms.Uses},
 	}
 }
 
@@ -85,6 +88,9 @@ func longestStanding(v ledger.View, by *approver.Actor) (longest int64) {
 func decideStanding(v ledger.View, by *approver.Actor, b *kind.StandingBody, at int64) ledger.Decision {
 	if refused := checkDecider(v, by.ID); refused != nil {
 		return *refused
+	}
+	if b.Always {
+		return decideAlways(v, by, b, at)
 	}
 	longest := longestStanding(v, by)
 	switch {
@@ -134,6 +140,10 @@ func matchingGrants(v ledger.View, a *kind.Action, arguments []byte) (ids []uint
 // applyStandingGrants casts the votes of matching grants on a new request, oldest grant first,
 // until the request is approved. matched is the edge's result of matchingGrants.
 func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64) {
+	if !r.Owner.IsZero() {
+		r.applyAlways(v, matched, at)
+		return
+	}
 	for _, g := range usableGrants(v, r.Agent) {
 		_, voted := r.voteOf(g.Human)
 		voted = voted || len(r.rivals(v, g.Human)) > 0
@@ -142,9 +152,13 @@ func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64)
 			!r.asks(v, g.Human) || g.Assurance < r.minimum(g.Human) || !g.Terms.Matches(&r.Action) && !(r.Action.Erasable() && slices.Contains(matched, g.ID)) {
 			continue
 		}
-		g.Used++
-		r.writes = append(r.writes, g.writes()...)
-		r.setVote(g.Human, voteRow{Choice: kind.Approve, Index: g.ID, Time: at, Cast: true, Assurance: g.Assurance, Passkey: g.Passkey, Standing: true})
-		r.resolve(v, at)
+		r.useGrant(v, g, at)
 	}
+}
+
+func (r *request) useGrant(v ledger.View, g *StandingGrant, at int64) {
+	g.Used++
+	r.writes = append(r.writes, g.writes()...)
+	r.setVote(g.Human, voteRow{Choice: kind.Approve, Index: g.ID, Time: at, Cast: true, Assurance: g.Assurance, Passkey: g.Passkey, Standing: true})
+	r.resolve(v, at)
 }

@@ -55,6 +55,11 @@ func holdPublish(ctx context.Context, v ledger.View, ev *nhi.Event, key *nhi.Pub
 	if len(b.Totals) > 0 && v.Active() < level.ToolControl {
 		return fmt.Errorf("running totals require feature level %d; upgrade all nodes, then run creto cluster finalize", level.ToolControl)
 	}
+	if v.Active() < level.OwnerConfirms && !definesOwner(b.Chains) {
+		if e, err := authz.Compile(bundleOf(b)); err == nil && slices.Contains(e.Chains(), kind.OwnerChain) {
+			return fmt.Errorf(`@oversight("owner") requires feature level %d; upgrade all nodes, then run creto cluster finalize`, level.OwnerConfirms)
+		}
+	}
 	// An older client drops the declarations, and the rules would then read an argument named totals.
 	if len(b.Totals) == 0 && len(declaredTotals(v)) > 0 {
 		if e, err := authz.Compile(bundleOf(b)); err == nil && e.ReadsTotals() {

@@ -160,7 +160,7 @@ func (w *world) verdict(s ledgertest.Signed) (out ledger.Verdict, err error) {
 			}
 			w.built = digest
 		}
-		d := w.engine.Decide(&req, satisfied, nil, authz.Epochs{})
+		d := DecideAction(w.engine, CurrentPolicy(v).Bundle.Chains, &req, satisfied, nil, authz.Epochs{})
 		if d.Invalid != "" {
 			w.t.Fatalf("the policy cannot judge: %s", d.Invalid)
 		}

@@ -96,4 +96,7 @@ const (
 	ClaimConversations = V5 // a claim for another tool call must name the conversation of its request
 	StopEveryKind      = V5 // a kill switch refuses every event that starts something, and queued batch runs
 	MemberDefault      = V5 // a tenant can make member the default role of people
+
+	OwnerConfirms = V5 // a rule can leave an action to the agent's owner
+	PolicyChanges = V5 // approvals survive changes to other rules, and a publication can name the version it replaces
 )

@@ -220,6 +220,9 @@ func (e *Engine) Chains() []string {
 	return slices.Compact(names)
 }
 
+// ChainOf returns the oversight chain of a soft policy, or "" if there is no such policy.
+func (e *Engine) ChainOf(policy string) string { return e.chains[policy] }
+
 // validName accepts the names of policies and chains.
 func validName(s string) bool {
 	if len(s) == 0 || len(s) > 64 {

@@ -83,6 +83,13 @@ func (b *PublishBody) check() error {
 // Encode returns the canonical body.
 func (b *PublishBody) Encode() ([]byte, error) { return encode("policy", b) }
 
+// Replaces returns the addendum by which a publication names the epoch of the policy that it replaces.
+// From feature level 5, the publication is refused if that policy is no longer in force. It is not a
+// field of the body, so that released verifiers can still read the event.
+func Replaces(epoch uint64) nhi.Addendum {
+	return nhi.Addendum{Data: fmt.Appendf(nil, `{"replaces":%d}`, epoch)}
+}
+
 // DecodePublishBody parses and checks the body of policy.publish, but not the Cedar in it.
 func DecodePublishBody(body []byte) (*PublishBody, error) { return decode[PublishBody]("policy", body) }
 
@@ -185,6 +192,10 @@ type ClaimBody struct {
 	// As in RequestBody, for the call that runs. They need feature level 4.
 	Call         nhi.Digest `cbor:"3,keyasint,omitzero"`
 	Conversation nhi.Digest `cbor:"4,keyasint,omitzero"`
+
+	// Prompted is the client's report that it asks the agent's owner before it runs the tool call. Such
+	// a claim can take a pending request of the OwnerChain. It needs feature level 5.
+	Prompted bool `cbor:"5,keyasint,omitzero"`
 }
 
 func (b *ClaimBody) check() error { return checkIndex(b.Request) }

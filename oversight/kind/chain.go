@@ -40,6 +40,19 @@ type Chain struct {
 	MaxStanding  int64     `cbor:"8,keyasint,omitzero"`  // ns: the longest standing grant that counts; 0 = none
 }
 
+// OwnerChain names the built-in chain that asks only the agent's owner: the person at the root of its
+// delegation chain. It needs feature level 5. A policy that defines a chain with this name keeps its own.
+const OwnerChain = "owner"
+
+// AskOwner returns the built-in chain for an owner. It accepts a console session but not a login,
+// which the agent could use.
+func AskOwner(owner nhi.ID) Chain {
+	return Chain{
+		Name: OwnerChain, MinAssurance: AssuranceSession,
+		Steps: []Step{{Eligible: []nhi.ID{owner}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}},
+	}
+}
+
 // Minimum returns the lowest assurance that the chain accepts. The default is a passkey.
 func (c *Chain) Minimum() Assurance { return cmp.Or(c.MinAssurance, AssurancePasskey) }
 

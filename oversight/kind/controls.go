@@ -32,7 +32,13 @@ type StandingBody struct {
 	AtMost   []byte `cbor:"5,keyasint,omitempty"`
 	Uses     uint32 `cbor:"6,keyasint"`
 	Duration int64  `cbor:"7,keyasint"` // ns from the event's time
-	By       Actor  `cbor:"20,keyasint,omitzero"`
+	// Always makes it an owner's confirmation in advance, for all of their agents and until it is revoked.
+	// It counts only in the OwnerChain. Agent is then the owner, and only Operation and Command are set.
+	// Command is an entry of context.parsed.commands; without it, the grant covers the whole tool. Both
+	// need feature level 5.
+	Always  bool   `cbor:"8,keyasint,omitzero"`
+	Command string `cbor:"9,keyasint,omitempty"`
+	By      Actor  `cbor:"20,keyasint,omitzero"`
 }
 
 // Kind implements Body.
@@ -42,6 +48,9 @@ func (*StandingBody) Kind() string { return Standing }
 func (b *StandingBody) Actor() *Actor { return &b.By }
 
 func (b *StandingBody) check() error {
+	if b.Always || b.Command != "" {
+		return b.checkAlways()
+	}
 	if _, err := (&Action{Operation: b.Operation, Resource: b.Resource, Agent: b.Agent, Parameters: []byte("{}")}).Check(); err != nil {
 		return err
 	}
@@ -62,6 +71,20 @@ func (b *StandingBody) check() error {
 	return err
 }
 
+func (b *StandingBody) checkAlways() error {
+	const maxCommand = 1024
+	switch {
+	case !b.Always || b.Resource != "" || len(b.Equal)+len(b.AtMost) > 0 || b.Uses != 0 || b.Duration != 0:
+		return invalid("always", "takes only an operation and a command")
+	case !strings.HasPrefix(b.Operation, "tool.") && !strings.HasPrefix(b.Operation, "mcp."):
+		return invalid("operation", "must start with tool. or mcp.")
+	case len(b.Command) > maxCommand || b.Command == "" && b.Operation == "tool.Bash":
+		return invalid("command", fmt.Sprintf("must have 1 to %d bytes", maxCommand))
+	}
+	_, err := (&Action{Operation: b.Operation, Resource: "*", Agent: b.Agent, Parameters: []byte("{}")}).Check()
+	return err
+}
+
 func (b *StandingBody) conditions() (equal, limits map[string]any, err error) {
 	if len(b.Equal) > 0 {
 		equal, err = ParseParameters(b.Equal)
@@ -76,7 +99,7 @@ func (b *StandingBody) conditions() (equal, limits map[string]any, err error) {
 func (b *StandingBody) covers(a *Action) bool {
 	prefix, wildcard := strings.CutSuffix(b.Resource, "*")
 	resource := a.Resource == b.Resource || wildcard && strings.HasPrefix(a.Resource, prefix)
-	return a.Agent == b.Agent && a.Operation == b.Operation && resource
+	return !b.Always && a.Agent == b.Agent && a.Operation == b.Operation && resource
 }
 
 // MatchesArguments is Matches for an erasable action and its arguments. It compares the members that

@@ -188,6 +188,9 @@ const (
 	ReasonConversation Reason = "other_conversation" // the claim names another conversation than the request
 )
 
+// ReasonPolicyChanged refuses a publication because the one at Index came first. It needs feature level 5.
+const ReasonPolicyChanged Reason = "policy_changed"
+
 // Refusal is the detail of a refused event of oversight, except where the meter refused a claim: then it is the meter's.
 type Refusal struct {
 	Reason Reason `cbor:"1,keyasint"`

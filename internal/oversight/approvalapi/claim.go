@@ -22,7 +22,7 @@ func (s *Service) ClaimApproval(ctx context.Context, req *cretov1.ClaimApprovalR
 		return nil, err
 	}
 	e := Event{Kind: kind.Claim, Key: req.GetExecutionId()}
-	body := kind.ClaimBody{Request: req.GetRequestId()}
+	body := kind.ClaimBody{Request: req.GetRequestId(), Prompted: req.GetPrompted()}
 	if err := a.read(ctx, func(state *State) error {
 		found, err := state.requestOf(a.token.Agent, body.Request)
 		if err != nil {

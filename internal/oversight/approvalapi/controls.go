@@ -34,10 +34,13 @@ func (s *State) Controls(member nhi.ID) *cretov1.GetControlsResponse {
 	for _, g := range oversight.StandingGrants(s.View, nhi.ID{}, pageSize) {
 		if member.IsZero() || g.Human == member || s.owns(member, g.Terms.Agent) {
 			restore, _ := g.SuspendedBy(s.View)
+			if g.Terms.Always {
+				g.End = 0
+			}
 			resp.StandingGrants = append(resp.StandingGrants, &cretov1.StandingGrant{
 				Id: g.ID, Approver: s.mention(g.Human), Assurance: g.Assurance.String(), Agent: s.mention(g.Terms.Agent),
 				Operation: g.Terms.Operation, Resource: g.Terms.Resource, Equal: string(g.Terms.Equal), AtMost: string(g.Terms.AtMost),
-				Uses: g.Terms.Uses, Used: g.Used, EndsAtNs: g.End, RestoredToNs: restore.Cutoff,
+				Uses: g.Terms.Uses, Used: g.Used, EndsAtNs: g.End, RestoredToNs: restore.Cutoff, Always: g.Terms.Always, Command: g.Terms.Command,
 			})
 		}
 	}

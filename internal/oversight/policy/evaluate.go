@@ -19,6 +19,7 @@ type Outcome string
 // The outcomes.
 const (
 	Allow    Outcome = "allow"
+	Confirm  Outcome = "confirm" // left to the agent's owner
 	Approval Outcome = "approval"
 	Deny     Outcome = "deny"
 	Error    Outcome = "error" // denied because a rule or the request failed to evaluate
@@ -64,6 +65,7 @@ type Result struct {
 type Policy struct {
 	engine  *authz.Engine
 	chains  []kind.Chain
+	encoded []byte // chains
 	totals  []kind.Total
 	reasons map[string]string // by rule
 }
@@ -79,7 +81,7 @@ func Compile(b *kind.PublishBody) (*Policy, error) {
 		return nil, err
 	}
 	chains, err := kind.DecodeChains(b.Chains)
-	return &Policy{engine, chains, totals, authz.PolicyReasons([]byte(b.Hard))}, err
+	return &Policy{engine, chains, b.Chains, totals, authz.PolicyReasons([]byte(b.Hard))}, err
 }
 
 // Evaluate decides an action as the server decides an approval request, or as a sandbox node decides
@@ -102,11 +104,13 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 	if denied != nil || err != nil {
 		return denied, err
 	}
-	d := p.engine.Decide(&req, nil, who.Guards, authz.Epochs{})
+	d := oversight.DecideAction(p.engine, p.encoded, &req, nil, who.Guards, authz.Epochs{})
 	r := &Result{Outcome: Deny, Deciding: d.Policies, Chains: d.Chains, Invalid: d.Invalid, Rules: p.engine.Explain(&req, who.Guards), Totals: totals}
 	switch {
 	case d.Outcome == authz.Allow:
 		r.Outcome = Allow
+	case oversight.LeftToOwner(&d, p.encoded):
+		r.Outcome = Confirm
 	case d.Outcome == authz.NeedsOversight:
 		r.Outcome = Approval
 	case len(d.Errors) > 0 || d.Invalid != "":
@@ -164,7 +168,7 @@ func (r *Result) Why() string {
 	case len(r.Deciding) == 0:
 		return "no rule permits the action"
 	}
-	verb := map[Outcome]string{Allow: "permitted", Approval: "required", Deny: "forbidden"}[r.Outcome]
+	verb := map[Outcome]string{Allow: "permitted", Confirm: "left to the owner", Approval: "required", Deny: "forbidden"}[r.Outcome]
 	why := verb + " by " + join(r.Deciding)
 	if len(r.Reasons) > 0 {
 		why += ": " + strings.Join(r.Reasons, "; ")

@@ -68,7 +68,19 @@ func Describe(req *authz.Request) Description {
 
 // Parse returns context.parsed for a tool.* action. It has the type of oversight.Config.ParseTool.
 func Parse(req *authz.Request) (authz.Value, bool) {
+	parsed, _ := ParseWithout(req, nil)
+	return parsed, true
+}
+
+// ParseWithout is Parse without some entries of the commands. It has the type of
+// oversight.Config.ParseToolWithout.
+func ParseWithout(req *authz.Request, commands []string) (parsed authz.Value, removed []string) {
 	d := Describe(req)
+	for _, c := range commands {
+		if i, ok := slices.BinarySearch(d.Sets["commands"], c); ok {
+			d.Sets["commands"], removed = slices.Delete(d.Sets["commands"], i, i+1), append(removed, c)
+		}
+	}
 	members := map[string]authz.Value{"understood": authz.Bool(d.Understood)}
 	for _, name := range SetNames() {
 		members[name] = authz.Unreadable()
@@ -80,7 +92,7 @@ func Parse(req *authz.Request) (authz.Value, bool) {
 		}
 		members[name] = authz.Set(values...)
 	}
-	return authz.Record(members), true
+	return authz.Record(members), removed
 }
 
 func describe(tool string, argument func(name string) (string, bool)) *facts {

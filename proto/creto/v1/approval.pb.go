@@ -462,8 +462,12 @@ type ApprovalDetail struct {
 	ArgumentsSalt []byte `protobuf:"bytes,30,opt,name=arguments_salt,json=argumentsSalt,proto3" json:"arguments_salt,omitempty"`
 	// True if the action's parameters were erased. They are then empty.
 	ArgumentsErased bool `protobuf:"varint,31,opt,name=arguments_erased,json=argumentsErased,proto3" json:"arguments_erased,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True if the request is open, but a policy change would refuse its claim. Request the action again.
+	Voided bool `protobuf:"varint,32,opt,name=voided,proto3" json:"voided,omitempty"`
+	// A short link to console_url.
+	ShortUrl      string `protobuf:"bytes,33,opt,name=short_url,json=shortUrl,proto3" json:"short_url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApprovalDetail) Reset() {
@@ -713,6 +717,20 @@ func (x *ApprovalDetail) GetArgumentsErased() bool {
 	return false
 }
 
+func (x *ApprovalDetail) GetVoided() bool {
+	if x != nil {
+		return x.Voided
+	}
+	return false
+}
+
+func (x *ApprovalDetail) GetShortUrl() string {
+	if x != nil {
+		return x.ShortUrl
+	}
+	return ""
+}
+
 // A step that ended before its timeout because no channel delivered its notification.
 type EarlyEscalation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -861,7 +879,9 @@ type PolicyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Cedar. Empty for the requirement of a delegation.
-	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The rule's @reason, if it has one.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -906,6 +926,13 @@ func (x *PolicyRule) GetId() string {
 func (x *PolicyRule) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *PolicyRule) GetReason() string {
+	if x != nil {
+		return x.Reason
 	}
 	return ""
 }
@@ -1336,6 +1363,9 @@ type ClaimApprovalRequest struct {
 	CallId string `protobuf:"bytes,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	// Optional ID of the agent's session or thread. The log keeps its digest.
 	Conversation string `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
+	// True if the client asks the agent's owner before it runs the call. It can then claim a pending
+	// tool.* request that has approval.owner set. The log records this as the client's report.
+	Prompted bool `protobuf:"varint,7,opt,name=prompted,proto3" json:"prompted,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1412,6 +1442,13 @@ func (x *ClaimApprovalRequest) GetConversation() string {
 		return x.Conversation
 	}
 	return ""
+}
+
+func (x *ClaimApprovalRequest) GetPrompted() bool {
+	if x != nil {
+		return x.Prompted
+	}
+	return false
 }
 
 func (x *ClaimApprovalRequest) GetTenantText() string {
@@ -2060,7 +2097,12 @@ type StandingGrant struct {
 	Used     uint32 `protobuf:"varint,10,opt,name=used,proto3" json:"used,omitempty"`
 	EndsAtNs int64  `protobuf:"varint,11,opt,name=ends_at_ns,json=endsAtNs,proto3" json:"ends_at_ns,omitempty"`
 	// If not 0, the cluster was restored to this time, and the grant no longer votes.
-	RestoredToNs  int64 `protobuf:"varint,12,opt,name=restored_to_ns,json=restoredToNs,proto3" json:"restored_to_ns,omitempty"`
+	RestoredToNs int64 `protobuf:"varint,12,opt,name=restored_to_ns,json=restoredToNs,proto3" json:"restored_to_ns,omitempty"`
+	// True for an owner's confirmation in advance. It covers all of the approver's agents until it is
+	// revoked, but no call that needs a second person. agent is then the approver.
+	Always bool `protobuf:"varint,13,opt,name=always,proto3" json:"always,omitempty"`
+	// With always: the shell command, such as "npm install". If empty, it covers the whole tool.
+	Command       string `protobuf:"bytes,14,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2177,6 +2219,20 @@ func (x *StandingGrant) GetRestoredToNs() int64 {
 		return x.RestoredToNs
 	}
 	return 0
+}
+
+func (x *StandingGrant) GetAlways() bool {
+	if x != nil {
+		return x.Always
+	}
+	return false
+}
+
+func (x *StandingGrant) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
 }
 
 type ListApproversRequest struct {
@@ -2610,7 +2666,8 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x17RequestApprovalResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x120\n" +
 	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x125\n" +
-	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xfa\t\n" +
+	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xaf\n" +
+	"\n" +
 	"\x0eApprovalDetail\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x120\n" +
@@ -2652,7 +2709,9 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\brestores\x18\x1c \x03(\v2\x19.creto.v1.ApprovalRestoreR\brestores\x12F\n" +
 	"\x11early_escalations\x18\x1d \x03(\v2\x19.creto.v1.EarlyEscalationR\x10earlyEscalations\x12%\n" +
 	"\x0earguments_salt\x18\x1e \x01(\fR\rargumentsSalt\x12)\n" +
-	"\x10arguments_erased\x18\x1f \x01(\bR\x0fargumentsErased\x1a8\n" +
+	"\x10arguments_erased\x18\x1f \x01(\bR\x0fargumentsErased\x12\x16\n" +
+	"\x06voided\x18  \x01(\bR\x06voided\x12\x1b\n" +
+	"\tshort_url\x18! \x01(\tR\bshortUrl\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2666,11 +2725,12 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1b\n" +
 	"\tcutoff_ns\x18\x02 \x01(\x03R\bcutoffNs\x12\x1c\n" +
 	"\tstatement\x18\x03 \x01(\fR\tstatement\x12\x1c\n" +
-	"\trecovered\x18\x04 \x01(\bR\trecovered\"0\n" +
+	"\trecovered\x18\x04 \x01(\bR\trecovered\"H\n" +
 	"\n" +
 	"PolicyRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"\xad\x02\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xad\x02\n" +
 	"\n" +
 	"VoteDetail\x12\x1a\n" +
 	"\bapprover\x18\x01 \x01(\tR\bapprover\x12\x1a\n" +
@@ -2710,7 +2770,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"tenantText\"t\n" +
 	"\x18DescribeApprovalResponse\x120\n" +
 	"\x06detail\x18\x01 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xba\x02\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xd6\x02\n" +
 	"\x14ClaimApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\n" +
@@ -2719,7 +2779,8 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\fexecution_id\x18\x04 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x10(\x80\x01R\vexecutionId\x12!\n" +
 	"\acall_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x06callId\x12,\n" +
-	"\fconversation\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12(\n" +
+	"\fconversation\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\fconversation\x12\x1a\n" +
+	"\bprompted\x18\a \x01(\bR\bprompted\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\xa7\x01\n" +
 	"\x15ClaimApprovalResponse\x12#\n" +
@@ -2776,7 +2837,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x06set_by\x18\x02 \x01(\tR\x05setBy\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x17\n" +
-	"\atime_ns\x18\x05 \x01(\x03R\x06timeNs\"\xc4\x02\n" +
+	"\atime_ns\x18\x05 \x01(\x03R\x06timeNs\"\xf6\x02\n" +
 	"\rStandingGrant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bapprover\x18\x02 \x01(\tR\bapprover\x12\x1c\n" +
@@ -2791,7 +2852,9 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	" \x01(\rR\x04used\x12\x1c\n" +
 	"\n" +
 	"ends_at_ns\x18\v \x01(\x03R\bendsAtNs\x12$\n" +
-	"\x0erestored_to_ns\x18\f \x01(\x03R\frestoredToNs\"\xc9\x01\n" +
+	"\x0erestored_to_ns\x18\f \x01(\x03R\frestoredToNs\x12\x16\n" +
+	"\x06always\x18\r \x01(\bR\x06always\x12\x18\n" +
+	"\acommand\x18\x0e \x01(\tR\acommand\"\xc9\x01\n" +
 	"\x14ListApproversRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05human\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05human\x12\x1f\n" +

@@ -1026,14 +1026,16 @@ func (x *EventFilter) GetSession() string {
 }
 
 type ListEventsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Filter        *EventFilter           `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	PageSize      uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	NewestFirst   bool                   `protobuf:"varint,5,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
-	WithPayload   bool                   `protobuf:"varint,6,opt,name=with_payload,json=withPayload,proto3" json:"with_payload,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Tenant      []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Filter      *EventFilter           `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	PageSize    uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor      string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	NewestFirst bool                   `protobuf:"varint,5,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
+	WithPayload bool                   `protobuf:"varint,6,opt,name=with_payload,json=withPayload,proto3" json:"with_payload,omitempty"`
+	Consistency Consistency            `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
+	// As in GetEventRequest. Pages are then shorter if the addenda are large.
+	WithAddenda   bool `protobuf:"varint,8,opt,name=with_addenda,json=withAddenda,proto3" json:"with_addenda,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1115,6 +1117,13 @@ func (x *ListEventsRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListEventsRequest) GetWithAddenda() bool {
+	if x != nil {
+		return x.WithAddenda
+	}
+	return false
 }
 
 type ListEventsResponse struct {
@@ -1331,7 +1340,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"from_index\x18\v \x01(\x04R\tfromIndex\x12\x19\n" +
 	"\bto_index\x18\f \x01(\x04R\atoIndex\x12!\n" +
 	"\fwith_related\x18\r \x01(\bR\vwithRelated\x12\"\n" +
-	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\"\xb5\x02\n" +
+	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\"\xd8\x02\n" +
 	"\x11ListEventsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12-\n" +
 	"\x06filter\x18\x02 \x01(\v2\x15.creto.v1.EventFilterR\x06filter\x12%\n" +
@@ -1339,7 +1348,8 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x06cursor\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12!\n" +
 	"\fnewest_first\x18\x05 \x01(\bR\vnewestFirst\x12!\n" +
 	"\fwith_payload\x18\x06 \x01(\bR\vwithPayload\x12A\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\x8a\x01\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12!\n" +
+	"\fwith_addenda\x18\b \x01(\bR\vwithAddenda\"\x8a\x01\n" +
 	"\x12ListEventsResponse\x12+\n" +
 	"\x06events\x18\x01 \x03(\v2\x13.creto.v1.EventViewR\x06events\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +

@@ -592,7 +592,11 @@ type Approval struct {
 	// For an erasable action: the salted digest of its arguments, which are an addendum of the request.
 	ArgumentsDigest []byte `protobuf:"bytes,30,opt,name=arguments_digest,json=argumentsDigest,proto3" json:"arguments_digest,omitempty"`
 	// True if policy allowed the action, so that nobody was asked.
-	Allowed       bool `protobuf:"varint,31,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Allowed bool `protobuf:"varint,31,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	// Set if policy left the action to the agent's owner, who alone is asked. From feature level 5.
+	Owner []byte `protobuf:"bytes,32,opt,name=owner,proto3" json:"owner,omitempty"`
+	// True if the client reported that it asks the owner with its own prompt. There is then no vote.
+	Prompted      bool `protobuf:"varint,33,opt,name=prompted,proto3" json:"prompted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +844,20 @@ func (x *Approval) GetArgumentsDigest() []byte {
 func (x *Approval) GetAllowed() bool {
 	if x != nil {
 		return x.Allowed
+	}
+	return false
+}
+
+func (x *Approval) GetOwner() []byte {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *Approval) GetPrompted() bool {
+	if x != nil {
+		return x.Prompted
 	}
 	return false
 }
@@ -1237,7 +1255,7 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\x05chain\x18\x01 \x01(\v2\x0f.creto.v1.ChainR\x05chain\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x1f\n" +
 	"\vdeadline_ns\x18\x03 \x01(\x03R\n" +
-	"deadlineNs\"\x91\b\n" +
+	"deadlineNs\"\xc3\b\n" +
 	"\bApproval\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x1d\n" +
@@ -1278,7 +1296,9 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\fchain_status\x18\x1c \x03(\v2\x15.creto.v1.ChainStatusR\vchainStatus\x12$\n" +
 	"\x0erestored_to_ns\x18\x1d \x01(\x03R\frestoredToNs\x12)\n" +
 	"\x10arguments_digest\x18\x1e \x01(\fR\x0fargumentsDigest\x12\x18\n" +
-	"\aallowed\x18\x1f \x01(\bR\aallowed\"\x97\x01\n" +
+	"\aallowed\x18\x1f \x01(\bR\aallowed\x12\x14\n" +
+	"\x05owner\x18  \x01(\fR\x05owner\x12\x1a\n" +
+	"\bprompted\x18! \x01(\bR\bprompted\"\x97\x01\n" +
 	"\x12GetApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\n" +
