@@ -259,6 +259,11 @@ func TestRaft32RotationUnderLoad(t *testing.T) {
 	if err := clients.SetBundle(both); err != nil {
 		t.Fatal(err)
 	}
+	peers := c.Servers()
+	before, err := peers[0].conns.to(peers[1].ID())
+	if err != nil {
+		t.Fatal(err)
+	}
 	old := make([]*spiffe.SVID, len(all))
 	for _, step := range []struct {
 		name   string
@@ -286,6 +291,9 @@ func TestRaft32RotationUnderLoad(t *testing.T) {
 	}
 	if err := clients.SetBundle(is.bundle(next)); err != nil {
 		t.Fatal(err)
+	}
+	if after, err := peers[0].conns.to(peers[1].ID()); err != nil || after == before {
+		t.Errorf("got the connection of the old SVID or the error %v, want a new connection", err)
 	}
 	// Also on new connections, and after another node leads.
 	second := c.startTraffic(clients, all...)
