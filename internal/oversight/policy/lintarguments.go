@@ -40,7 +40,7 @@ func lintArguments(p *ast.Policy) (problems []string) {
 	for _, action := range scopeEntities(p.Action) {
 		forTools = forTools || action.ID == "tool" || strings.HasPrefix(string(action.ID), "tool.")
 	}
-	members := append(toolinput.SetNames(), "understood")
+	members := append(toolinput.SetNames(), "effects", "understood")
 	for _, path := range paths {
 		if member, ok := strings.CutPrefix(path, oversight.KeyParsed+"."); ok && forTools && !slices.Contains(members, member) {
 			problems = append(problems, fmt.Sprintf("context.parsed has no member %q; use one of %s", member, join(members)))

@@ -59,6 +59,7 @@ func (f *facts) program(first word, args []word, depth int) (wrapped []word) {
 		f.add(f.commands, c.name)
 	}
 	f.options(c, args)
+	f.outputs(c, args)
 	return f.effects(c, args, depth)
 }
 

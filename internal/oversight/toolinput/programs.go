@@ -76,6 +76,29 @@ var synonyms = map[string]map[string]string{
 	"rm":         {"--force": "-f", "--recursive": "-r -R"},
 }
 
+// outputOptions name a file or directory that the program writes, except in the programs of noOutput.
+const (
+	outputOptions = "-o|--out|--outDir|--outdir|--outFile|--outfile|--out-*|--output|--output-file|--outputFile|--output-dir|--junit*xml|--log-file|" +
+		"--basetemp|--target-dir|--cache-dir|--cov-report|--html|-out|-outputdir|-*profile|-trace"
+	noOutput = "[|test|echo|find|grep|egrep|rg|ls|ps|set|bash|git|ssh|kubectl|helm|aws|az|mvn|mvnw|unzip"
+)
+
+// outputs records the values of outputOptions as writes.
+func (f *facts) outputs(c command, args []word) {
+	for i, w := range args {
+		option, value, joined := strings.Cut(w.text, "=")
+		if !joined && i+1 < len(args) {
+			value = args[i+1].text
+		}
+		if c.program == "ruff" && len(w.text) > 2 && strings.HasPrefix(w.text, "-o") {
+			option, value = "-o", strings.TrimPrefix(w.text[2:], "=")
+		}
+		if matches(outputOptions, option) && option != "--profile" && !matches(noOutput, c.program) && value != "" && value != "/dev/null" {
+			f.write(value[strings.IndexByte(value, ':')+1:]) // --cov-report=xml:FILE
+		}
+	}
+}
+
 // effects records what a program does with its operands, and returns a command that it runs.
 func (f *facts) effects(c command, args []word, depth int) (wrapped []word) {
 	operands := slices.DeleteFunc(slices.Clone(args), word.isOption)

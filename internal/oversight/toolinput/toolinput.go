@@ -8,6 +8,7 @@ package toolinput
 import (
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -26,10 +27,13 @@ type facts struct {
 
 	programs, commands, flags set
 	names, writes, writeNames set
+
+	inProjectRoot bool // a path matched projectRoot, so ".." may lead to protected files
+	scan          *scan
 }
 
 func newFacts() *facts {
-	return &facts{programs: set{}, commands: set{}, flags: set{}, names: set{}, writes: set{}, writeNames: set{}}
+	return &facts{programs: set{}, commands: set{}, flags: set{}, names: set{}, writes: set{}, writeNames: set{}, scan: newScan()}
 }
 
 // A Description is the content of context.parsed.
@@ -39,9 +43,11 @@ type Description struct {
 	// Sets has the sorted entries of each of [SetNames]. It is nil if the input has a syntax error or
 	// exceeds a limit. A policy then cannot read the sets.
 	Sets map[string][]string
+	// Effects are the sorted kinds of risk that the input appears to have. A policy can always read them.
+	Effects []string
 }
 
-// SetNames returns the members of context.parsed other than understood.
+// SetNames returns the members of context.parsed other than understood and effects.
 func SetNames() []string { return slices.Sorted(maps.Keys(newFacts().sets())) }
 
 func (f *facts) sets() map[string]set {
@@ -55,10 +61,11 @@ func Describe(req *authz.Request) Description {
 		s, ok := v.(string)
 		return s, ok
 	})
+	effects := slices.Sorted(maps.Keys(f.scan.effects))
 	if f.unreadable {
-		return Description{}
+		return Description{Effects: effects}
 	}
-	d := Description{Understood: !f.opaque, Sets: make(map[string][]string)}
+	d := Description{Understood: !f.opaque, Sets: make(map[string][]string), Effects: effects}
 	for name, s := range f.sets() {
 		d.Sets[name] = slices.AppendSeq(make([]string, 0, len(s)), maps.Keys(s))
 		slices.Sort(d.Sets[name])
@@ -81,18 +88,22 @@ func ParseWithout(req *authz.Request, commands []string) (parsed authz.Value, re
 			d.Sets["commands"], removed = slices.Delete(d.Sets["commands"], i, i+1), append(removed, c)
 		}
 	}
-	members := map[string]authz.Value{"understood": authz.Bool(d.Understood)}
+	members := map[string]authz.Value{"understood": authz.Bool(d.Understood), "effects": stringSet(d.Effects)}
 	for _, name := range SetNames() {
 		members[name] = authz.Unreadable()
 	}
 	for name, entries := range d.Sets {
-		values := make([]authz.Value, len(entries))
-		for i, entry := range entries {
-			values[i] = authz.String(entry)
-		}
-		members[name] = authz.Set(values...)
+		members[name] = stringSet(entries)
 	}
 	return authz.Record(members), removed
+}
+
+func stringSet(entries []string) authz.Value {
+	values := make([]authz.Value, len(entries))
+	for i, entry := range entries {
+		values[i] = authz.String(entry)
+	}
+	return authz.Set(values...)
 }
 
 func describe(tool string, argument func(name string) (string, bool)) *facts {
@@ -103,6 +114,9 @@ func describe(tool string, argument func(name string) (string, bool)) *facts {
 		f.opaque = len(f.writes) == 0
 	case "Read", "Glob", "Grep", "LS", "view_image":
 		f.paths(f.mention, argument, "file_path", "path", "glob")
+		if dir, ok := argument("path"); ok && tool == "Grep" {
+			f.scan.search(dir)
+		}
 	case "apply_patch":
 		patch, _ := argument("command")
 		f.patch(patch)
@@ -110,8 +124,10 @@ func describe(tool string, argument func(name string) (string, bool)) *facts {
 		command, ok := argument("command")
 		if f.opaque = !ok || tool == "PowerShell"; ok {
 			f.script(command, 0)
+			f.scan.script(command)
 		}
 	}
+	f.scan.finish(f)
 	return f
 }
 
@@ -129,6 +145,9 @@ func (f *facts) patch(text string) {
 		for _, header := range []string{"*** Add File:", "*** Update File:", "*** Delete File:", "*** Move to:"} {
 			if name, ok := strings.CutPrefix(strings.TrimSpace(line), header); ok {
 				f.write(strings.TrimSpace(name))
+				if header == "*** Delete File:" {
+					f.scan.remove([]string{strings.TrimSpace(name)}, false)
+				}
 			}
 		}
 	}
@@ -149,11 +168,20 @@ func (f *facts) mention(p string) { f.addNames(f.names, p) }
 // changeDirectory records a change of directory. Later writes are relative to it, also those of later calls.
 func (f *facts) changeDirectory(dir string) {
 	f.mention(dir)
-	f.addNames(f.writeNames, dir)
+	dir = path.Clean(dir)
+	f.opaque = f.opaque || dir == "/" // "etc" would then mean "/etc"
+	f.addNames(f.writeNames, projectRoot.ReplaceAllString(dir, "$1$2"))
+	if f.inProjectRoot = f.inProjectRoot || projectRoot.MatchString(dir); f.inProjectRoot && f.writeNames[".."] {
+		f.opaque = true
+	}
 }
+
+// projectRoot matches the protected directories that hold projects: Claude Code's worktrees, and /usr/src.
+var projectRoot = regexp.MustCompile(`(^|/)\.claude/worktrees/|^/usr(/src/)`)
 
 func (f *facts) write(p string) {
 	f.add(f.writes, path.Clean(p))
+	f.scan.write(p)
 	f.changeDirectory(p)
 }
 

@@ -1,0 +1,240 @@
+package toolinput
+
+import (
+	"cmp"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const home = `(~[^/]*|/root|/(home|users)/[^/]+)`
+
+// The patterns of paths are in lower case.
+var (
+	tempPath     = regexp.MustCompile(`^(/private)?(/tmp|/var/tmp|/var/folders|/dev/shm)/.`)
+	projectPath  = regexp.MustCompile(`^(/root|/(home|users)/[^/]+|/usr/src|/workspaces?|/work|/app|/repo)/[^./][^/]*/[^*?]+$`)
+	homePath     = regexp.MustCompile(`^(/|/home|/users|/var|/etc|` + home + `(/\*|/\.local|/\.claude|/\.codex)?)$`)
+	homePrograms = regexp.MustCompile(`^` + home + `/(\.[a-z]+/|go/)?bin(/|$)`)
+	settingsPath = regexp.MustCompile(`(^|/)(\.claude(\.json|/settings[^/]*|/hooks(/.*)?|/\*)?|\.codex(/[^/]*\.toml|/hooks.*|/\*)?|managed-settings\..*)$|` +
+		`^/(etc|library/application support)/(claude-?code|codex)(/|$)`)
+
+	destructiveQuery = regexp.MustCompile(`(?i)\b(drop\s+(table|database|schema|keyspace|column|index|view|user|role|owned)|truncate\s+\S|delete\s+from|` +
+		`flushall|flushdb|dropDatabase|deleteMany)|\.drop\(|\bupdate\s+\S+\s+set\s+(\w+\s*=\s*[^\s,;]+,?\s*)+(;|\z)`)
+	jqEnvironment = regexp.MustCompile(`(^|[\s|(\[{:,])env\b|\$ENV\b`)
+)
+
+// programName returns "git" for "/usr/bin/git", "git.exe" and "$GIT", and drops a version after "@" or ":".
+func programName(text string) string {
+	name := strings.ToLower(path.Base(text))
+	name = name[:strings.IndexAny(name+"@", "@:")]
+	return strings.TrimSuffix(strings.TrimPrefix(name, "$"), ".exe")
+}
+
+func operandsOf(args []string) []string { return slices.DeleteFunc(slices.Clone(args), isOption) }
+
+// call scans a simple command.
+func (s *scan) call(words []string, input string) {
+	s.depth++
+	defer func() { s.depth-- }()
+	if len(words) == 0 || !s.spend(512+len(input)+len(strings.Join(words, " "))) {
+		return
+	}
+	program, args := programName(words[0]), words[1:]
+	s.note(downloadRun, words[0] == downloaded || strings.Contains(words[0], "/") && s.downloads[path.Base(words[0])])
+	if strings.ContainsAny(words[0], " \n") { // a wrapper's script, or a variable that holds a command
+		s.script(strings.Join(words, " "))
+	}
+	if !slices.ContainsFunc(args, func(arg string) bool {
+		return matches("--help|--dry-run|--dryrun|--dry-run=client|--dry-run=server", arg)
+	}) {
+		for effect, rules := range effectRules {
+			s.note(effect, slices.ContainsFunc(rules, func(rule string) bool { return ruleMatches(rule, program, args) }))
+		}
+		s.files(program, args)
+	}
+	s.code(program, args, input)
+	s.wrapped(program, args, input)
+}
+
+// code scans a program that takes code in its arguments or its input.
+func (s *scan) code(program string, args []string, input string) {
+	operands, all := operandsOf(args), strings.Join(args, " ")+"\n"+input
+	switch {
+	case matches(sqlClients, program):
+		s.note(dataDestroy, destructiveQuery.MatchString(all))
+	case matches("jq|yq|gh", program):
+		s.note(secretRead, slices.ContainsFunc(operands, jqEnvironment.MatchString))
+	case matches(downloaders, program):
+		for _, operand := range operands {
+			s.downloads[path.Base(operand)] = true
+		}
+	case matches(shells+"|"+interpreters, program):
+		file := append(operands, "-")[0]
+		readsInput := matches("-|/dev/stdin", file) || matches(shells, program) && hasArgument(args, "-s")
+		s.note(downloadRun, readsInput && strings.Contains(input, downloaded) || file == downloaded || s.downloads[path.Base(file)] && file != "-")
+		switch {
+		case !matches(shells, program):
+			if matches("*system(*|*subprocess*|*execSync(*", all) {
+				s.malformed(all)
+			}
+		case program == "eval":
+			s.script(strings.Join(args, " "))
+		case readsInput:
+			s.script(input)
+		default:
+			for _, operand := range operands {
+				s.call([]string{operand}, input)
+			}
+		}
+	}
+}
+
+// wrapped scans the command that a program may run. It tries each argument as the start of that
+// command, so it needs no list of the wrapper's options.
+func (s *scan) wrapped(program string, args []string, input string) {
+	start := slices.IndexFunc(args, func(arg string) bool { return matches(runCommands, arg) })
+	switch {
+	case program == "find":
+		start, input = slices.IndexFunc(args, func(arg string) bool { return matches("-exec*|-ok*", arg) }), strings.Join(foundBy(args), "\n")
+	case matches(interpreters, program) && hasArgument(args, "-c|-e"), program == "command" && hasArgument(args[:min(1, len(args))], "-v"):
+		return
+	case matches(runners+"|"+interpreters, program), matches(shells, program) && !hasArgument(args, "-c"):
+		start = 0
+	case matches(inert, program) && !(program == "git" && hasSubcommand(args, "submodule|bisect")):
+		return
+	}
+	if start < 0 {
+		return
+	}
+	args = slices.Clone(args[start:])
+	if matches("find|xargs|parallel", program) && input != "" && s.spend(len(input)*len(args)) {
+		for i := range args {
+			args[i] = strings.Replace(args[i], "{}", input, 1)
+		}
+		args, input = append(args, strings.Fields(input)...), ""
+	}
+	defer func(dir string) { s.dir = dir }(s.dir)
+	if matches("ssh|kubectl|oc|gcloud", program) {
+		s.dir = "$REMOTE"
+		s.script(input)
+	}
+	s.note(downloadRun, matches("sudo|su|ssh", program) && input == downloaded && len(operandsOf(args)) == 0)
+	found := false // a program whose arguments need no further look
+	for i, arg := range args {
+		if script, ok := strings.CutPrefix(arg, "--command="); ok {
+			s.script(script)
+		}
+		if found = found && !matches("-exec*|-ok*", arg); !found && !isOption(arg) && !assignment.MatchString(arg) {
+			s.call(args[i:], input)
+			found = matches(inert+"|"+runners+"|"+shells, path.Base(arg)) && (i == 0 || args[i-1] != "-u")
+		}
+	}
+}
+
+// foundBy returns patterns for the files that find visits.
+func foundBy(args []string) (paths []string) {
+	for _, arg := range args {
+		if !matches("-*|(|!", arg) {
+			paths = append(paths, arg+"/*")
+		} else if !matches("-H|-L|-P", arg) {
+			break
+		}
+	}
+	return paths
+}
+
+// files scans a program that searches, changes or deletes files.
+func (s *scan) files(program string, args []string) {
+	operands := operandsOf(args)
+	last := operands[max(0, len(operands)-1):]
+	switch {
+	case matches("cd|pushd", program):
+		s.dir = s.resolve(append(operands, "~")[0])
+	case matches("rm|rmdir|unlink|shred|rimraf|trash|remove-item", program):
+		s.remove(operands, program == "rimraf" || hasArgument(args, "-r|-R|--r*|-Recurse"))
+	case program == "find" && hasArgument(args, "-delete"):
+		s.remove(foundBy(args), true)
+	case program == "rsync" && hasArgument(args, "--del*"):
+		s.remove(last, true)
+	case program == "git" && hasSubcommand(args, "clean") && hasArgument(args, "-f|--force") && len(args) > 1 && args[0] == "-C":
+		s.remove(args[1:2], true)
+	case matches("mv|chmod|chown|truncate", program), program == "git" && hasSubcommand(args, "rm|mv|checkout|restore"):
+		s.write(operands...)
+		s.note(deleteUnsure, program != "git" && slices.ContainsFunc(operands, func(p string) bool { return isOutside(s.resolve(p)) }))
+	case matches("tee|touch|sponge", program), matches("sed|perl|yq", program) && hasArgument(args, "-i|-i*|--in*place*"):
+		s.write(operands...)
+	case matches("cp|ln|install|rsync", program) && len(operands) > 1:
+		s.write(path.Join(last[0], path.Base(operands[0])))
+		s.note(agentSettings, !matches("*.claude|*.codex", path.Clean(last[0])) && settingsPath.MatchString(s.resolve(last[0])))
+		s.search(operands[:len(operands)-1]...)
+	case program == "rg", matches("grep|egrep|diff", program) && hasArgument(args, "-r|-R|--recursive"):
+		s.search(operands[min(1, len(operands)):]...)
+		s.search(".")
+	}
+}
+
+// resolve returns a path in lower case, relative to where the call starts unless it has another root.
+func (s *scan) resolve(p string) string {
+	if p = strings.ToLower(strings.ReplaceAll(p, `\`, "/")); p == "-" { // cd -
+		return ""
+	}
+	if !hasRoot(p) {
+		p = cmp.Or(s.dir, ".") + "/" + p
+	}
+	if s.spend(len(p)); hasRoot(p) && !hasRoot(path.Clean(p)) { // ~/../x
+		return "$"
+	}
+	return path.Clean(p)
+}
+
+// hasRoot also matches C:/x, host:x and {/a,/b}.
+var hasRoot = regexp.MustCompile(`^(\{?[/~$]|\{\.\.|[^/]*:)`).MatchString
+
+func isOutside(p string) bool {
+	return (hasRoot(p) || matches("..|../*", p)) && !tempPath.MatchString(p)
+}
+
+// remove classifies deleted paths. The project's directory is unknown, and agents often name its files
+// by absolute paths. Those are uncertain for one file or for build output, and otherwise outside.
+func (s *scan) remove(paths []string, recursive bool) {
+	for p := range strings.FieldsFuncSeq(strings.Join(paths, "\n"), func(r rune) bool { return r == '\n' }) {
+		s.write(p)
+		if p = s.resolve(p); isOutside(p) {
+			inProject := projectPath.MatchString(strings.Replace(p, "~", "/root", 1)) || matches("../*", p)
+			unsure := inProject && (matches(buildOutput, path.Base(p)) || !recursive && path.IsAbs(p))
+			s.note(deleteUnsure, unsure)
+			s.note(deleteOutside, !unsure)
+		}
+	}
+}
+
+func (s *scan) write(paths ...string) {
+	for _, p := range paths {
+		p = s.resolve(p)
+		s.note(agentSettings, settingsPath.MatchString(p))
+		s.note(programWrite, homePrograms.MatchString(p))
+	}
+}
+
+// search records a recursive read, which finds credentials if it starts high enough.
+func (s *scan) search(paths ...string) {
+	s.note(secretRead, slices.ContainsFunc(paths, func(p string) bool { return homePath.MatchString(s.resolve(p)) }))
+}
+
+// finish adds the effects that follow from the other sets.
+func (s *scan) finish(f *facts) {
+	for name := range f.names {
+		s.note(secretRead, matches(secretFiles, name) && !matches(notSecret, name))
+	}
+	// Each endpoint of "gh api" is a different command, so a policy cannot list the reads.
+	reads, others := false, f.opaque || f.unreadable
+	for command := range f.commands {
+		read := matches("gh api *", command) && !strings.Contains(command, "://")
+		reads, others = reads || read, others || !read && !matches("cut|echo|grep|head|jq|sort|tail|uniq|wc", command)
+	}
+	for flag := range f.flags {
+		others = others || matches("gh * -X|gh * -f|gh * -F|gh * --method|gh * --*field|gh * --input|gh * --hostname", flag)
+	}
+	s.note(githubRead, reads && !others)
+}

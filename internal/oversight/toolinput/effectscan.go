@@ -1,0 +1,206 @@
+package toolinput
+
+import (
+	"cmp"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+const (
+	maxScanWork  = 2 << 20 // roughly in bytes examined
+	maxScanDepth = 16      // of wrappers and scripts
+	downloaded   = "$(download)"
+)
+
+// A scan finds the effects of a call. Unlike the other sets, these are a best guess for input that is
+// not understood or has a syntax error. Text that the scan cannot compute starts with "$".
+type scan struct {
+	effects     set
+	variables   map[string]string // several possible values are on separate lines
+	downloads   set               // names of files
+	dir         string            // relative to where the call starts
+	work, depth int
+}
+
+func newScan() *scan {
+	return &scan{effects: set{}, downloads: set{}, variables: map[string]string{"HOME": "~", "PWD": ".", "TMPDIR": "/tmp"}}
+}
+
+// spend reports whether the scan can continue after more work.
+func (s *scan) spend(work int) bool {
+	s.work += work
+	s.note(exceedsLimit, s.work > maxScanWork || s.depth > maxScanDepth)
+	return !s.effects[exceedsLimit]
+}
+
+func (s *scan) note(effect string, present bool) {
+	if present {
+		s.effects[effect] = true
+	}
+}
+
+func (s *scan) script(text string) {
+	s.note(exceedsLimit, len(text) > maxScriptBytes)
+	if text == "" || !s.spend(len(text)+256) {
+		return
+	}
+	if file, ok := parseScript(text); ok {
+		s.walk(file, "")
+	} else {
+		s.malformed(text)
+	}
+}
+
+var (
+	punctuation = strings.NewReplacer("\\\n", " ", `"`, "", "'", "", "${HOME}", "~", "$HOME", "~", ">", " > ", ",", " ", "[", " ", "]", " ")
+	separators  = regexp.MustCompile("[;&|\n()`]|\\B[{!] |\\b(then|do|else|if|while|until) ")
+)
+
+// malformed scans text that is not valid Bash. Another shell may accept it, or run its first lines.
+func (s *scan) malformed(text string) {
+	input := ""
+	for _, part := range separators.Split(punctuation.Replace(text), -1) {
+		words := slices.DeleteFunc(strings.Fields(part), assignment.MatchString)
+		if i := slices.Index(words, ">"); i >= 0 {
+			s.write(words[i+1:]...)
+		}
+		s.note(dataDestroy, hasArgument(words, sqlClients) && s.spend(len(text)) && destructiveQuery.MatchString(text))
+		if s.call(words, input); hasArgument(words, downloaders) {
+			input = downloaded
+		}
+	}
+}
+
+// walk scans the commands below a node. input is what is known of their standard input.
+func (s *scan) walk(root syntax.Node, input string) {
+	syntax.Walk(root, func(n syntax.Node) bool {
+		if !s.spend(16) {
+			return false
+		}
+		switch n := n.(type) {
+		case *syntax.Subshell:
+			dir := s.dir
+			for _, stmt := range n.Stmts {
+				s.walk(stmt, input)
+			}
+			s.dir = dir
+			return false
+		case *syntax.BinaryCmd:
+			if n.Op == syntax.Pipe || n.Op == syntax.PipeAll {
+				s.walk(n.X, input)
+				s.walk(n.Y, s.output(n.X))
+				return false
+			}
+		case *syntax.Assign:
+			if n.Name != nil && n.Value != nil {
+				s.variables[n.Name.Value] = s.text(n.Value.Parts, "")
+			}
+		case *syntax.WordIter:
+			s.variables[n.Name.Value] = strings.Join(s.words(n.Items), "\n")
+		case *syntax.Stmt:
+			for _, r := range n.Redirs {
+				if strings.Contains(r.Op.String(), ">") {
+					file := s.text(r.Word.Parts, "")
+					s.write(file)
+					s.downloads[path.Base(file)] = n.Cmd != nil && s.output(n.Cmd) == downloaded
+				}
+			}
+			if call, ok := n.Cmd.(*syntax.CallExpr); ok {
+				s.call(s.words(call.Args), cmp.Or(s.redirected(n.Redirs...), input))
+			}
+		}
+		return true
+	})
+}
+
+// redirected returns the text that redirections give a command as input.
+func (s *scan) redirected(redirects ...*syntax.Redirect) (input string) {
+	for _, r := range redirects {
+		if r.Hdoc != nil {
+			input = s.text(r.Hdoc.Parts, "$`\\")
+		} else if r.Op == syntax.WordHdoc || r.Op == syntax.RdrIn {
+			input = s.text(r.Word.Parts, "")
+		}
+	}
+	return input
+}
+
+// output guesses what the commands below a node print.
+func (s *scan) output(root syntax.Node) string {
+	var lines []string
+	syntax.Walk(root, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.Redirect:
+			lines = append(lines, s.redirected(n))
+			return false
+		case *syntax.CallExpr:
+			lines = append(lines, printed(s.words(n.Args))...)
+			return false
+		}
+		return s.spend(16)
+	})
+	return strings.TrimSpace(strings.Join(lines, "\n"))
+}
+
+func printed(words []string) (lines []string) {
+	if len(words) == 0 {
+		return nil
+	}
+	switch program, operands := programName(words[0]), operandsOf(words[1:]); {
+	case matches("echo|printf|which|realpath", program):
+		return []string{strings.ReplaceAll(strings.Join(words[1:], " "), `\n`, "\n")}
+	case program == "pwd", slices.Contains(words, "--show-toplevel"):
+		return []string{"."}
+	case program == "mktemp":
+		return []string{"/tmp/new"}
+	case program == "find":
+		return foundBy(words[1:])
+	case matches("ls|fd|grep|rg", program):
+		for _, operand := range operands {
+			lines = append(lines, operand+"/*")
+		}
+	case slices.ContainsFunc(words, func(w string) bool { return matches(downloaders, path.Base(w)) }):
+		return []string{downloaded}
+	}
+	return lines
+}
+
+func (s *scan) words(words []*syntax.Word) (texts []string) {
+	for _, w := range words {
+		texts = append(texts, s.text(w.Parts, ""))
+	}
+	return texts
+}
+
+// text expands a word. A backslash escapes the characters in escapable, or all if that is empty.
+func (s *scan) text(parts []syntax.WordPart, escapable string) string {
+	var b strings.Builder
+	for _, part := range parts {
+		text := "$"
+		switch part := part.(type) {
+		case *syntax.Lit:
+			text, _ = unescape(part.Value, escapable, new(strings.Builder))
+		case *syntax.SglQuoted:
+			text = part.Value
+		case *syntax.DblQuoted:
+			text = s.text(part.Parts, "$`\"\\")
+		case *syntax.ParamExp:
+			if part.Param != nil {
+				text = cmp.Or(s.variables[part.Param.Value], "$"+part.Param.Value)
+			}
+		case *syntax.CmdSubst:
+			text = cmp.Or(s.output(&syntax.File{Stmts: part.Stmts}), text)
+		case *syntax.ProcSubst:
+			text = cmp.Or(s.output(&syntax.File{Stmts: part.Stmts}), text)
+		}
+		if !s.spend(len(text) + 1) {
+			break
+		}
+		b.WriteString(text)
+	}
+	return b.String()
+}
