@@ -74,8 +74,8 @@ func (p *Policy) Test(text []byte, options ...yamlfile.Option) ([]TestResult, er
 }
 
 func (p *Policy) run(c testCase, errorAt func(field, problem string) error) (TestResult, error) {
-	if !slices.Contains([]Outcome{Allow, Approval, Deny, Error}, c.Expect) {
-		return TestResult{}, errorAt(".expect", "use allow, approval, deny or error")
+	if !slices.Contains([]Outcome{Allow, Confirm, Approval, Deny, Error}, c.Expect) {
+		return TestResult{}, errorAt(".expect", "use allow, confirm, approval, deny or error")
 	}
 	who := AnyAgent()
 	who.ID = cmp.Or(c.Principal, who.ID)

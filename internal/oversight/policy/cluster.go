@@ -91,7 +91,7 @@ const Refused = "refused"
 
 // Decision returns the policy's outcome, or Refused.
 func (e *Explanation) Decision() string {
-	if len(e.Obstacles) > 0 && (e.Outcome == Allow || e.Outcome == Approval) {
+	if len(e.Obstacles) > 0 && (e.Outcome == Allow || e.Outcome == Confirm || e.Outcome == Approval) {
 		return Refused
 	}
 	return string(e.Outcome)
@@ -116,8 +116,14 @@ func (p *Policy) explain(who Principal, a Action) (*Explanation, error) {
 		return nil, err
 	}
 	e := &Explanation{Result: r}
-	if isMessage(a) && r.Outcome == Approval {
+	if isMessage(a) && (r.Outcome == Approval || r.Outcome == Confirm) {
 		e.Obstacles = []string{noMessageApproval}
+		return e, nil
+	}
+	if r.Outcome == Confirm {
+		if who.Chain == nil || who.Chain.RootType != registry.Human {
+			e.Obstacles = []string{"the action is left to the agent's owner, but no person is at the root of its delegation"}
+		}
 		return e, nil
 	}
 	for _, name := range r.Chains {
@@ -162,7 +168,7 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 	}
 	members := []nhi.ID{by.ID}
 	// A node checks the delegation's guards, but its scopes matter only for an approval.
-	if chain := who.Chain; chain != nil && !by.ID.IsZero() && authz.IsSandboxAction(a.Operation) && e.Outcome != Approval {
+	if chain := who.Chain; chain != nil && !by.ID.IsZero() && authz.IsSandboxAction(a.Operation) && e.Outcome != Approval && e.Outcome != Confirm {
 		members = chain.Members()
 	} else if chain != nil && !by.ID.IsZero() {
 		members, e.Covered = chain.Members(), new(true)

@@ -45,6 +45,7 @@ func (v explanationView) QuietID() string { return v.Decision }
 type parsedView struct {
 	Understood bool                `json:"understood"`
 	Sets       map[string][]string `json:"sets,omitempty"`
+	Effects    []string            `json:"effects,omitempty"`
 }
 
 type ruleResult struct {
@@ -81,8 +82,8 @@ each rule whose scope covers the action, whether the agent's delegation covers i
 be asked. Standing grants and quotas are not considered. A running total is assumed to be 0 before
 the action, unless you set it with --total.
 
-The decision is allow, approval, deny, error (denied because a rule failed to evaluate), or
-refused (by something other than policy). The exit code is 0 for all of them.
+The decision is allow, confirm (left to the agent's owner), approval, deny, error (denied because a
+rule failed to evaluate), or refused (by something other than policy). The exit code is 0 for all.
 
 The published policy is used unless you name files. Without --agent, the principal is an agent that
 no rule names. With files and without --agent, the command needs no cluster.`,
@@ -206,7 +207,7 @@ func viewExplanation(e *policy.Explanation, name func(nhi.ID) string) explanatio
 		Decision: e.Decision(), Policy: string(e.Outcome), Why: e.Why(), Covered: e.Covered, Obstacles: e.Obstacles, Rules: []ruleResult{},
 	}
 	if e.Parsed != nil {
-		v.Parsed = &parsedView{e.Parsed.Understood, e.Parsed.Sets}
+		v.Parsed = &parsedView{e.Parsed.Understood, e.Parsed.Sets, e.Parsed.Effects}
 	}
 	for _, r := range e.Rules {
 		result := ruleResult{ID: r.ID, Set: r.Set, Effect: "permit", Chain: r.Chain, Result: "no match", Error: r.Error}
@@ -257,7 +258,10 @@ func printExplanation(env *cmdenv.Env, v explanationView) error {
 	if p := v.Parsed; p != nil {
 		line("parsed", "understood: %t", p.Understood)
 		if p.Sets == nil {
-			line("", "the command has a syntax error or is too large, so a rule that reads a set fails")
+			line("", "the command has a syntax error or is too large, so a rule that reads a set other than effects fails")
+		}
+		if len(p.Effects) > 0 {
+			line("", "effects: %q", p.Effects)
 		}
 		for _, name := range cmdenv.SortedKeys(p.Sets) {
 			if len(p.Sets[name]) > 0 {

@@ -36,7 +36,7 @@ beside it. The exit code is 2 if a test fails.
       resource: invoice:7
       parameters: {amount: 600000, currency: EUR}
       totals: {paid: 90000}    # optional: running totals before the action
-      expect: approval         # allow, approval, deny, or error (a rule fails to evaluate)
+      expect: approval         # allow, confirm (the owner), approval, deny, or error (a rule fails)
       chains: [finance]        # optional: exactly these chains are asked
       rules: [over-5000-euros] # optional: exactly these rules decide
 
