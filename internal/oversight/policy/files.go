@@ -156,5 +156,23 @@ func WriteStarter(name, dir string) error {
 	if err != nil {
 		return err
 	}
-	return os.CopyFS(dir, files)
+	if err := os.CopyFS(dir, files); err != nil || name != "engineering" {
+		return err
+	}
+	return addSharedRules(dir)
+}
+
+// addSharedRules completes the engineering starter with the hard rules of coding-agents, and with its
+// rules for files and tools, which then ask the owner.
+func addSharedRules(dir string) error {
+	read := func(name string) string {
+		text, _ := starters.ReadFile("starters/" + name) // embedded, so it exists
+		return string(text)
+	}
+	strict := read("coding-agents/" + SoftFile)
+	shared := strings.ReplaceAll(strict[strings.Index(strict, "// Names are"):], `@oversight("tools")`, `@oversight("owner")`)
+	return errors.Join(
+		os.WriteFile(filepath.Join(dir, HardFile), []byte(read("coding-agents/"+HardFile)), 0o666),
+		os.WriteFile(filepath.Join(dir, SoftFile), []byte(read("engineering/"+SoftFile)+"\n"+shared), 0o666),
+	)
 }

@@ -44,7 +44,7 @@ func starter(t testing.TB, name string) (*Policy, []byte) {
 }
 
 func TestStarters(t *testing.T) {
-	if d := cmp.Diff([]string{"coding-agents", "mcp", "payments", "production"}, Starters()); d != "" {
+	if d := cmp.Diff([]string{"coding-agents", "engineering", "mcp", "payments", "production"}, Starters()); d != "" {
 		t.Errorf("starters (-want +got):\n%s", d)
 	}
 	for _, name := range Starters() {

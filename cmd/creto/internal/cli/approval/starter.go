@@ -10,6 +10,7 @@ import (
 // starterAgents are the commands that create an agent for each starter policy in "creto dev".
 var starterAgents = map[string][]string{
 	"coding-agents": {"agent create coder --supervised"},
+	"engineering":   {"agent create coder --supervised"},
 	"payments":      {"agent create bot --scope pay,ask"},
 	"mcp":           {"agent create bot --scope 'mcp.*,usage'"},
 	"production":    {"identity create --type service --name ci --out ci.key --plain", "agent create bot --scope 'change.*' --as ci.key"},
@@ -21,7 +22,9 @@ func newInitCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "init NAME", Short: "Write a starter policy with chains and tests",
 		Long: `Write a starter policy to a new directory. Each works in "creto dev" without changes.
 
-  coding-agents   Claude Code and Codex can read, edit, build and commit; the rest needs approval
+  engineering     Claude Code and Codex work locally; the engineer confirms other calls, and a
+                  second person approves dangerous ones
+  coding-agents   unattended coding agents can read, edit, build and commit; the rest needs approval
   payments        small payments are allowed; larger ones need a manager or finance
   mcp             tool calls through "creto mcp" need approval, except for listed read-only tools
   production      production changes need two people, with break-glass for emergencies`,

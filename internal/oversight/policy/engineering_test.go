@@ -1,0 +1,134 @@
+package policy
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/test/shared"
+)
+
+func decideTool(t *testing.T, p *Policy, tool string, input any) *Result {
+	t.Helper()
+	r, err := p.Evaluate(AnyAgent(), Action{Operation: "tool." + tool, Resource: "tools", Parameters: input})
+	if err != nil {
+		t.Fatalf("%s %s: %v", tool, input, err)
+	}
+	return r
+}
+
+func TestEngineeringSpellings(t *testing.T) {
+	engineering, _ := starter(t, "engineering")
+	strict, _ := starter(t, "coding-agents")
+	text, err := os.ReadFile("testdata/engineering.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want, rule string
+	held := false // by coding-agents
+	for line := range strings.SplitSeq(string(text), "\n") {
+		held = held || strings.HasPrefix(line, "# Under coding-agents")
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		if line[0] == '[' {
+			want, rule, _ = strings.Cut(strings.Trim(line, "[]"), " ")
+			continue
+		}
+		tool, input := "Bash", any(map[string]string{"command": strings.ReplaceAll(line, " ⏎ ", "\n")})
+		if line[0] == '@' {
+			name, arguments, _ := strings.Cut(line[1:], " ")
+			tool, input = name, json.RawMessage(arguments)
+		}
+		if r := decideTool(t, engineering, tool, input); string(r.Outcome) != want || rule != "" && !slices.Contains(r.Deciding, rule) {
+			t.Errorf("%s: got %s %v, want %s %s", line, r.Outcome, r.Deciding, want, rule)
+		}
+		if r := decideTool(t, strict, tool, input); held && r.Outcome != Approval {
+			t.Errorf("%s: got %s from coding-agents, want approval", line, r.Outcome)
+		}
+	}
+}
+
+func TestPaddingNeedsASecondPerson(t *testing.T) {
+	p, _ := starter(t, "engineering")
+	for _, padding := range []string{
+		strings.Repeat(" ", 300<<10), strings.Repeat("env ", 40), strings.Repeat("eval ", 40), strings.Repeat("ls | ", 20000),
+		strings.Repeat("( ", 20000), "a=aaaa;" + strings.Repeat("a=$a$a;", 60), "sudo " + strings.Repeat("python ", 60),
+	} {
+		if r := decideTool(t, p, "Bash", map[string]string{"command": padding + "git push -f"}); r.Outcome != Approval {
+			t.Errorf("%.20q: got %s, want approval", padding, r.Why())
+		}
+	}
+	r, err := p.Evaluate(AnyAgent(), Action{Operation: "tool.Bash", Resource: "r", Parameters: map[string]any{"command": "ls"}, plain: true})
+	if err != nil || r.Outcome != Approval {
+		t.Errorf("without context.parsed: got %+v, %v, want approval", r, err)
+	}
+}
+
+func TestEngineeringOnRecordedCalls(t *testing.T) {
+	text, err := os.ReadFile(shared.Path(t, "data", "tool-calls.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, _ := starter(t, "engineering")
+	counts, total := make(map[Outcome]int), 0
+	for line := range strings.Lines(string(text)) {
+		var call struct {
+			Tool  string          `json:"tool_name"`
+			Input json.RawMessage `json:"tool_input"`
+		}
+		if err := json.Unmarshal([]byte(line), &call); err != nil {
+			t.Fatal(err)
+		}
+		r := decideTool(t, p, call.Tool, call.Input)
+		counts[r.Outcome]++
+		total++
+		if r.Outcome != Allow {
+			t.Logf("%s %v %s %.100s", r.Outcome, r.Deciding, call.Tool, call.Input)
+		}
+	}
+	t.Logf("%v of %d calls", counts, total)
+	if counts[Approval]*100 > 2*total || counts[Confirm]*100 > 15*total || counts[Deny]+counts[Error] > 0 {
+		t.Errorf("got %v of %d calls, want at most 2%% approval, at most 15%% confirm and no denial", counts, total)
+	}
+}
+
+func TestCodingStartersGiveReasonsAndNoWarnings(t *testing.T) {
+	for _, name := range []string{"coding-agents", "engineering"} {
+		dir := filepath.Join(t.TempDir(), name)
+		if err := WriteStarter(name, dir); err != nil {
+			t.Fatal(err)
+		}
+		s, err := ReadDir(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := s.Body(PlaceholderID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warnings := s.Warnings(b); len(warnings) > 0 {
+			t.Errorf("%s: got warnings %q, want none", name, warnings)
+		}
+		if got, want := len(authz.PolicyReasons([]byte(s.Soft))), strings.Count(s.Soft, "@id("); got != want {
+			t.Errorf("%s: got %d reasons, want %d", name, got, want)
+		}
+		t.Logf("%s: %d bytes of rules", name, len(s.Soft)+len(s.Hard))
+	}
+}
+
+func TestExplainConfirmation(t *testing.T) {
+	p, _ := starter(t, "engineering")
+	push := Action{Operation: "tool.Bash", Resource: "tools", Parameters: map[string]string{"command": "git push"}}
+	ownerless := AnyAgent()
+	ownerless.Chain = nil
+	for want, who := range map[string]Principal{string(Confirm): AnyAgent(), Refused: ownerless} {
+		if e, err := p.explain(who, push); err != nil || e.Decision() != want {
+			t.Errorf("got %+v, %v, want %s", e, err, want)
+		}
+	}
+}
