@@ -24,6 +24,7 @@ const maxExportedActions = 10_000
 func (c *Console) activityRoutes() {
 	c.private("GET /timeline", needs(roles.EventRead, "timelines", "developer", c.activityPage))
 	c.private("GET /timeline/totals", needs(roles.EventRead, "timelines", "developer", c.activityTotals))
+	c.private("GET /denials", c.showDenials)
 }
 
 // activity is the data of the Timeline page.
@@ -107,9 +108,9 @@ func (a *activity) Period() string {
 	case !q.To.IsZero():
 		return "Before " + q.To.In(a.Zone).Format(layout)
 	case q.Before != 0:
-		return fmt.Sprintf("Just before event %d", q.Before)
+		return fmt.Sprintf("Just before event %d, newest first", q.Before)
 	case q.Start != 0:
-		return fmt.Sprintf("From event %d", q.Start)
+		return fmt.Sprintf("From event %d, newest first", q.Start)
 	}
 	return "All actions"
 }
@@ -268,7 +269,9 @@ func (a *activity) read(r *request) error {
 	if err != nil {
 		return activityError(err)
 	}
-	a.Page = page
+	if a.Page = page; !a.HasTotals() { // the actions next to the position come first
+		slices.Reverse(page.Rows)
+	}
 	for i := range page.Rows {
 		row := &page.Rows[i]
 		row.Time = row.Time.In(a.Zone)

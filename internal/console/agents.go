@@ -72,6 +72,13 @@ func (c *Console) agentsPage(r *request) (err error) {
 	if err != nil {
 		return err
 	}
+	text := search.Text
+	if text != "" {
+		if search.Only, err = c.agentCandidates(r, search); err != nil {
+			return err
+		}
+		search.Text = ""
+	}
 	ids, err := c.cfg.SearchNames(r.Context(), r.Tenant, search)
 	if err != nil {
 		return err
@@ -86,8 +93,7 @@ func (c *Console) agentsPage(r *request) (err error) {
 	if list.Agents, err = c.readAgents(r, ids); err != nil {
 		return err
 	}
-	// A search must not find a name that the person cannot read.
-	list.Agents = slices.DeleteFunc(list.Agents, func(a agentRow) bool { return a.Name == "" && search.Text != "" && search.Text != a.ID.String() })
+	list.Agents = slices.DeleteFunc(list.Agents, func(a agentRow) bool { return !a.matches(text) })
 	if r.wantsCSV() {
 		return writeAgentsCSV(r, list.Agents)
 	}

@@ -13,6 +13,7 @@ var sections = []struct{ group, name, label string }{
 	{"", "approvals", "Approvals"},
 	{"Fleet", "agents", "Agents"},
 	{"Fleet", "timeline", "Timeline"},
+	{"Fleet", "denials", "Denials"},
 	{"Fleet", "sandboxes", "Sandboxes"},
 	{"Fleet", "controls", "Controls"},
 	{"Cost", "spend", "Spend"},
@@ -40,6 +41,8 @@ func (s *session) Opens(section string) bool {
 		return s.CanOpen(roles.IdentityRead)
 	case "timeline", "events":
 		return s.CanOpen(roles.EventRead)
+	case "denials": // rows name rules
+		return s.Can(roles.PolicyRead) || s.Roles.Has(roles.Member)
 	case "sandboxes":
 		return s.Can(roles.SandboxRead)
 	case "spend", "calls":

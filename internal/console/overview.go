@@ -44,6 +44,7 @@ type card[T any] struct {
 type overviewPage struct {
 	Budgets   *card[budgetSummary]
 	Approvals *card[pendingSummary]
+	Denials   *card[denialSummary]
 	Calls     *card[unresolvedSummary]
 	Expiring  *card[expiringSummary]
 	Health    *card[*report.Health]
@@ -73,6 +74,7 @@ func (c budgetPages) showOverview(r *request) error {
 	return c.render(r, "overview", page{Title: "Overview", Section: "overview", Data: overviewPage{
 		Budgets:   loadCard(c.Console, r, r.CanOpen(roles.MeterRead), c.summarizeBudgets),
 		Approvals: loadCard(c.Console, r, r.CanOpen(roles.ApprovalRead), c.summarizePending),
+		Denials:   loadCard(c.Console, r, r.Opens("denials"), c.summarizeDenials),
 		Calls:     loadCard(c.Console, r, r.CanOpen(roles.MeterSplit), c.summarizeUnresolved),
 		Expiring:  loadCard(c.Console, r, r.CanOpen(roles.IdentityRead), c.summarizeExpiring),
 		Health:    loadCard(c.Console, r, c.cfg.Status != nil, c.summarizeHealth),
@@ -125,11 +127,10 @@ type pendingRow struct {
 // summarizePending lists the requests that wait for the person first.
 func (c *Console) summarizePending(r *request) (out pendingSummary, err error) {
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		q := oversight.ListQuery{State: kind.StatePending, Involving: r.requestsOf(), Limit: maxPendingCounted}
-		all, _ := oversight.ListApprovals(state.View, q)
-		q.Human = r.Human
-		asked, _ := oversight.ListApprovals(state.View, q)
-		mine := slices.DeleteFunc(asked, func(a *oversight.Approval) bool { return !kind.HasID(a.Eligible, r.Human) })
+		filter := queueFilter{viewer: r.Human, involving: r.requestsOf(), state: kind.StatePending}
+		all, _ := filter.list(state, maxPendingCounted)
+		filter.waitingFor = r.Human
+		mine, _ := filter.list(state, maxPendingCounted)
 		out.Count, out.Mine = max(len(all), len(mine)), len(mine)
 		agents := make(map[nhi.ID]string)
 		state.TakeTurns(r.Context(), r.Human)

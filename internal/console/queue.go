@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
@@ -51,7 +52,8 @@ func (c *Console) approvalRoutes() {
 }
 
 type queuePage struct {
-	All          bool // every request, not only those that wait for the person
+	All          bool   // every request, not only those that wait for the person
+	View         string // "all", "owners" or ""
 	Query        url.Values
 	Filtered     bool
 	Problem      string // with a filter
@@ -69,6 +71,7 @@ type queueRow struct {
 	Summary                   display.Summary
 	AgentName, Reason, Ballot string
 	Omitted                   string // why the row cannot be selected although it may be waiting
+	Confirmation              string // how the owner decided
 	Sentence                  string // for CSV
 	Status                    statusBadge
 	Approvals, Required       uint32
@@ -80,7 +83,10 @@ func (p *queuePage) Selectable() bool {
 }
 
 func (c *Console) showQueue(r *request) error {
-	p := &queuePage{All: r.Form.Get("view") == "all", Query: r.Form}
+	p := &queuePage{Query: r.Form}
+	if view := r.Form.Get("view"); view == "all" || view == "owners" {
+		p.All, p.View = true, view
+	}
 	for s := kind.StatePending; s <= kind.StateLapsed; s++ {
 		p.States = append(p.States, s)
 	}
@@ -103,7 +109,7 @@ func (c *Console) showQueue(r *request) error {
 	if r.wantsCSV() {
 		return p.writeCSV(r)
 	}
-	p.Filtered = p.Problem != "" || filter != queueFilter{involving: filter.involving, waitingFor: filter.waitingFor}
+	p.Filtered = p.Problem != "" || filter != queueFilter{viewer: filter.viewer, owners: filter.owners, involving: filter.involving, waitingFor: filter.waitingFor}
 	return c.render(r, "queue", page{Title: "Approvals", Section: "approvals", Status: code, Data: p})
 }
 
@@ -164,7 +170,7 @@ func (p *queuePage) addRow(r *request, state *approvalapi.State, a *oversight.Ap
 	omitted := state.Omitted()
 	row := queueRow{
 		Approval: a, Summary: display.Summarize(shown), AgentName: shown.Agent, Status: badgeOf(a),
-		Omitted: unlisted(shown.Parameters, omitted),
+		Omitted: unlisted(shown.Parameters, omitted), Confirmation: describeConfirmation(state, a),
 	}
 	if row.Sentence = row.Summary.Sentence(); omitted > 0 {
 		row.Sentence += " " + row.Omitted
@@ -184,6 +190,23 @@ func (p *queuePage) addRow(r *request, state *approvalapi.State, a *oversight.Ap
 		row.Ballot = formatBallot(a.Ballot())
 	}
 	p.Rows = append(p.Rows, row)
+}
+
+// describeConfirmation says how a request that was left to the agent's owner was decided.
+func describeConfirmation(state *approvalapi.State, a *oversight.Approval) string {
+	if a.Owner.IsZero() {
+		return ""
+	}
+	owner := state.Name(a.Owner)
+	switch {
+	case a.Prompted:
+		return "The agent's client reports that it asked " + owner
+	case len(a.Votes) == 0:
+		return "Left to " + owner
+	case a.Votes[0].Standing:
+		return owner + " always allows this"
+	}
+	return fmt.Sprintf("%s %s (%s)", owner, voteVerbs[a.Votes[0].Choice], strings.ToLower(assuranceLabels[a.Votes[0].Assurance]))
 }
 
 func (p *queuePage) writeCSV(r *request) error {
@@ -220,5 +243,8 @@ var outcomeBadges = map[string]statusBadge{
 }
 
 func badgeOf(a *oversight.Approval) statusBadge {
+	if a.Prompted && a.State == kind.StateUnknown { // a client does not report that the owner declined
+		return statusBadge{Label: "Not reported"}
+	}
 	return cmp.Or(outcomeBadges[a.Outcome()], statusBadge{Label: a.Outcome()})
 }

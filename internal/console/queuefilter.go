@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -17,8 +18,10 @@ import (
 // queueScanLimit bounds the requests that one page or export reads.
 const queueScanLimit = 1000
 
-// queueFilter selects requests. Zero fields select everything.
+// queueFilter selects requests. Zero fields select all that ask approvers.
 type queueFilter struct {
+	viewer     nhi.ID
+	owners     bool // the requests left to owners; otherwise, of those, only the viewer's pending ones
 	involving  nhi.ID
 	waitingFor nhi.ID
 	state      kind.State
@@ -30,9 +33,9 @@ type queueFilter struct {
 
 func (c *Console) parseQueueFilter(r *request, all bool) (f queueFilter, err error) {
 	f.involving, f.operation = r.requestsOf(), strings.TrimSpace(r.Form.Get("operation"))
-	f.search = strings.TrimSpace(r.Form.Get("q"))
-	if len(f.search) > 200 {
-		return f, failure(http.StatusBadRequest, "The search is longer than 200 bytes.")
+	f.viewer, f.owners = r.Human, r.Form.Get("view") == "owners"
+	if f.search, err = r.searchText(); err != nil {
+		return f, err
 	}
 	if !all {
 		f.waitingFor = r.Human
@@ -52,8 +55,17 @@ func (c *Console) parseQueueFilter(r *request, all bool) (f queueFilter, err err
 	return f, err
 }
 
+func (r *request) searchText() (string, error) {
+	search := strings.TrimSpace(r.Form.Get("q"))
+	if len(search) > 200 {
+		return "", failure(http.StatusBadRequest, "The search is longer than 200 bytes.")
+	}
+	return search, nil
+}
+
 func (f *queueFilter) matches(state *approvalapi.State, a *oversight.Approval) bool {
-	return (f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor)) && (f.state == 0 || a.State == f.state) &&
+	inView := f.owners != a.Owner.IsZero() || a.Owner == f.viewer && a.State == kind.StatePending
+	return inView && (f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor)) && (f.state == 0 || a.State == f.state) &&
 		(f.agent.IsZero() || a.Agent == f.agent) && (f.operation == "" || a.Action.Operation == f.operation) &&
 		(f.search == "" || matchesPrefixes(f.search, requestSearchText(state, a)))
 }
@@ -63,6 +75,8 @@ func requestSearchText(state *approvalapi.State, a *oversight.Approval) string {
 	if !strings.HasPrefix(a.Action.Resource, "account:") {
 		text += " " + a.Action.Resource
 	}
+	text += " " + state.Summary(a).Action + " " + display.Excerpt(state.Reason(a), maxQueueReason)
+	state.Omitted() // or the first row would report what the search left out
 	return text
 }
 

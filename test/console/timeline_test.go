@@ -142,11 +142,16 @@ func TestTimeline(t *testing.T) {
 	for _, path := range []string{"timeline?agent=", "timeline?format=csv&agent=", "timeline/totals?day=today&agent=", "events?format=csv&agent="} {
 		ada.get(path+other.ID, 403)
 	}
-	if page := newViewer(t, d, "dev-reviewer").get("timeline?agent=coder", 200, "do not permit reading what events contain"); strings.Contains(page, "go test") {
-		t.Error("an approver sees the arguments of an action that needed no approval")
+	// An approver's rows show what their links show, and the latest action comes first.
+	reviewer := newViewer(t, d, "dev-reviewer")
+	before := reviewer.get("timeline?agent=coder&before="+request, 200, "go test <b>", "do not permit reading what events contain")
+	reviewer.get("approvals/"+find(`/approvals/(\d+)`, before)[0], 200, "go test <b>")
+	if strings.Index(before, "go test") > strings.LastIndex(before, "Registered") {
+		t.Error("the page before a request starts with its oldest action")
 	}
 	for query, message := range map[string]string{"day=soon": "not today", "zone=Mars": "not a time zone", "before=x": "number of an event", "from=today&to=yesterday": "after the start"} {
 		owner.get("timeline?agent=coder&"+query, 400, message)
 	}
 	d.runScript(t, "timeline.mjs", "REQUEST="+request)
+	t.Run("denials", func(t *testing.T) { testDenials(t, d) })
 }

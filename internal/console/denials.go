@@ -1,0 +1,153 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/timeline"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+)
+
+const (
+	denialsPerPage = 50
+	denialBatches  = 10 // that one page searches
+	recentDays     = 7  // that Overview counts, including today
+
+	// denialRead is the policy action that opens the arguments of denied calls.
+	denialRead = "denial.read"
+	denialRule = `@id("security-reads-denials")
+permit (principal, action == Action::"` + denialRead + `", resource)
+when { context.roles.contains("security") };`
+)
+
+type denialsPage struct {
+	reportPage
+	Rows    []denial
+	Next    uint64 // the "before" of the next page, or 0
+	Partial bool   // the search stopped before it had filled the page
+
+	Arguments       bool // the person can read those of every denial
+	SecurityGranted bool // so can the security role
+	Admin           bool // the person is a tenant admin
+}
+
+// Rule returns the rule that grants denialRead to the security role.
+func (*denialsPage) Rule() string { return denialRule }
+
+// permitsDenialRead reports whether a rule that names denialRead permits it to a person. A permit
+// for every action does not count, so that an upgrade grants nothing.
+func permitsDenialRead(b authz.Bundle, tenant, person nhi.ID, held roles.Set) bool {
+	engine, err := authz.Compile(b)
+	if err != nil {
+		return false
+	}
+	d := engine.Decide(&authz.Request{
+		PrincipalType: authz.TypeHuman, Principal: person.String(), Action: denialRead,
+		ResourceType: authz.TypeAccount, Resource: tenant.String(),
+		Context: map[string]authz.Value{authz.KeyRoles: oversight.RolesValue(held)},
+	}, nil, nil, authz.Epochs{})
+	return engine.NamesAction(&d, denialRead)
+}
+
+func (c *Console) showDenials(r *request) error {
+	if !r.Opens("denials") {
+		return failure(http.StatusForbidden, "Your roles (%s) do not permit reading denials. A tenant admin can give you the auditor or security role.", r.Roles)
+	}
+	current, err := c.readPolicy(r)
+	if err != nil {
+		return err
+	}
+	p := &denialsPage{reportPage: reportPage{Query: r.Form}, Admin: r.Roles.Has(roles.TenantAdmin)}
+	p.Arguments = r.Can(roles.EventAddenda) || permitsDenialRead(current.Bundle, r.Tenant, r.Human, r.Roles)
+	p.SecurityGranted = p.Admin && permitsDenialRead(current.Bundle, r.Tenant, nhi.ID{}, ledger.BaseRoles(registry.Human)|roles.SetOf(roles.Security))
+	code := http.StatusOK
+	if err := c.searchDenials(r, p); err != nil {
+		e := explain(err)
+		if e.Status != http.StatusBadRequest {
+			return err
+		}
+		p.Problem, code = e.Message, e.Status
+	}
+	return c.render(r, "denials", page{Title: "Denials", Section: "denials", Status: code, Data: p})
+}
+
+func (c *Console) searchDenials(r *request, p *denialsPage) error {
+	search, err := r.searchText()
+	if err != nil {
+		return err
+	}
+	period, err := denialPeriod(r)
+	if err != nil {
+		return err
+	}
+	for range denialBatches {
+		var batch []denial
+		if batch, p.Next, err = c.readDenials(r, period, p.Arguments); err != nil {
+			return err
+		}
+		for _, d := range batch {
+			if !matchesPrefixes(search, strings.Join([]string{d.Agent.Name, d.Owner.Name, d.Action.String(), d.Cause}, " ")) {
+				continue
+			}
+			if len(p.Rows) == denialsPerPage {
+				p.Next = d.Index + 1
+				return nil
+			}
+			p.Rows = append(p.Rows, d)
+		}
+		if period.ToIndex = p.Next; p.Next == 0 {
+			return nil
+		}
+	}
+	p.Partial = true
+	return nil
+}
+
+// denialPeriod parses the first and the last day, in UTC, and the page's cursor.
+func denialPeriod(r *request) (q ledger.Query, err error) {
+	if q.ToIndex, err = strconv.ParseUint(cmp.Or(r.Form.Get("before"), "0"), 10, 53); err != nil {
+		return q, failure(http.StatusBadRequest, "The parameter before must be the number of an event.")
+	}
+	for _, bound := range []struct {
+		name string
+		days int
+		ns   *int64
+	}{{"from", 0, &q.FromTime}, {"to", 1, &q.ToTime}} {
+		if text := r.Form.Get(bound.name); text != "" {
+			t, err := timeline.ParseTime(text, time.Unix(0, r.Now).UTC())
+			if err != nil {
+				return q, failure(http.StatusBadRequest, "%v.", err)
+			}
+			*bound.ns = t.AddDate(0, 0, bound.days).UnixNano()
+		}
+	}
+	if q.ToTime != 0 && q.ToTime <= q.FromTime {
+		return q, failure(http.StatusBadRequest, "The last day must not be before the first.")
+	}
+	return q, nil
+}
+
+type denialSummary struct {
+	Count int
+	More  bool
+	From  string // the first day that is counted
+}
+
+func (c *Console) summarizeDenials(r *request) (out denialSummary, err error) {
+	from, _ := timeline.Day(time.Unix(0, r.Now).UTC().AddDate(0, 0, 1-recentDays))
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		found, next, err := listDenials(r, state, ledger.Query{FromTime: from.UnixNano()})
+		out = denialSummary{len(found), next != 0, from.Format(time.DateOnly)}
+		return err
+	})
+	return out, err
+}
