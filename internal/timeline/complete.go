@@ -236,6 +236,12 @@ func (r *Reader) loadArguments(ctx context.Context, a *action, limit int) error 
 	if err != nil {
 		return unlessWithheld(err)
 	}
+	// An approver cannot read addenda, but the request shows them its arguments.
+	if d := res.GetDetail(); a.withheld == argumentsHidden && d.GetArgumentsErased() {
+		a.withheld = argumentsErased
+	} else if a.withheld == argumentsHidden && d.GetAction().GetParameters() != "" {
+		a.arguments, a.withheld = []byte(d.GetAction().GetParameters()), ""
+	}
 	a.memory = res.GetDetail().GetMemory()
 	for _, rule := range res.GetDetail().GetRules() {
 		a.rules = append(a.rules, display.Rule{ID: rule.GetId(), Text: rule.GetText()})
@@ -263,6 +269,9 @@ func (r *Reader) loadAccountName(ctx context.Context, a *action) error {
 // loadAddenda reads the addenda that hold a request's arguments and memory.
 func (r *Reader) loadAddenda(ctx context.Context, a *action, limit int) error {
 	if a.request == nil {
+		if a.arguments = a.approval.GetParameters(); len(a.approval.GetArgumentsDigest()) > 0 {
+			a.withheld = argumentsHidden
+		}
 		return nil
 	}
 	if !a.request.Action.Erasable() {
@@ -292,12 +301,15 @@ func (r *Reader) loadAddenda(ctx context.Context, a *action, limit int) error {
 	case res.GetEvent().GetAddendaState() == "discarded":
 		a.withheld = "The arguments were not stored"
 	default:
-		a.withheld = "The arguments were erased"
+		a.withheld = argumentsErased
 	}
 	return unlessWithheld(err)
 }
 
-const argumentsHidden = "Your roles do not permit reading the arguments"
+const (
+	argumentsHidden = "Your roles do not permit reading the arguments"
+	argumentsErased = "The arguments were erased"
+)
 
 // unlessWithheld ignores the errors by which the API hides something from a caller.
 func unlessWithheld(err error) error {

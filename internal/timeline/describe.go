@@ -218,16 +218,13 @@ var pastTense = map[string]string{
 
 // displayed returns a request as its summary needs it, and why it has no arguments.
 func (a *action) displayed() (in display.Request, withheld string) {
-	in = display.Request{Operation: a.approval.GetOperation(), Resource: a.approval.GetResource(), Parameters: a.approval.GetParameters()}
-	withheld = a.withheld
+	in = display.Request{Operation: a.approval.GetOperation(), Resource: a.approval.GetResource(), Parameters: a.arguments}
 	if a.request != nil {
 		in = display.Request{Operation: a.request.Action.Operation, Resource: a.request.Action.Resource, Parameters: a.arguments}
-	} else if len(a.approval.GetArgumentsDigest()) > 0 {
-		withheld = argumentsHidden
 	}
 	in.OwnAccount = in.Resource == "account:"+a.Account.String()
 	in.Account, in.Rules, in.Memory = a.accountName, a.rules, a.memory
-	return in, withheld
+	return in, a.withheld
 }
 
 // describeRequest sets the text of a request in a state, which can be empty.

@@ -101,6 +101,18 @@ func TestLogin(t *testing.T) {
 	sh.expect(t, cmdenv.ExitLocal, "not the gateway of your login", "run", "--inference-url", "http://127.0.0.1:2", "true")
 	sh.with("CRETO_USE_LOGIN", "always").expect(t, 42, "", "run", "--inference-url", "http://127.0.0.1:2", "sh", "-c", "exit 42")
 
+	// A login reads no other agent's requests, so these commands link to the console.
+	queue := fake.URL + "/console/t/" + fake.Tenant.String() + "/approvals"
+	impatient := sh.with("CRETO_TIMEOUT", "50ms") // the login's cluster does not answer
+	impatient.expect(t, cmdenv.ExitLocal, "decide in the console: "+queue+"/120\n", "approval", "approve", "120")
+	impatient.expect(t, cmdenv.ExitLocal, queue+"?view=all&q=k7f2-4xqp", "approval", "deny", "k7f2-4xqp")
+	impatient.expect(t, cmdenv.ExitLocal, "invalid request", "approval", "deny", "x")
+	for want, args := range map[string][]string{queue + "\n": {"approval", "list"}, queue + "/120": {"approval", "show", "120"}} {
+		if _, _, stderr := runApp(t, impatient, args...); !strings.Contains(stderr, want) {
+			t.Errorf("%v: got %q, want the link %q", args, stderr, want)
+		}
+	}
+
 	// Only a command that needs a token refreshes an expired one.
 	file := filepath.Join(sh["HOME"], ".local/state/creto/login/login.json")
 	text, _ := os.ReadFile(file)

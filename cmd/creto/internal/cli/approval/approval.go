@@ -38,7 +38,7 @@ REQUEST is a request's number (120) or short code (k7f2-4xqp).`,
 func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	var state, eligible string
 	var limit uint32
-	var reviewDue, allowed bool
+	var reviewDue, allowed, owners bool
 	var states []string
 	for s := kind.StatePending; s <= kind.StateLapsed; s++ {
 		states = append(states, s.String())
@@ -58,6 +58,9 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				req.Eligible = id[:]
 			}
+			if usesLogin(env) {
+				defer env.Infof("your login lists only your own agent's requests; those that ask you are at %s", queueURL(env))
+			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				if reviewDue {
 					return listReviewsDue(ctx, env, cl, tenant, limit)
@@ -76,7 +79,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 					}
 					var rows []approvalView
 					for _, p := range r.GetApprovals() {
-						if allowed && !p.GetAllowed() {
+						toOwner := len(p.GetOwner()) > 0
+						if allowed && !p.GetAllowed() || owners && !toOwner || !owners && toOwner && p.GetState() != kind.StatePending.String() {
 							continue
 						}
 						row, err := listRow(ctx, env, cl, nhi.ID(tenant), p)
@@ -100,6 +104,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("review-due", "state")
 	c.Flags().BoolVar(&allowed, "allowed", false, "list the recorded actions that policy allowed without approval")
 	c.MarkFlagsMutuallyExclusive("review-due", "eligible", "allowed")
+	c.Flags().BoolVar(&owners, "left-to-owner", false, "list the calls that policy left to the agent's owner; other lists have them only while pending")
+	c.MarkFlagsMutuallyExclusive("review-due", "allowed", "left-to-owner")
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
 }
@@ -140,7 +146,8 @@ func newApprovalShowCmd(env *cmdenv.Env) *cobra.Command {
 		Example: `  creto approval show 120
   creto approval show k7f2-4xqp -o json`,
 		Args: cmdenv.ExactArgs("REQUEST"),
-		RunE: func(c *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			defer func() { err = showInConsole(env, args[0], err) }()
 			id, err := resolveRequest(c.Context(), env, args[0])
 			if err != nil {
 				return err

@@ -135,6 +135,9 @@ under break_glass. Another person must run "creto approval review" before you ca
 }
 
 func (o *voteOptions) run(parent context.Context, env *cmdenv.Env, args []string) error {
+	if usesLogin(env) && !env.Settings.HasSigner(cmdenv.ByActor) {
+		return decideInConsole(parent, env, args)
+	}
 	ids, err := resolveRequests(parent, env, args)
 	if err != nil {
 		return err
