@@ -25,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/internal/idp"
@@ -234,6 +235,29 @@ func (l *loginTest) wantAccess(r *loginResponse, want bool) {
 	}
 }
 
+// openRequest opens a new agent's request that asks one person, or a new one if person is zero.
+func (l *loginTest) openRequest(person nhi.ID) uint64 {
+	ctx := l.t.Context()
+	if person.IsZero() {
+		p, err := l.acme.Register(ctx, registry.Human)
+		l.ok(err)
+		person = p.ID
+	}
+	chain := kind.AskOwner(person)
+	chain.Name = "finance"
+	chains, err := kind.EncodeChains([]kind.Chain{chain})
+	l.ok(err)
+	l.ok(l.acme.Do(ctx, kind.Publish, &kind.PublishBody{
+		Hard:   `@id("all") permit (principal, action, resource);`,
+		Soft:   `@id("pay") @oversight("finance") forbid (principal, action == Action::"pay", resource);`,
+		Chains: chains,
+	}))
+	l.ok(new(Requester).open(ctx, l.acme, 1))
+	r, err := cretov1.NewOversightServiceClient(l.acme.Client).ListApprovals(ctx, &cretov1.ListApprovalsRequest{Tenant: l.acme.ID[:], PageSize: 1})
+	l.ok(err)
+	return r.GetApprovals()[0].GetRequestId()
+}
+
 // writesNothing fails if fn adds an event to the tenant's log.
 func (l *loginTest) writesNothing(fn func()) {
 	l.t.Helper()
@@ -295,6 +319,25 @@ func TestLogin(t *testing.T) {
 		l.ok(err)
 		if got := entry.GetClaimedGroups(); !slices.Equal(got, []string{"/platform/ml"}) {
 			t.Errorf("got groups %q, want /platform/ml", got)
+		}
+	})
+
+	step("requests that ask the person", func() {
+		own, other := l.openRequest(ada.Creto.Person), l.openRequest(nhi.ID{})
+		client, err := creto.Dial(t.Context(), creto.Options{Addrs: ada.Creto.Addrs, CAPEM: []byte(ada.Creto.CA), Token: ada.AccessToken})
+		l.ok(err)
+		defer client.Close()
+		for state, want := range map[string]int{"pending": 1, "": 0} {
+			r, err := cretov1.NewOversightServiceClient(client).ListApprovals(t.Context(),
+				&cretov1.ListApprovalsRequest{Tenant: l.acme.ID[:], State: state, Eligible: ada.Creto.Person[:]})
+			if l.ok(err); len(r.GetApprovals()) != want {
+				t.Errorf("state %q: got %d requests, want %d", state, len(r.GetApprovals()), want)
+			}
+		}
+		for id, want := range map[uint64]bool{own: true, other: false} {
+			if _, err := creto.DescribeApproval(t.Context(), client, l.acme.ID, id); (err == nil) != want {
+				t.Errorf("request %d: got %v, want readable = %t", id, err, want)
+			}
 		}
 	})
 

@@ -101,7 +101,7 @@ func TestLogin(t *testing.T) {
 	sh.expect(t, cmdenv.ExitLocal, "not the gateway of your login", "run", "--inference-url", "http://127.0.0.1:2", "true")
 	sh.with("CRETO_USE_LOGIN", "always").expect(t, 42, "", "run", "--inference-url", "http://127.0.0.1:2", "sh", "-c", "exit 42")
 
-	// A login reads no other agent's requests, so these commands link to the console.
+	// A login cannot vote, so these commands link to the console.
 	queue := fake.URL + "/console/t/" + fake.Tenant.String() + "/approvals"
 	impatient := sh.with("CRETO_TIMEOUT", "50ms") // the login's cluster does not answer
 	impatient.expect(t, cmdenv.ExitLocal, "decide in the console: "+queue+"/120\n", "approval", "approve", "120")

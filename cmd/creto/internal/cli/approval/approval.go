@@ -1,9 +1,11 @@
 package approval
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -58,22 +60,23 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				req.Eligible = id[:]
 			}
-			if usesLogin(env) {
-				defer env.Infof("your login lists only your own agent's requests; those that ask you are at %s", queueURL(env))
+			lists := []*cretov1.ListApprovalsRequest{req}
+			if pending := kind.StatePending.String(); usesLogin(env) && eligible == "" && !allowed && !owners && cmp.Or(state, pending) == pending {
+				lists = slices.Insert(lists, 0, &cretov1.ListApprovalsRequest{State: pending, Eligible: env.Settings.LoginPerson[:]})
+				defer env.Infof("decide requests at %s", queueURL(env))
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				if reviewDue {
 					return listReviewsDue(ctx, env, cl, tenant, limit)
 				}
-				req.Tenant = tenant
-				rpc := cretov1.NewOversightServiceClient(cl)
+				nextPage := pagesOf(ctx, cretov1.NewOversightServiceClient(cl), tenant, lists)
 				var reopened []approvalView
 				defer func() { warnReopened(env, reopened) }()
-				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]approvalView, string, error) {
-					if req.PageSize, req.Cursor = size, cursor; printsParameters(env) {
-						req.PageSize = min(size, argumentsPageSize)
+				return cmdenv.PrintPages(env, limit, func(size uint32, _ string) ([]approvalView, string, error) {
+					if printsParameters(env) {
+						size = min(size, argumentsPageSize)
 					}
-					r, err := rpc.ListApprovals(ctx, req)
+					r, err := nextPage(size)
 					if err != nil {
 						return nil, "", err
 					}
@@ -108,6 +111,30 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("review-due", "allowed", "left-to-owner")
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
+}
+
+// pagesOf returns a function that reads the next page of several lists in turn, without repeating a
+// request. A page has a cursor unless it is the last of all.
+func pagesOf(ctx context.Context, rpc cretov1.OversightServiceClient, tenant []byte, lists []*cretov1.ListApprovalsRequest) func(size uint32) (*cretov1.ListApprovalsResponse, error) {
+	seen := make(map[uint64]bool)
+	return func(size uint32) (*cretov1.ListApprovalsResponse, error) {
+		req := lists[0]
+		req.Tenant, req.PageSize = tenant, size
+		r, err := rpc.ListApprovals(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		r.Approvals = slices.DeleteFunc(r.Approvals, func(a *cretov1.Approval) bool { return seen[a.GetRequestId()] })
+		if req.Cursor = r.GetNextCursor(); len(lists) > 1 {
+			for _, a := range r.GetApprovals() {
+				seen[a.GetRequestId()] = true
+			}
+			if req.GetCursor() == "" {
+				lists, r.NextCursor = lists[1:], "next list"
+			}
+		}
+		return r, nil
+	}
 }
 
 // warnReopened names the listed requests that are pending because of the last restore.

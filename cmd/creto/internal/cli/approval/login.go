@@ -12,7 +12,7 @@ import (
 )
 
 // The token of a login is that of the person's agent, which can also use it. It therefore cannot
-// vote or read other agents' requests, and these commands send the person to the console.
+// vote, and these commands send the person to the console.
 
 func usesLogin(env *cmdenv.Env) bool { return env.Settings.From["token"] == cmdenv.FromLogin }
 
@@ -40,7 +40,7 @@ func decideInConsole(ctx context.Context, env *cmdenv.Env, requests []string) er
 			if err != nil {
 				return err
 			}
-			// This fails unless the request is from the person's own agent.
+			// This fails unless the request asks the person or is from their agent.
 			_ = env.Call(ctx, func(ctx context.Context, cl *creto.Client) error {
 				r, err := creto.DescribeApproval(ctx, cl, env.Settings.Tenant, id)
 				link = cmp.Or(r.GetDetail().GetShortUrl(), r.GetDetail().GetConsoleUrl())

@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -91,6 +92,7 @@ func (s *Settings) chooseSession(getenv func(string) string, c *cobra.Command) {
 	}
 	if l.problem = SessionError(err); err == nil {
 		l.source = store.Source(r)
+		s.LoginPerson, _ = nhi.ParseID(r.Grant.Details.Person) // stays zero if the server named none
 		s.From["token"], s.Values["token"] = FromLogin, FromLogin
 	}
 }

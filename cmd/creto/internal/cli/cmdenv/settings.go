@@ -39,6 +39,7 @@ type Settings struct {
 	mailboxDir     string
 	Link           nhi.LinkID
 	Account        nhi.ID
+	LoginPerson    nhi.ID // zero unless the token is from creto login
 	passphraseFile string
 	heads          string // folder, "off", or "" for the user's configuration folder
 	Output         string

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -17,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 )
@@ -221,13 +223,25 @@ func pricedCall(s State, r *cretov1.GetBookTextRequest) (*verify.Leaf, bool) {
 
 func (o Owner) watchRecalls(_ State, r *cretov1.WatchRecallsRequest) bool { return o.is(r.GetHolder()) }
 
+// getApproval also lets a login read a pending request that asks its person.
 func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
 	a, ok := oversight.GetApproval(s.View, r.GetRequestId())
-	return ok && o.owns(a.Agent, a.Account)
+	return ok && (o.owns(a.Agent, a.Account) || a.State == approvalkind.StatePending && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
+		return slices.ContainsFunc(c.Asked(len(c.Steps)-1), func(person nhi.ID) bool { return o.isLoginOf(s, person) })
+	}))
 }
 
-func (o Owner) listApprovals(_ State, r *cretov1.ListApprovalsRequest) bool {
-	return narrow(&r.Agent, o.ID)
+func (o Owner) listApprovals(s State, r *cretov1.ListApprovalsRequest) bool {
+	return r.GetState() == approvalkind.StatePending.String() && o.isLoginOf(s, idOf(r.GetEligible())) || narrow(&r.Agent, o.ID)
+}
+
+// isLoginOf reports whether the caller is the agent that a person's sign-in created, acting for them.
+func (o Owner) isLoginOf(s State, person nhi.ID) bool {
+	if signin.GetPerson(s.View, person).Agent != o.ID {
+		return false
+	}
+	chain, err := registry.ResolveChain(ledger.RegistryView(s.View), o.Link, s.NextIndex())
+	return err == nil && chain.Root == person
 }
 
 func (o Owner) prepareApproval(_ State, r *cretov1.PrepareApprovalRequest) bool {
