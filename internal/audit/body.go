@@ -240,6 +240,9 @@ var requestedFields = map[string][]field{
 // erasableFields replace the fields of a request whose arguments are not in the log.
 var erasableFields = []field{{"action", 1, member(plain, plain)}, {"digest of erasable arguments", 1, at(actionArguments, plain)}}
 
+// alwaysFields replace the fields of a standing grant that is an owner's confirmation in advance.
+var alwaysFields = []field{{"always for the agents of", 1, identity}, {"operation", 2, plain}, {"command", standingCommand, plain}}
+
 var linkFields = []field{
 	{"from", 1, encoded(at(linkIssuer, identity))}, {"to", 1, encoded(at(linkSubject, identity))},
 	{"expires", 1, encoded(at(13, instantMS))}, {"may delegate", 1, encoded(at(18, plain))},

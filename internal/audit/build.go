@@ -60,13 +60,17 @@ func (b *Builder) Build(ctx context.Context, m Manifest, out string) (*Summary, 
 		if b.Kinds != nil {
 			s.unknownKinds = unknownKinds(m.Kinds, b.Kinds)
 		}
-		if err := writeJSON(w, manifestFile, m); err != nil || b.Client == nil {
+		if err = writeJSON(w, manifestFile, m); err == nil && b.Client != nil {
+			err = b.fetchPeople(ctx, b.source(s.dir), w)
+		}
+		if err != nil {
 			return err
 		}
-		if err := b.fetchPeople(ctx, b.source(s.dir), w); err != nil {
+		grants, err := b.chooseFormat(ctx, b.source(s.dir), w)
+		if err != nil || b.Client == nil {
 			return err
 		}
-		return b.fetchOutside(ctx, b.source(s.dir), w)
+		return b.fetchOutside(ctx, b.source(s.dir), w, grants)
 	})
 }
 

@@ -21,6 +21,7 @@ type source struct {
 	manifest *Manifest
 	header   *verify.CompletenessHeader
 	people   *people
+	owners   *owners       // nil before format v3
 	outside  []provedEntry // ascending
 	trust    *verify.Trust
 	options  evidence.Options
@@ -123,13 +124,13 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	o.Expect.From, o.Expect.To = &start, &end
 	restores := s.newRestores()
 	visitOutside := func(leaf *verify.Leaf, raw, payload []byte) {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, v1: s.manifest.v1(), outside: true}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), outside: true}
 		restores.add(e)
 		visit(e)
 	}
 	o.VisitOutside = visitOutside
 	o.Visit = func(leaf *verify.Leaf, raw, payload []byte) error {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, v1: s.manifest.v1()}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1()}
 		if e.accepted() && e.is("delegation.register", "delegation.assign") {
 			s.people.addLink(e.body().at(1).bytes())
 		}
@@ -164,6 +165,9 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 	m := s.manifest
 	summary := &Summary{Format: m.Format, Type: m.Type, Tenant: s.header.Tenant.String(), From: timeText(m.From), To: timeText(m.To)}
 	err := s.readOutside(ctx)
+	if err == nil && m.Format == formatV3 {
+		s.owners, err = s.findOwners(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,9 @@ type entry struct {
 	*verify.Leaf
 	raw, payload []byte
 	people       *people
-	v1           bool // the format being derived
-	outside      bool // the period
+	owners       *owners // nil before format v3
+	v1           bool    // the format being derived
+	outside      bool    // the period
 
 	decoded *value
 	built   *row
@@ -182,6 +183,11 @@ func (e *entry) details() string {
 	fields, limit := detailFields[e.Kind], maxDetailsBytes
 	if e.Kind == "approval.request" && !e.v1 && e.body().at(1, actionArguments).v != nil {
 		fields = erasableFields
+	}
+	if e.ofOwner() {
+		if parts = append(parts, "left to the agent's owner, not a second person"); e.Kind == "approval.standing" {
+			fields = alwaysFields
+		}
 	}
 	if !e.accepted() {
 		fields = slices.Concat(requestedFields[e.Kind], fields)

@@ -29,6 +29,11 @@ type list struct {
 	inV1    func(*list)
 }
 
+// listOwners exists from format v3. A pack leaves its entries out of secondPersonLists.
+const listOwners = "owner-confirmations"
+
+var secondPersonLists = []string{"decisions", "grants", "executions", "standing-grants", "unknown-results"}
+
 // The lists whose rows show what later entries did.
 const (
 	listApprovals = "approvals"
@@ -126,6 +131,7 @@ var lists = []*list{
 		match: acceptedIf("system.approval.granted", func(b value) bool { return len(b.at(12).items()) >= 2 })},
 	{name: "denials", title: "Requests denied or expired", match: accepted("system.approval.denied", "system.approval.expired")},
 	{name: "executions", title: "Claims of approved actions, and their reported results", approvedOnly: true, match: accepted("approval.claim", "approval.report")},
+	{name: listOwners, title: "Entries of actions that policy left to the agent's owner, without a second person", needsBody: true, match: (*entry).ofOwner},
 	{name: "overrides", title: "Votes to deny, edit or answer a request, and withdrawals of approvals", needsBody: true, match: isOverride},
 	{name: "comments", title: "Questions and answers on requests", match: accepted("approval.comment")},
 	{name: "standing-grants", title: "Approvals given in advance, and their revocations", match: accepted("approval.standing*")},
@@ -212,7 +218,7 @@ func findList(name string) *list {
 func (m *Manifest) list(name string) *list {
 	l := findList(name)
 	switch {
-	case m.v1() && l.notInV1:
+	case m.v1() && l.notInV1, name == listOwners && m.Format != formatV3:
 		return nil
 	case m.v1() && l.inV1 != nil:
 		old := *l

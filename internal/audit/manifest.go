@@ -15,8 +15,11 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
-// Format is the format version that this package writes.
+// Format is the format version that this package writes, unless a directory needs formatV3.
 const Format = "creto-audit/v2"
+
+// formatV3 tells the confirmations of an agent's owner from approvals.
+const formatV3 = "creto-audit/v3"
 
 // formatV1 is still verified and sampled. It has no results of model calls and no restores.
 const formatV1 = "creto-audit/v1"
@@ -125,8 +128,8 @@ func parseManifest(data []byte) (*Manifest, error) {
 	if err := json.Unmarshal(data, &version); err != nil {
 		return nil, errors.New("not a JSON object with a format")
 	}
-	if version.Format != Format && version.Format != formatV1 {
-		err := fmt.Errorf("the format is %q, and this release reads %s and %s", version.Format, formatV1, Format)
+	if version.Format != Format && version.Format != formatV1 && version.Format != formatV3 {
+		err := fmt.Errorf("the format is %q, and this release reads %s to %s", version.Format, formatV1, formatV3)
 		if strings.HasPrefix(version.Format, "creto-audit/v") {
 			err = fmt.Errorf("%w; it %w", err, verify.ErrNewerVersion)
 		}

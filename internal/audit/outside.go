@@ -20,7 +20,7 @@ import (
 )
 
 // outsideDir has event proofs of entries outside the export that the period's rows need: the ends of
-// its model calls, the reservations of the calls that it resolves, and restores.
+// its model calls, the reservations of the calls that it resolves, restores and "always" grants.
 const outsideDir = "outside"
 
 const (
@@ -105,8 +105,8 @@ func (s *source) readAll(name string) (data []byte, err error) {
 	return data, nil
 }
 
-// fetchOutside fills outsideDir.
-func (b *Builder) fetchOutside(ctx context.Context, s *source, w *writer) error {
+// fetchOutside fills outsideDir, which also gets the entries of grants.
+func (b *Builder) fetchOutside(ctx context.Context, s *source, w *writer, grants []uint64) error {
 	if err := s.load(); err != nil {
 		return err
 	}
@@ -114,6 +114,7 @@ func (b *Builder) fetchOutside(ctx context.Context, s *source, w *writer) error 
 	if err != nil {
 		return fmt.Errorf("look for restores: %w", err)
 	}
+	indexes = append(indexes, grants...)
 	if m := s.manifest; m.Type == TypePack || m.Population == listCalls {
 		related, err := b.findCallEntries(ctx, s)
 		if err != nil {

@@ -233,7 +233,7 @@ func (p *pack) collect(ctx context.Context, s *source) (err error) {
 		for _, st := range p.statements {
 			switch {
 			case st.list.match == nil || !st.list.match(e), st.list.name == listCalls && !p.V1:
-			case st.list.approvedOnly && results.isAllowedResult(e):
+			case st.list.approvedOnly && results.isAllowedResult(e), e.ofOwner() && slices.Contains(secondPersonLists, st.list.name):
 			case st.list.name == listApprovals:
 				st.add(results.row(e))
 			default:

@@ -351,6 +351,9 @@ func (t *requests) row(e *entry) *row {
 	if r.result == resultApproved && r.execution == "" {
 		row.Request.Execution = "not_claimed"
 	}
+	if e.owners != nil {
+		e.owners.describe(e.Index, row.Request)
+	}
 	row.OtherNames = e.people.namesIn(row.Request.DecidedBy, row.Account, row.Details)
 	return &row
 }
