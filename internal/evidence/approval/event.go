@@ -21,6 +21,7 @@ type Event struct {
 	Requests  []Reference     `json:"requests"`
 
 	SuggestedDigest string `json:"suggested_arguments_digest,omitempty"` // of erasable arguments
+	Prompted        bool   `json:"prompted,omitempty"`                   // a claim reports that the client asks the owner
 }
 
 // Reference is a request that an event names. Only the request's own proof contains the action.
@@ -57,7 +58,7 @@ func Describe(e *nhi.Event, leaf *verify.Subject) *Event {
 			refer(ballot.Request, ballot.ActionDigest)
 		}
 	case *kind.ClaimBody:
-		d.Decision = "claim"
+		d.Decision, d.Prompted = "claim", b.Prompted
 		refer(b.Request, b.ActionDigest)
 	case *kind.ReportBody:
 		d.Decision = resultState(b.Result).String()
@@ -101,6 +102,9 @@ func (e *Event) Lines() []string {
 	l.add(label, "%s", decision)
 	l.add("by", "%s (%s)", e.By, assurance)
 	l.add("time", "%s", e.Time)
+	if e.Prompted {
+		l.add("prompt", "the client said that it would ask the agent's owner; this is its report, not a signature")
+	}
 	for _, r := range e.Requests {
 		l.add("request", "%d", r.Request)
 		if r.Action != nil {

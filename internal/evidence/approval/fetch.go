@@ -39,6 +39,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	}
 	a := d.GetApproval()
 	e := &Evidence{Request: request, Chains: []Chain{}, Policies: a.GetPolicies()}
+	copy(e.Owner[:], a.GetOwner())
 	if e.Proposal, err = modelcall.FetchProposal(ctx, conn, f.records[request].toolCall(tenant), o.Witnessed); err != nil {
 		return nil, fmt.Errorf("find the model call that proposed the action: %w", err)
 	}

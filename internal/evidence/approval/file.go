@@ -39,6 +39,9 @@ type Evidence struct {
 	Entries  []Entry  `cbor:"4,keyasint"` // ascending by index
 	// Proposal is the event proof of the settlement of the model call that proposed the action.
 	Proposal []byte `cbor:"5,keyasint,omitempty"`
+	// Owner is set if the policy left the action to the agent's owner. A verifier that predates that
+	// then reports a newer format instead of tampering.
+	Owner nhi.ID `cbor:"6,keyasint,omitzero"`
 }
 
 // Chain lists whom a chain of the policy asks in each step, as fixed when the request opened.

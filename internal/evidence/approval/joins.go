@@ -102,7 +102,7 @@ func (v *verifier) personsBefore(end *record) persons {
 func (v *verifier) checkJoins() (relation string) {
 	people, claim, concerned := v.personsBefore(nil), v.takeOne(kind.Claim), slices.Clone(v.request.chain)
 	for _, one := range v.votes {
-		if people.among(one.human, v.request.chain) {
+		if one.human != v.owner && people.among(one.human, v.request.chain) {
 			one.SamePersonAs = "a member of the delegation chain"
 		}
 		for _, other := range v.votes {
@@ -125,7 +125,7 @@ func (v *verifier) checkJoins() (relation string) {
 // for each person outside the delegation chain.
 func (v *verifier) checkJoinedQuorum() error {
 	people := v.personsBefore(cmp.Or(v.takeOne(kind.Claim), v.grant))
-	if v.grant == nil || len(people) == 0 {
+	if v.grant == nil || len(people) == 0 || !v.owner.IsZero() {
 		return nil
 	}
 	var approvals []*vote

@@ -190,7 +190,7 @@ func (v *verifier) checkEnrollment(r *record, b *kind.EnrollBody) (*Passkey, err
 // each voter.
 func (v *verifier) checkEligibility() (string, error) {
 	for _, one := range v.votes {
-		if slices.Contains(v.request.chain, one.human) || !v.identities[one.human].human {
+		if one.human != v.owner && slices.Contains(v.request.chain, one.human) || !v.identities[one.human].human {
 			return "", fmt.Errorf("the voter of %s is in the requester's delegation chain or is not a human", one.record)
 		}
 		emergency := one.choice == kind.BreakGlass
@@ -225,6 +225,9 @@ func (v *verifier) checkEligibility() (string, error) {
 	}
 	if relation := v.checkJoins(); relation != "" {
 		return "every voter is a human whom the policy asks, with enough assurance, but a voter is the same person as " + relation, nil
+	}
+	if !v.owner.IsZero() {
+		return "any vote is by the agent's owner, with enough assurance", nil
 	}
 	return "every voter is a human whom the policy asks, outside the delegation chain, with enough assurance", nil
 }

@@ -25,6 +25,10 @@ type Summary struct {
 	BreakGlass bool   `json:"break_glass,omitempty"`
 	Allowed    bool   `json:"allowed,omitempty"` // by policy, so that nobody was asked
 
+	// DecidedBy is one of the By constants. It is empty if nobody approved or denied the request.
+	DecidedBy string    `json:"decided_by,omitempty"`
+	Owner     *Identity `json:"owner,omitempty"` // set if the policy left the action to the agent's owner
+
 	Proposal *modelcall.Proposal `json:"proposed_by,omitempty"`
 
 	Action     Action       `json:"action"`
@@ -188,6 +192,9 @@ type Standing struct {
 	AtMost    json.RawMessage `json:"at_most,omitempty"`
 	Uses      uint32          `json:"uses"`
 	Ends      string          `json:"ends"`
+	// Always marks an owner's confirmation in advance, which has no resource, uses or end.
+	Always  bool   `json:"always,omitempty"`
+	Command string `json:"command,omitempty"`
 }
 
 // Basis is one reason for which a chain asked a voter. Without a group, the chain names the voter
@@ -219,6 +226,9 @@ func actionOf(a *kind.Action) Action {
 }
 
 func standingOf(b *kind.StandingBody, granted int64) *Standing {
+	if b.Always {
+		return &Standing{Operation: b.Operation, Always: true, Command: b.Command}
+	}
 	return &Standing{Operation: b.Operation, Resource: b.Resource, Equal: b.Equal, AtMost: b.AtMost, Uses: b.Uses, Ends: formatTime(granted + b.Duration)}
 }
 

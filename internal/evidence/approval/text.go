@@ -59,6 +59,9 @@ func (s *Summary) decisionText() string {
 	if s.Allowed {
 		return "Policy allowed " + action + " without approval. " + s.executionText()
 	}
+	if s.Owner != nil {
+		return s.ownerText(action)
+	}
 	switch s.Outcome {
 	case kind.StatePending.String():
 		return "The request for " + action + " is pending in this file."
@@ -88,10 +91,7 @@ func (s *Summary) voters(choices ...kind.Choice) string {
 		if choice, _ := kind.ParseChoice(v.Decision); !v.Counted || !slices.Contains(choices, choice) {
 			continue
 		}
-		name := v.By.String()
-		if v.By.Name != "" {
-			name = strconv.Quote(v.By.Name)
-		}
+		name := v.By.shortName()
 		if v.Standing != nil {
 			name += " (standing grant)"
 		}
@@ -114,16 +114,23 @@ func (s *Summary) executionText() string {
 	case kind.StateFailed.String():
 		return "The agent reported that it failed."
 	case kind.StateLapsed.String():
-		return "The approval lapsed unused."
+		return "The " + s.grantNoun() + " lapsed unused."
 	case kind.StateUnknown.String():
 		return "The agent did not report in time; it may have run."
 	case kind.StateClaimed.String():
 		if s.Allowed {
 			return "This file has no report."
 		}
-		return "The agent claimed the approval; this file has no report."
+		return "The agent claimed the " + s.grantNoun() + "; this file has no report."
 	}
 	return "This file does not show that it ran."
+}
+
+func (s *Summary) grantNoun() string {
+	if s.Owner != nil {
+		return "confirmation"
+	}
+	return "approval"
 }
 
 // Lines returns the summary as aligned lines of text.
@@ -175,6 +182,10 @@ func (s *Summary) Lines() []string {
 		}
 	}
 	for _, q := range s.Chains {
+		if s.Owner != nil {
+			l.add("owner", "%s, who alone is asked", s.Owner)
+			continue
+		}
 		l.add("chain", "%s, step %d: %d of %d must approve, %d can deny; minimum assurance %s", q.Chain, q.Step, q.Approve, q.Asked, q.Deny, q.MinAssurance)
 	}
 	for _, e := range s.Escalations {
@@ -197,7 +208,7 @@ func (s *Summary) Lines() []string {
 		}
 	}
 	for i := range s.Votes {
-		l.addVote(&s.Votes[i])
+		l.addVote(&s.Votes[i], s.Owner != nil)
 	}
 	for _, j := range s.Joins {
 		l.add("same person", "%s and %s", j.Identities[0], j.Identities[1])
@@ -215,6 +226,9 @@ func (s *Summary) Lines() []string {
 
 func (s *Summary) outcomeText() string {
 	decision := "approved"
+	if s.Owner != nil {
+		decision = "confirmed by the owner"
+	}
 	switch s.Outcome {
 	case "edited", "responded":
 		decision = "denied"
@@ -231,9 +245,11 @@ func (s *Summary) outcomeText() string {
 	switch text += " at " + s.Decided; {
 	case s.Outcome == kind.StatePending.String():
 		return "pending in this file; the request ends at " + s.Ends
+	case s.DecidedBy == ByOwnerPrompt:
+		return s.Outcome + "; left to the owner's prompt, by the client's report"
 	case s.Decided == "":
 		return s.Outcome
-	case s.Outcome == decision:
+	case s.Outcome == decision, s.Outcome == kind.StateApproved.String() && s.Owner != nil:
 		return text
 	}
 	return s.Outcome + "; " + text
@@ -256,7 +272,7 @@ func (l *lines) addEscalation(e Escalation) {
 	}
 }
 
-func (l *lines) addVote(v *Vote) {
+func (l *lines) addVote(v *Vote, byOwner bool) {
 	detail := func(label, format string, args ...any) { l.add("  "+label, format, args...) }
 	l.add("vote", "%s by %s", v.Decision, v.By)
 	detail("time", "%s, leaf %d", v.Time, v.Index)
@@ -270,13 +286,17 @@ func (l *lines) addVote(v *Vote) {
 		}
 		detail("passkey", "for %s, enrolled in leaf %d %s", p.Origin, p.Enrollment, how)
 	}
-	for _, b := range v.Eligible {
-		detail("eligible", "%s", b)
-	}
-	if v.SamePersonAs != "" {
-		detail("warning", "the same person as %s", v.SamePersonAs)
+	if byOwner {
+		detail("eligible", "as the agent's owner, not as a second person")
 	} else {
-		detail("", "not in the requester's delegation chain")
+		for _, b := range v.Eligible {
+			detail("eligible", "%s", b)
+		}
+		if v.SamePersonAs != "" {
+			detail("warning", "the same person as %s", v.SamePersonAs)
+		} else {
+			detail("", "not in the requester's delegation chain")
+		}
 	}
 	switch g := v.Standing; {
 	case g != nil:
@@ -326,7 +346,7 @@ func (l *lines) addExecution(s *Summary) {
 	if s.Review != nil {
 		l.add("review", "%s", s.Review.describe())
 		l.add("", "%s", &s.Review.Text)
-	} else if s.BreakGlass || unknown && !s.Allowed {
+	} else if s.BreakGlass || unknown && !s.Allowed && s.Owner == nil {
 		l.add("review", "none in this file")
 	}
 }
@@ -346,6 +366,13 @@ func (a *Act) describe() string {
 		return fmt.Sprintf("%s at %s, leaf %d (confirmed with a passkey in leaf %d, which is not in this file)", a.By, a.Time, a.Index, a.ConfirmedBy)
 	}
 	return fmt.Sprintf("%s at %s, leaf %d (%s)", a.By, a.Time, a.Index, assuranceText(a.Assurance))
+}
+
+func (i Identity) shortName() string {
+	if i.Name == "" {
+		return i.String()
+	}
+	return strconv.Quote(i.Name)
 }
 
 func (i Identity) String() string {
@@ -369,6 +396,12 @@ func (t *Text) String() string {
 }
 
 func (g *Standing) String() string {
+	switch {
+	case g.Command != "":
+		return fmt.Sprintf("%q in %s, always, for the owner's agents", g.Command, g.Operation)
+	case g.Always:
+		return g.Operation + ", always, for the owner's agents"
+	}
 	text := g.Operation + " on " + g.Resource
 	if g.Equal != nil {
 		text += ", equal to " + string(g.Equal)

@@ -97,6 +97,8 @@ type verifier struct {
 	request    *record
 	action     *kind.Action
 	digest     nhi.Digest // of the request's statement
+	end        int64      // of the request
+	owner      nhi.ID     // zero unless the policy left the action to the agent's owner
 	chains     []*chain
 	passkeys   map[uint64]*Passkey // by the index of the event that it signed
 	votes      []*vote
@@ -234,14 +236,14 @@ func (v *verifier) checkRequest() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	bundle := authz.Bundle{Hard: []byte(policy.Hard), Soft: []byte(policy.Soft), Chains: policy.Chains, Totals: policy.Totals}
 	statement := kind.RequestStatement{
 		V: 1, Ledger: r.proof.LedgerID, Tenant: r.proof.Tenant, Request: r.Index, Payload: r.Payload, Action: body.Action.Digest(), Rendered: body.Rendered,
-		Policy: authz.Bundle{Hard: []byte(policy.Hard), Soft: []byte(policy.Soft), Chains: policy.Chains, Totals: policy.Totals}.Digest(),
-		End:    opened.End, Policies: v.file.Policies, Created: r.Time, Chains: []kind.Chain{},
+		Policy: bundle.Digest(), End: opened.End, Policies: v.file.Policies, Created: r.Time, Chains: []kind.Chain{},
 	}
-	published, err := kind.DecodeChains(policy.Chains)
+	published, err := v.checkOwner(r, bundle)
 	if err != nil {
-		return "", container.Uninterpreted(err)
+		return "", err
 	}
 	for _, c := range v.file.Chains {
 		i := slices.IndexFunc(published, func(p kind.Chain) bool { return p.Name == c.Name && len(p.Steps) == len(c.Steps) })
@@ -254,7 +256,7 @@ func (v *verifier) checkRequest() (string, error) {
 	if v.digest = statement.Digest(); v.digest != opened.RequestDigest {
 		return "", errors.New("the policy, rules or approvers do not match the digest that the ledger recorded for the request")
 	}
-	v.request, v.action, r.used = r, &body.Action, true
+	v.request, v.action, v.end, r.used = r, &body.Action, opened.End, true
 	v.summarizeRequest(body, &statement)
 	v.summarizePolicy(publish, policy, statement.Policy)
 	if v.summary.Allowed {
@@ -318,6 +320,15 @@ func (v *verifier) conclude() {
 	} else {
 		proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this action, policy and list of approvers, or is a standing grant that matches", r.Subject.Tenant))
 		proves("the signers of the checkpoints vouch for the times, that this policy was in force, and that keys, passkeys and group memberships were not revoked when they were used")
+	}
+	if s.Owner != nil {
+		doesNotProve("that a second person approved: the policy left the action to the agent's owner")
+	}
+	if s.DecidedBy == ByOwnerPrompt {
+		doesNotProve("that the owner saw a prompt or agreed: the claim is the client's report, not a signature")
+	}
+	if slices.ContainsFunc(v.votes, func(one *vote) bool { return one.standing != nil && one.standing.Command != "" }) {
+		doesNotProve("that the owner always allows each command of the call: only the signers of the checkpoints vouch for that")
 	}
 	if s.Action.ArgumentsMissing != "" {
 		doesNotProve("what the arguments were: the request and any votes cite only their salted digest")

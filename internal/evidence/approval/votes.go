@@ -35,7 +35,7 @@ func (v *verifier) checkVotes() (string, error) {
 	}
 	for _, r := range v.records {
 		if b, ok := r.body.(*kind.StandingBody); ok {
-			if r.Index > v.request.Index || v.request.Time >= r.Time+b.Duration || !v.matchesStanding(b) {
+			if r.Index > v.request.Index || !v.covers(r, b) {
 				return "", fmt.Errorf("%s does not cover this request", r)
 			}
 			one := v.addVote(r, kind.Approve)
@@ -201,6 +201,7 @@ func (v *verifier) checkGrant(g *kind.Grant) (string, error) {
 	}
 	s := &v.summary
 	s.Outcome, s.Decided, s.BreakGlass = kind.StateApproved.String(), formatTime(v.grant.Time), g.BreakGlass
+	s.DecidedBy = v.decider()
 	if g.BreakGlass && len(approvals) == 1 {
 		return "one break-glass approval replaces the quorum, as every chain allows", nil
 	}
@@ -257,7 +258,7 @@ func (v *verifier) checkDenial(r *record) (string, error) {
 	if need := c.Steps[c.step].Deny; denials < need {
 		return "", fmt.Errorf("chain %q needs %d to deny, but the file has %d", name, need, denials)
 	}
-	v.summary.Decided = formatTime(r.Time)
+	v.summary.Decided, v.summary.DecidedBy = formatTime(r.Time), v.decider()
 	return fmt.Sprintf("the denials reach the threshold of chain %q", name), nil
 }
 
@@ -309,14 +310,21 @@ func (v *verifier) checkExecution() error {
 		return nil
 	case claim == nil:
 		return errors.New("the file lacks the claim")
-	case v.grant == nil:
-		return errors.New("the file lacks the grant")
 	}
-	g := v.grant.body.(*kind.Grant)
+	prompted := claim.body.(*kind.ClaimBody).Prompted
 	claimed, err := kind.DecodeClaimed(claim.Detail)
+	if err == nil && prompted {
+		err = v.checkPrompted(claim, claimed)
+	}
 	switch {
 	case err != nil:
 		return err
+	case v.grant == nil && prompted:
+		return v.checkResult(claim, claimed, report, unknown)
+	case v.grant == nil:
+		return errors.New("the file lacks the grant")
+	}
+	switch g := v.grant.body.(*kind.Grant); {
 	case claim.body.(*kind.ClaimBody).ActionDigest != g.ActionDigest || claim.Agent != g.Agent || claim.Link != g.Link:
 		return fmt.Errorf("%s is for another action, agent or delegation than the grant", claim)
 	case claim.Time < g.NotBefore || claim.Time >= g.NotAfter:
@@ -331,7 +339,7 @@ func (v *verifier) checkAllowedOutcome() (string, error) {
 	if err == nil {
 		err = v.checkResult(v.request, opened.Claimed, v.takeOne(kind.Report), v.takeOne(kind.Unknown))
 	}
-	v.summary.Decided = v.summary.Requested
+	v.summary.Decided, v.summary.DecidedBy = v.summary.Requested, ByPolicy
 	return "the last state in the file is " + v.summary.Outcome, err
 }
 

@@ -28,8 +28,9 @@ func newApprovalEvidenceCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Write one file that proves who decided a request, what they saw, why they were eligible and whether
 the action ran. creto verify checks it offline. The file shows the request as it is now, so download
 it again after the request has ended. For an action that needed no approval, it proves which
-policies allowed it. If the inference gateway recorded the model call that proposed the action, the
-file includes that call.
+policies allowed it. For one that policy left to the agent's owner, it shows whether the owner
+confirmed it or the client only reported a prompt. If the inference gateway recorded the model call
+that proposed the action, the file includes that call.
 
 The file contains the action's arguments, names, reasons, comments and the whole policy, but not the
 agent's checkpoint or contact details. After an erasure, a new file proves the erasure instead of the
