@@ -44,6 +44,10 @@ func phraseOf(kind string, body, detail object) string {
 		return phrase + " agent {agent}"
 	case kind == oversight.Granted && body["break_glass"] == true:
 		return phrase + " by break-glass"
+	case kind == oversight.Claim && body["prompted"] == true:
+		return phrase + " to ask the agent's owner in the client"
+	case kind == oversight.Standing && body["always"] == true:
+		return "allow/allowed[ {command} in] {operation} always, for the agents of {agent}"
 	case kind == oversight.Request && detail["request"] == uint64(0):
 		return "request/requested to {action.operation} {action.resource}, allowed without approval"
 	case kind == oversight.Request && detail["claimed"] != nil:

@@ -88,6 +88,9 @@ func readableCases(t *testing.T) []readableCase {
 			"refused to approve request 26: unauthorized (not_eligible)", `"actor":{"user":{"uid":"` + signer.String()},
 		{ok(oversight.Decide, nil, nil), "recorded, details not available", ""},
 		{ok(oversight.Vote, oversight.VoteBody{Request: 3, Choice: oversight.Deny}, oversight.Voted{Counted: true, State: oversight.StateDenied}), "denied request 3 (now denied)", ""},
+		{ok(oversight.Claim, oversight.ClaimBody{Request: 7, Prompted: true}, nil), "claimed request 7 to ask the agent's owner in the client", `"prompted":true`},
+		{ok(oversight.Standing, oversight.StandingBody{Agent: subject, Operation: "tool.Bash", Always: true, Command: "npm install"}, nil),
+			`allowed "npm install" in tool.Bash always, for the agents of ID`, `"always":true`},
 		{granted, "request 39 was approved by break-glass", `"severity":"High"`},
 		// These parameters have the length of an ID, and so has the token.
 		{ok(oversight.Request, pay, oversight.Opened{Request: 26}), "requested approval to pay invoice:1, request 26", `"parameters":{"amount":60000}`},

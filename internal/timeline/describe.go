@@ -244,10 +244,14 @@ func (a *action) describeRequest(r *Row, state string) {
 	switch ran := state == "executed" || state == "failed"; {
 	case ran && pastTense[verb] != "" && strings.HasPrefix(string(text.HTML), verb):
 		lead, text.Text, text.HTML = pastTense[verb], text.Text[len(verb):], text.HTML[len(verb):]
+	case !ran && a.approval.GetPrompted(): // the owner may have declined
+		lead = "Asked its owner to let it "
 	case ran || state == "claimed" || state == "unknown":
 		lead = "Began to "
 	case a.refusedFor(oversight.ReasonNotNeeded), opened != nil && (opened.Request == 0 || opened.Claimed != nil):
 		lead = "Was allowed to "
+	case len(a.approval.GetOwner()) > 0:
+		lead = "Asked its owner to let it "
 	case a.accepted():
 		lead = "Asked for approval to "
 	default:
@@ -299,10 +303,20 @@ func (a *action) finishRequest(r *Row) {
 	default:
 		r.Status = state
 	}
+	if a.approval.GetPrompted() {
+		r.note(words("Left to its owner's prompt, by the client's report"))
+	}
 	for _, vote := range a.approval.GetVotes() {
 		var approver nhi.ID
 		copy(approver[:], vote.GetApprover())
 		note := Sentence{words(cmp.Or(voteWords[vote.GetDecision()], "Vote ("+vote.GetDecision()+") by ")), identity(approver)}
+		switch {
+		case len(a.approval.GetOwner()) == 0 || vote.GetDecision() != oversight.Approve.String():
+		case vote.GetIndex() < a.Index:
+			note[0] = words("Always allowed by its owner, ")
+		default:
+			note[0] = words("Confirmed by its owner, ")
+		}
 		if !vote.GetCounted() {
 			note = append(note, words(" (not counted)"))
 		}

@@ -44,6 +44,8 @@ func textOf(kind string, body object) string {
 			return "clear/Cleared the kill switch for " + whom
 		}
 		return "stop/Stopped " + whom + " with the kill switch"
+	case kind == oversight.Standing && body["always"] == true:
+		return "allow/Allowed[ {command} in] {operation} always, for the agents of {agent:identity}"
 	case kind == meter.Set && body["mode"] == meter.Remove.String():
 		return "remove/Removed the {meter} limit {period:period} of {account:account}"
 	case kind == oversight.Join && body["different"] == true:

@@ -56,6 +56,8 @@ type StandingCheck struct {
 	Resource  string `json:"resource"`
 	Uses      uint32 `json:"uses"`
 	Used      uint32 `json:"used"`
+	Always    bool   `json:"always,omitempty"` // for all agents of Approver, without a limit
+	Command   string `json:"command,omitempty"`
 }
 
 // BudgetCheck is an account's money budget in the period of the cutoff.
@@ -125,7 +127,7 @@ func (t *TenantCheck) addApprovals(v ledger.View) {
 	}
 	for _, g := range oversight.StandingGrants(v, nhi.ID{}, math.MaxInt) {
 		t.StandingGrants = append(t.StandingGrants, StandingCheck{
-			g.ID, g.Human.String(), g.Terms.Agent.String(), g.Terms.Operation, g.Terms.Resource, g.Terms.Uses, g.Used,
+			g.ID, g.Human.String(), g.Terms.Agent.String(), g.Terms.Operation, g.Terms.Resource, g.Terms.Uses, g.Used, g.Terms.Always, g.Terms.Command,
 		})
 	}
 	for _, stop := range oversight.Stops(v, math.MaxInt) {

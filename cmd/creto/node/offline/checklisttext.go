@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -61,6 +62,10 @@ func (c *Checklist) Text(stopped bool) string {
 			line("  request %d: %s, %s %q by agent %s, votes: %d", r.ID, r.State, r.Operation, r.Resource, r.Agent, r.Votes)
 		}
 		for _, g := range t.StandingGrants {
+			if g.Always {
+				line("  standing grant %d: %s %q always, for the agents of %s; its owner can allow it again in the console", g.ID, g.Operation, cmp.Or(g.Command, "*"), g.Approver)
+				continue
+			}
 			line("  standing grant %d: %s %q for agent %s by %s, used %d of %d", g.ID, g.Operation, g.Resource, g.Agent, g.Approver, g.Used, g.Uses)
 		}
 		for _, budget := range t.Budgets {

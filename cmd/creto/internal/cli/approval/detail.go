@@ -28,6 +28,7 @@ type detailView struct {
 	ReviewDue  bool              `json:"review_due,omitempty" table:"-"`
 	Review     *commentView      `json:"review,omitempty" table:"-"`
 	Stopped    bool              `json:"stopped,omitempty" table:"-"`
+	Voided     bool              `json:"voided,omitempty" table:"-"`
 	ConsoleURL string            `json:"console_url,omitempty" table:"-"`
 
 	Steps            []stepView       `json:"steps,omitempty" table:"-"`
@@ -61,7 +62,7 @@ func describe(ctx context.Context, cl *creto.Client, tenant nhi.ID, d *cretov1.A
 		Outcome: d.GetOutcome(), Response: d.GetResponse(), Run: d.GetAction().GetRun(), Memory: d.GetMemory(), Delegation: d.GetDelegation(),
 		Names: d.GetNames(), Comments: cmdenv.Map(d.GetComments(), commentOf), Supersedes: cmdenv.Count(d.GetSupersedes()),
 		Rules:     cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) ruleView { return ruleView{r.GetId(), r.GetText()} }),
-		ReviewDue: d.GetReviewDue(), Stopped: d.GetStopped(), ConsoleURL: d.GetConsoleUrl(),
+		ReviewDue: d.GetReviewDue(), Stopped: d.GetStopped(), Voided: d.GetVoided(), ConsoleURL: d.GetConsoleUrl(),
 		Steps: stepsOf(d.GetApproval()), EarlyEscalations: cmdenv.Map(d.GetEarlyEscalations(), escalationOf),
 	}
 	if suggested := []byte(d.GetSuggestedParameters()); json.Valid(suggested) {

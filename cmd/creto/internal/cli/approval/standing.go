@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -22,9 +23,12 @@ type standingView struct {
 	Resource  string         `json:"resource"`
 	Equal     conditions     `json:"equal,omitempty"`
 	AtMost    conditions     `json:"at_most,omitempty"`
-	Uses      uint32         `json:"uses"`
+	Uses      uint32         `json:"uses,omitzero"`
 	Used      uint32         `json:"used"`
 	EndsAt    cmdenv.Instant `json:"ends_at"`
+	// Always is what an owner always allows for all of their agents: a command, or * for the whole tool.
+	// Such a grant has no agent, resource, uses or end.
+	Always string `json:"always,omitempty"`
 
 	RestoredTo cmdenv.Instant `json:"restored_to,omitzero" table:"-"`
 }
@@ -39,7 +43,10 @@ func (c conditions) MarshalJSON() ([]byte, error) { return []byte(c), nil }
 func newStandingCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("standing", "Approve matching requests in advance",
 		`A standing grant is one person's approval of future requests that match a pattern. It fills only
-that person's seat, and only in chains whose max_standing is at least its duration.`,
+that person's seat, and only in chains whose max_standing is at least its duration.
+
+An owner's "always" from the console is listed and revoked here too. It covers all of that person's
+agents until it is revoked, and never a call that needs a second person.`,
 		newStandingCreateCmd(env), newStandingListCmd(env), newStandingRevokeCmd(env))
 }
 
@@ -121,11 +128,15 @@ func newStandingListCmd(env *cmdenv.Env) *cobra.Command {
 					}
 				}
 				return cmdenv.PrintList(env, cmdenv.Map(r.GetStandingGrants(), func(g *cretov1.StandingGrant) standingView {
-					return standingView{
+					v := standingView{
 						ID: cmdenv.Count(g.GetId()), Approver: g.GetApprover(), Agent: g.GetAgent(), Operation: g.GetOperation(), Resource: g.GetResource(),
 						Equal: conditions(g.GetEqual()), AtMost: conditions(g.GetAtMost()), Uses: g.GetUses(), Used: g.GetUsed(),
 						EndsAt: cmdenv.InstantNs(g.GetEndsAtNs()), RestoredTo: cmdenv.InstantNs(g.GetRestoredToNs()),
 					}
+					if g.GetAlways() {
+						v.Agent, v.Always = "", cmp.Or(g.GetCommand(), "*")
+					}
+					return v
 				}))
 			})
 		},

@@ -60,6 +60,9 @@ type approvalView struct {
 	ArgumentsErased bool   `json:"arguments_erased,omitempty" table:"-"`
 	Allowed         bool   `json:"allowed,omitempty" table:"-"` // by policy, without approval
 
+	Owner    string `json:"owner,omitempty" table:"-"`    // set if policy left the action to the agent's owner
+	Prompted bool   `json:"prompted,omitempty" table:"-"` // the client reported that it asks the owner
+
 	detailView
 
 	SignedBy string   `json:"-" table:"-"` // set once the signature is verified
@@ -78,7 +81,7 @@ func approvalOf(p *cretov1.Approval) approvalView {
 		Deadline: cmdenv.InstantNs(p.GetDeadlineNs()), NotAfter: cmdenv.InstantNs(p.GetNotAfterNs()), StartBy: cmdenv.InstantNs(p.GetStartByNs()),
 		FencingToken: cmdenv.HashOf(p.GetFencingToken()), ActionDigest: cmdenv.HexOf(p.GetActionDigest()), RequestDigest: cmdenv.HexOf(p.GetRequestDigest()),
 		Votes: []voteView{}, RestoredTo: cmdenv.InstantNs(p.GetRestoredToNs()),
-		ArgumentsDigest: cmdenv.HexOf(p.GetArgumentsDigest()), Allowed: p.GetAllowed(),
+		ArgumentsDigest: cmdenv.HexOf(p.GetArgumentsDigest()), Allowed: p.GetAllowed(), Owner: cmdenv.IDOf(p.GetOwner()), Prompted: p.GetPrompted(),
 	}
 	if v.Allowed && v.Chains == nil {
 		v.Chains = []string{}
@@ -191,6 +194,15 @@ func approvalText(v approvalView, label labeler) string {
 	if v.Allowed {
 		line("approval", "not required; policy allowed the action")
 	}
+	if v.Owner != "" {
+		line("approval", "left to the agent's owner, %s; no second person is asked", person(v.Owner))
+	}
+	if v.Prompted {
+		line("prompt", "the client said that it would ask the owner; this is its report, not a signature")
+	}
+	if v.Voided {
+		line("voided", "the policy has changed, so the request cannot be claimed; request the action again")
+	}
 	line("restored", "%s", v.restoreNotice())
 	if v.Stopped {
 		line("kill switch", "set; the request cannot be claimed")
@@ -250,7 +262,7 @@ func approvalText(v approvalView, label labeler) string {
 		line("approver", "%s", person(e))
 	}
 	for _, w := range v.Votes {
-		block("vote", fmt.Sprintf("%s %s at index %d, %s%s", person(w.Approver), w.Decision, w.Index, w.Time, w.notes()), w.Reason)
+		block("vote", fmt.Sprintf("%s %s at index %d, %s%s", person(w.Approver), w.Decision, w.Index, w.Time, w.notes(v.Owner != "")), w.Reason)
 	}
 	for _, c := range v.Comments {
 		heading := fmt.Sprintf("%s, %s", person(c.Author), c.Time)
@@ -322,11 +334,16 @@ func (label labeler) with(known map[string]string) labeler {
 	}
 }
 
-func (w voteView) notes() (s string) {
+func (w voteView) notes(byOwner bool) (s string) {
 	if w.Assurance != "" {
 		s += ", assurance " + w.Assurance
 	}
-	if w.Standing {
+	switch {
+	case byOwner && w.Standing:
+		s += ", as the owner, who always allows this"
+	case byOwner:
+		s += ", as the owner"
+	case w.Standing:
 		s += ", by a standing grant"
 	}
 	if !w.Counted {
