@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -21,6 +23,9 @@ type approvals struct {
 	links    map[nhi.LinkID]*registry.Link
 	types    map[nhi.ID]registry.Type
 	standing map[uint64]standingGrant
+	// asksOwner is set while the policy has a rule for the built-in owner chain. No leaf says which
+	// rules matched a request.
+	asksOwner bool
 }
 
 type standingGrant struct {
@@ -42,6 +47,7 @@ type approval struct {
 	key     nhi.KeyID
 	link    nhi.LinkID
 	action  nhi.Digest
+	owner   nhi.ID            // the root of the requester's chain, if the policy can leave the action to them
 	members map[nhi.ID]bool   // of the requester's chain
 	votes   map[uint64]bool   // leaves of accepted approving votes
 	voters  map[nhi.ID]uint64 // leaf of the one vote of each
@@ -78,6 +84,14 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 		a.types[b.ID] = b.Type
 	case registry.KindRegisterLink, registry.KindAssignLink:
 		return addLink(a.links, l.Kind, body)
+	case kind.Publish:
+		b, err := kind.DecodePublishBody(body)
+		if err != nil {
+			return err
+		}
+		chains, err := kind.DecodeChains(b.Chains)
+		a.asksOwner = strings.Contains(b.Soft, `@oversight("owner")`) && !slices.ContainsFunc(chains, func(c kind.Chain) bool { return c.Name == kind.OwnerChain })
+		return err
 	case kind.Request:
 		b, err := kind.DecodeRequestBody(body)
 		if err != nil {
@@ -87,13 +101,14 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 			agent: l.Agent, key: executorKey(e), link: l.Link, asked: b.Action, action: b.Action.Digest(), votes: make(map[uint64]bool),
 			members: map[nhi.ID]bool{l.Agent: true}, voters: make(map[nhi.ID]uint64),
 		}
+		var root nhi.ID
 		for id := l.Link; id != (nhi.LinkID{}); {
 			link := a.links[id]
 			if link == nil {
 				return fmt.Errorf("link %s is not registered", id)
 			}
 			r.members[link.Issuer], r.members[link.Subject] = true, true
-			id = link.Parent
+			root, id = link.Issuer, link.Parent
 		}
 		opened, err := kind.DecodeOpened(e.Detail)
 		if err != nil {
@@ -101,6 +116,9 @@ func (a *approvals) leaf(e *ledger.StoredEvent) error {
 		}
 		if r.claimed = opened.Claimed != nil; r.claimed && b.Execution == (nhi.Digest{}) {
 			return errors.New("an allowed action was recorded without an execution ID")
+		}
+		if a.asksOwner && a.types[root] == registry.Human {
+			r.owner = root
 		}
 		a.requests[l.Index] = r
 	case kind.Vote:
@@ -202,7 +220,7 @@ func (a *approvals) vote(l *verify.Leaf, voter nhi.ID, choice kind.Choice, b kin
 		return nil
 	case a.types[voter] != registry.Human:
 		return fmt.Errorf("voter %s is no human", voter)
-	case r.members[voter]:
+	case r.members[voter] && voter != r.owner:
 		return fmt.Errorf("%s stands in the requester's own chain", voter)
 	case b.ActionDigest != r.action:
 		return errors.New("vote is about another action")
@@ -236,6 +254,9 @@ func (a *approvals) grant(l *verify.Leaf, body []byte) error {
 	}
 	for _, v := range g.Votes {
 		standing, ok := a.standing[v]
+		if ok && standing.terms.Always && standing.human == r.owner && standing.terms.Operation == r.asked.Operation && len(g.Votes) == 1 {
+			continue
+		}
 		if !r.votes[v] && (!ok || r.members[standing.human] || !standing.covers(&r.asked)) {
 			return fmt.Errorf("leaf %d is no approving vote", v)
 		}
@@ -255,11 +276,13 @@ func (a *approvals) claim(l *verify.Leaf, key nhi.KeyID, body []byte) error {
 		return fmt.Errorf("request %d is not there", b.Request)
 	case r.claimed:
 		return fmt.Errorf("request %d was claimed before", b.Request)
-	case r.grant == nil:
+	case b.Prompted && (r.owner.IsZero() || !strings.HasPrefix(r.asked.Operation, "tool.")):
+		return fmt.Errorf("request %d is no tool call that was left to the owner", b.Request)
+	case r.grant == nil && !b.Prompted:
 		return fmt.Errorf("request %d was not granted", b.Request)
 	case r.ended != "":
 		return fmt.Errorf("request %d ended with %s", b.Request, r.ended)
-	case l.Time < r.grant.NotBefore || l.Time > r.grant.NotAfter:
+	case r.grant != nil && (l.Time < r.grant.NotBefore || l.Time > r.grant.NotAfter):
 		return fmt.Errorf("claimed at %d, the grant holds from %d to %d", l.Time, r.grant.NotBefore, r.grant.NotAfter)
 	case b.ActionDigest != r.action:
 		return errors.New("claim is of another action")
