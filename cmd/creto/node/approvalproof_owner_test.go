@@ -19,7 +19,7 @@ func TestOwnerEvidence(t *testing.T) {
 	e := newEvidenceTest(t)
 	e.byAuthority(kind.Publish, &kind.PublishBody{
 		Hard: `@id("all") permit (principal, action, resource);`,
-		Soft: `@id("unlisted") @oversight("owner") forbid (principal, action, resource) when { context has amount };
+		Soft: `@id("unlisted") @oversight("owner") forbid (principal, action in [Action::"tool.Fetch", Action::"tool.Push"], resource);
 @id("force") @oversight("one") forbid (principal, action == Action::"tool.Push", resource);`,
 		Chains: must(kind.EncodeChains([]kind.Chain{{
 			Name: "one", Steps: []kind.Step{{Eligible: []nhi.ID{e.bob.id}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}}, MinAssurance: kind.AssuranceSession,
