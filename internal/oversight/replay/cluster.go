@@ -1,0 +1,209 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/ledger/verify"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const pageSize = 500
+
+// FromCluster replays a cluster's log as of the call. If it fails after it has started, it also
+// returns the report so far.
+func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, error) {
+	l, err := openCluster(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	dir := newDirectory(c.Tenant)
+	dir.cluster = l
+	d, err := newDecider(o, dir, l.tenant.GetZone())
+	if err != nil {
+		return nil, err
+	}
+
+	// Find the policies of the period, and how far back their totals and the draft's reach.
+	var longest int64
+	if d.draft != nil {
+		longest = reach(d.draft.totals...)
+	}
+	var first uint64
+	for e, err := range l.list(&cretov1.EventFilter{Kind: kind.Publish, Outcome: verify.OutcomeAccepted.String()}, true) {
+		if err != nil {
+			return nil, err
+		}
+		totals, _ := kind.DecodeTotals(decode[kind.PublishBody](e.body).Totals) // the ledger accepted them
+		if longest, first = max(longest, reach(totals...)), e.Index; e.Time < o.From-longest {
+			break
+		}
+	}
+	start := max(o.From-longest, 0)
+	filters := []*cretov1.EventFilter{
+		{Kind: kind.Publish, FromIndex: first}, {Kind: registry.KindGuard},
+		{Kind: kind.Request, FromTimeNs: start, ToTimeNs: o.To}, {Kind: meterkind.CallReserve, FromTimeNs: o.From, ToTimeNs: o.To},
+	}
+	if longest > 0 {
+		for _, name := range endings {
+			filters = append(filters, &cretov1.EventFilter{Kind: name, FromTimeNs: start, ToTimeNs: o.To})
+		}
+	}
+	err = l.merge(filters, func(e *entry) (bool, error) {
+		if d.report.Stopped = o.Limit > 0 && d.report.Total >= o.Limit; d.report.Stopped {
+			return false, nil
+		}
+		return true, d.add(e)
+	})
+	return d.report.finish(), err
+}
+
+// clusterLookup reads from a cluster during one call of this package.
+type clusterLookup struct {
+	ctx        context.Context
+	events     cretov1.EventServiceClient
+	identities cretov1.IdentityServiceClient
+	tenant     *cretov1.GetTenantResponse
+}
+
+func openCluster(ctx context.Context, c policy.Cluster) (l *clusterLookup, err error) {
+	l = &clusterLookup{ctx: ctx, events: cretov1.NewEventServiceClient(c.Conn), identities: cretov1.NewIdentityServiceClient(c.Conn)}
+	// A member's lists are narrowed to their own events without an error, but this read is refused.
+	_, err = l.events.GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.Tenant[:], WithAddenda: true})
+	if status.Code(err) == codes.PermissionDenied {
+		return nil, fmt.Errorf("read the arguments of all calls: %w", err)
+	}
+	l.tenant, err = l.identities.GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
+	return l, err
+}
+
+// merge visits the entries of several lists in log order, until visit returns false.
+func (l *clusterLookup) merge(filters []*cretov1.EventFilter, visit func(*entry) (bool, error)) (err error) {
+	type head struct {
+		*entry
+		next func() (*entry, error, bool)
+	}
+	heads := make([]head, len(filters))
+	for i, f := range filters {
+		next, stop := iter.Pull2(l.list(f, false))
+		defer stop()
+		heads[i].next = next
+		if heads[i].entry, err, _ = next(); err != nil {
+			return err
+		}
+	}
+	for {
+		if heads = slices.DeleteFunc(heads, func(h head) bool { return h.entry == nil }); len(heads) == 0 {
+			return nil
+		}
+		slices.SortFunc(heads, func(a, b head) int { return cmp.Compare(a.Index, b.Index) })
+		if more, err := visit(heads[0].entry); !more || err != nil {
+			return err
+		}
+		if heads[0].entry, err, _ = heads[0].next(); err != nil {
+			return err
+		}
+	}
+}
+
+// list yields the entries that match a filter, with the arguments of requests.
+func (l *clusterLookup) list(f *cretov1.EventFilter, newestFirst bool) iter.Seq2[*entry, error] {
+	f.ToIndex = cmp.Or(f.GetToIndex(), l.tenant.GetRead().GetTreeSize())
+	req := &cretov1.ListEventsRequest{
+		Tenant: l.tenant.GetTenant(), Filter: f, PageSize: pageSize, NewestFirst: newestFirst, WithPayload: true, WithAddenda: f.GetKind() == kind.Request,
+	}
+	return func(yield func(*entry, error) bool) {
+		for v, err := range paging.Items(l.ctx, l.events.ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
+			var e *entry
+			if err = cmp.Or(err, l.ctx.Err()); err == nil {
+				e, err = l.read(v)
+			}
+			if !yield(e, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func (l *clusterLookup) read(v *cretov1.EventView) (*entry, error) {
+	leaf, err := verify.DecodeLeaf(v.GetLeaf())
+	if err != nil {
+		return nil, fmt.Errorf("read event %d: %w", v.GetIndex(), err)
+	}
+	e, err := newEntry(leaf, v.GetPayload())
+	if err != nil {
+		return nil, err
+	}
+	e.detail = v.GetDetail()
+	digest := e.argumentsDigest()
+	if digest == (nhi.Digest{}) || v.GetAddendaState() != "present" {
+		return e, nil
+	}
+	if len(v.GetAddenda()) == 0 { // an older server ignores with_addenda in a list
+		r, err := l.events.GetEvent(l.ctx, &cretov1.GetEventRequest{Tenant: l.tenant.GetTenant(), Index: e.Index, WithAddenda: true})
+		if err != nil {
+			return nil, err
+		}
+		v = r.GetEvent()
+	}
+	for _, p := range v.GetAddenda() {
+		a := nhi.Addendum{Data: p.GetData()}
+		if copy(a.Salt[:], p.GetSalt()); nhi.AddendumDigest(a) == digest {
+			e.salt, e.arguments = a.Salt, a.Data
+		}
+	}
+	return e, nil
+}
+
+// loadSigner adds a signer and its delegation chain to a directory, also if they have been revoked.
+func (l *clusterLookup) loadSigner(d *directory, id nhi.ID, last nhi.LinkID) error {
+	ids := []nhi.ID{id}
+	if !last.IsZero() {
+		r, err := l.identities.GetChain(l.ctx, &cretov1.GetChainRequest{Tenant: d.tenant[:], LinkId: last[:]})
+		if err != nil {
+			return err
+		}
+		for _, link := range r.GetLinks() {
+			if d.addLink(link.GetBody()); link.GetDepth() == 0 {
+				ids = append(ids, names.ToID(link.GetIssuer()))
+			}
+		}
+	}
+	for _, id := range ids {
+		if d.types[id].Valid() {
+			continue
+		}
+		r, err := l.identities.GetIdentity(l.ctx, &cretov1.GetIdentityRequest{Tenant: d.tenant[:], Id: id[:]})
+		if err != nil {
+			return err
+		}
+		d.types[id], _ = registry.ParseType(r.GetIdentity().GetType())
+	}
+	return nil
+}
+
+// loadAccount adds the current ancestors of an account to a directory.
+func (l *clusterLookup) loadAccount(d *directory, account nhi.ID) error {
+	r, err := l.identities.GetAuthority(l.ctx, &cretov1.GetAuthorityRequest{Tenant: d.tenant[:], Identity: l.tenant.GetAuthorityId(), Accounts: [][]byte{account[:]}})
+	d.parents[account] = nhi.ID{} // unless it exists
+	for _, path := range r.GetPaths() {
+		child := names.ToID(path.GetAccount())
+		for _, parent := range path.GetAbove() {
+			d.parents[child], child = names.ToID(parent), names.ToID(parent)
+		}
+	}
+	return err
+}
