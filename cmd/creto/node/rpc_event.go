@@ -9,13 +9,16 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -120,8 +123,7 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 			// Who may see leaves and not what events say gets the rest: without the payload, its digest in the leaf is all there is.
 			payload: payload, evidence: true,
 		})
-		// A channel's addendum holds its secrets, which no role may read.
-		if err != nil || !req.GetWithAddenda() || stored.Erased != nil || stored.Addenda == 0 || stored.Leaf.Kind == outbox.KindSet {
+		if err != nil || !req.GetWithAddenda() || !hasReadableAddenda(stored) {
 			return err
 		}
 		return e.openAddenda(ctx, snap, t, resp.Event, req.GetMaxAddendumBytes())
@@ -130,6 +132,24 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 		return nil, err
 	}
 	return resp, nil
+}
+
+// hasReadableAddenda is false for a channel, whose addendum holds secrets that no role may read.
+func hasReadableAddenda(e *ledger.StoredEvent) bool {
+	return e.Erased == nil && e.Addenda > 0 && e.Leaf.Kind != outbox.KindSet
+}
+
+// mayListAddenda limits a caller who can read only their own data to the events that GetEvent allows.
+func mayListAddenda(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant, e *ledger.StoredEvent) (bool, error) {
+	viewer := viewerOf(ctx)
+	if viewer == nil {
+		return allows(ctx, roles.EventAddenda), nil
+	}
+	v, err := snap.View(t)
+	if err != nil {
+		return false, err
+	}
+	return viewer.ReadsEvent(owndata.State{View: v, Snapshot: snap, Now: snap.Time()}, e)
 }
 
 type viewOptions struct{ payload, evidence bool }
@@ -313,7 +333,15 @@ func (e *eventService) ListEvents(ctx context.Context, req *cretov1.ListEventsRe
 			return err
 		}
 		resp.Read, resp.NextCursor = info, page.Next
-		for _, stored := range page.Events {
+		size := 0
+		for i, stored := range page.Events {
+			if size >= maxPagePayloads { // the addenda end the page early, so it needs another cursor
+				q.Limit = i
+				if page, err = snap.List(t.Slot, q); err == nil {
+					resp.NextCursor = page.Next
+				}
+				return err
+			}
 			ok, err := root.matches(snap, t, stored)
 			if err != nil {
 				return err
@@ -324,6 +352,15 @@ func (e *eventService) ListEvents(ctx context.Context, req *cretov1.ListEventsRe
 			v, err := e.s.eventView(snap, t, stored, viewOptions{payload: req.GetWithPayload(), evidence: req.GetWithPayload()})
 			if err != nil {
 				return err
+			}
+			if req.GetWithAddenda() {
+				if ok, err = mayListAddenda(ctx, snap, t, stored); ok && hasReadableAddenda(stored) {
+					err = e.openAddenda(ctx, snap, t, v, 0)
+				}
+				if err != nil {
+					return err
+				}
+				size += proto.Size(v)
 			}
 			resp.Events = append(resp.Events, v)
 		}
