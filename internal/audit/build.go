@@ -54,6 +54,9 @@ func (b *Builder) Build(ctx context.Context, m Manifest, out string) (*Summary, 
 		if err := checkCoverage(h, &m); err != nil {
 			return err
 		}
+		if err := b.addReplay(ctx, &m, path); err != nil {
+			return err
+		}
 		if m.Format, m.Restores = Format, keyChanges(b.Trust, h); b.v1 {
 			m.Format, m.Restores = formatV1, nil
 		}

@@ -64,6 +64,9 @@ type Manifest struct {
 
 	Frameworks []string `json:"frameworks,omitempty"`
 
+	// Replay, if set in a pack, is filled by the builder.
+	Replay *ReplayCounts `json:"replay_unproved,omitempty"`
+
 	// Restores copies those that the builder's trust file shows, because the derived files must not
 	// depend on the verifier's. Verification compares the two.
 	Restores []KeyChange `json:"restores,omitempty"`
@@ -142,7 +145,7 @@ func parseManifest(data []byte) (*Manifest, error) {
 	switch {
 	case err != nil && json.Unmarshal(data, new(Manifest)) == nil:
 		return nil, fmt.Errorf("a field is unknown and %w", verify.ErrNewerVersion)
-	case err != nil || m.v1() && m.Restores != nil || len(m.Restores) > maxRestores:
+	case err != nil || m.v1() && m.Restores != nil || m.Replay != nil && m.Type != TypePack || len(m.Restores) > maxRestores:
 		return nil, errors.New("a field is unknown or has an invalid value")
 	case m.hasUnknownName():
 		return nil, fmt.Errorf("its type, population or framework is unknown and %w", verify.ErrNewerVersion)

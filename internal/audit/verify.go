@@ -65,6 +65,9 @@ func Verify(ctx context.Context, path string, t *verify.Trust, o evidence.Option
 		return evidence.Result{}, err
 	}
 	conclude(r, summary)
+	if c := s.manifest.Replay; c != nil {
+		r.NotProved = append(r.NotProved, fmt.Sprintf("the replay's counts, which the pack's builder states (%s): repeat them with creto policy replay", c))
+	}
 	res := evidence.Result{Report: r, Audit: summary}
 	if o.HashAll {
 		res.Bytes, res.SHA256, err = dir.digest()

@@ -152,6 +152,7 @@ type policyReview struct {
 	Diffs    []fileDiff
 	Warnings []string
 	Missed   []policyVersion // the newest of those published since Base
+	Replay   *draftReplay
 }
 
 func (c *Console) reviewPolicy(r *request) error {
@@ -198,6 +199,9 @@ func (c *Console) addChanges(r *request, review *policyReview) error {
 		review.Warnings = append(review.Warnings, "you will not be able to change the policy again: "+why)
 	}
 	review.Diffs, err = diffPolicies(review.Current.Bundle, next, review.People)
+	if len(review.Diffs) > 0 {
+		review.Replay = c.replayDraft(r, review.body)
+	}
 	return err
 }
 

@@ -19,6 +19,7 @@ const (
 	Rendered        Document = "a PDF, HTML or XML document"
 	TrustFile       Document = "a trust file"
 	Archive         Document = "a compressed archive"
+	Arguments       Document = "the arguments file of an export"
 	// ConvertedDisclosure is a message disclosure whose line ends or encoding were changed.
 	ConvertedDisclosure Document = "a message disclosure with changed line ends or encoding"
 	// Resaved is a checkpoint or tlog-proof whose line ends or encoding were changed.
@@ -46,6 +47,8 @@ func identify(b []byte) Document {
 	starts := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
 	has := func(s string) bool { return bytes.Contains(b, []byte(s)) }
 	switch {
+	case starts("{") && has(`"creto-arguments/`):
+		return Arguments
 	case starts("{") && has(`"book"`) && has(`"currency"`):
 		return Invoice
 	case !intact && (starts(message.Magic) || starts(strings.Replace(message.Magic, "\n", "\r", 1))):

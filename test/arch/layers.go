@@ -40,6 +40,8 @@ var productImports = [][2]string{
 	{"internal/sandbox/sandboxapi", "internal/oversight/approvalapi"},
 	// Policies name hosts in the form that the egress proxy matches.
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
+	// A replay follows the agents, delegations and accounts that sign-in creates.
+	{"internal/oversight/replay", "internal/access/kind"},
 }
 
 // layerOf returns the directory below internal that holds a package, and the index of its layer.

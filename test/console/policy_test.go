@@ -128,6 +128,7 @@ func TestPolicyAndCallPages(t *testing.T) {
 		admin.expectPost("policy/try", url.Values{"operation": {"pay"}, "resource": {"x"}, "agent": {"nobody"}}, bad, `No agent is named "nobody"`)
 		admin.expectPost("policy/review", url.Values{"base": {"1"}, "hard.cedar": {""}}, bad, "The form lacks")
 		admin.expectPost("policy/review", draft, http.StatusOK, "you will not be able to change the policy again")
+		admin.expectPost("policy/review", draft, http.StatusOK, "changes the answer for 3 of 3 calls") // the draft permits nothing
 		admin.expectPost("policy/publish", draft, http.StatusConflict, "Review your changes again")
 		draft.Set("chains.yaml", "- {name: a, steps: [{eligible: [bot], approve: 1, timeout: 1h}]}")
 		admin.expectPost("policy/review", draft, http.StatusOK, `"bot" is not a person`)

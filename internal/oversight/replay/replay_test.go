@@ -18,6 +18,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -144,6 +145,30 @@ func TestTotalsOfADraft(t *testing.T) {
 	lines := strings.SplitAfter(l.arguments.String(), "\n")
 	l.arguments = *bytes.NewBufferString(lines[0] + strings.Join(lines[2:], ""))
 	want(t, l.replay(t, true, Options{From: from, Draft: draft}), 3, nil, Counts{string(UnknownTotal): 2})
+}
+
+func TestEndedRequestsReturnTheirAmounts(t *testing.T) {
+	const id = 7
+	granted := &entry{Leaf: &verify.Leaf{Kind: kind.Granted}, body: canon.MustMarshal(kind.Grant{Request: id})}
+	withdrawn := &entry{Leaf: &verify.Leaf{Kind: kind.Withdraw}, body: canon.MustMarshal(kind.RefBody{Request: id})}
+	lapsed := &entry{Leaf: &verify.Leaf{Kind: kind.Lapsed}, body: canon.MustMarshal(kind.Resolution{Request: id})}
+	for name, tc := range map[string]struct {
+		events []*entry
+		want   int64
+	}{
+		"a vote is withdrawn":      {[]*entry{withdrawn}, 5},
+		"an approval is withdrawn": {[]*entry{granted, withdrawn}, 0},
+		"lapsed":                   {[]*entry{withdrawn, granted, lapsed}, 0},
+	} {
+		totals, s := newTotals(""), share{amount: 5, end: 1}
+		totals.count(&call{entry: &entry{Leaf: &verify.Leaf{Index: id}}}, []share{s}, true)
+		for _, e := range tc.events {
+			totals.follow(e)
+		}
+		if got := totals.counters[s.counter][s.end]; got != tc.want {
+			t.Errorf("%s: got the total %d, want %d", name, got, tc.want)
+		}
+	}
 }
 
 func TestPersonalAccountsFollowTheirRule(t *testing.T) {

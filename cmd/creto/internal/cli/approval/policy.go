@@ -274,5 +274,5 @@ Without flags, this checks the files in ./policy.
 			})
 		},
 	}
-	return cmdenv.Group("policy", "Manage authorization and approval policies", "", newInitCmd(env), publish, show, check, newTestCmd(env), newExplainCmd(env))
+	return cmdenv.Group("policy", "Manage authorization and approval policies", "", newInitCmd(env), publish, show, check, newTestCmd(env), newExplainCmd(env), newReplayCmd(env))
 }

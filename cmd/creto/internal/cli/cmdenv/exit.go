@@ -58,7 +58,7 @@ var exitCodes = []struct {
 	{ExitNotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
 	{ExitSignature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{ExitInclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
-	{ExitConsistency, "consistency", "Two checkpoints conflict (a split view), or a receipt conflicts with the log.", "Keep both files and stop relying on the cluster."},
+	{ExitConsistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},
 	{ExitUntrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
 	{ExitMalformed, "malformed", "A file cannot be read, needs a newer version, or was changed after it was written.", "Fetch it again, or upgrade if the hint says so."},
 }

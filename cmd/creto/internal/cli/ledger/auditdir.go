@@ -61,6 +61,7 @@ the rows from the log, so a dropped, added or edited row fails. NAME defaults to
 func newAuditPackCmd(env *cmdenv.Env) *cobra.Command {
 	var o auditOptions
 	var frameworks []string
+	var withReplay bool
 	c := &cobra.Command{
 		Use: "pack", Short: "Write an HTML evidence pack for regulatory frameworks",
 		Long: `Write index.html, which maps the entries in [--from, --to) to EU AI Act Articles 12 and 14, SOX 404,
@@ -73,11 +74,16 @@ assessment and does not replace one.
   creto audit pack --framework sox --framework pci-dss --out pack && creto verify pack --trust trust.txt`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return o.build(c, env, audit.Manifest{Type: audit.TypePack, Frameworks: frameworks})
+			m := audit.Manifest{Type: audit.TypePack, Frameworks: frameworks}
+			if withReplay {
+				m.Replay = new(audit.ReplayCounts)
+			}
+			return o.build(c, env, m)
 		},
 	}
 	o.flags(c)
 	c.Flags().StringSliceVar(&frameworks, "framework", audit.Frameworks(), "framework to include (repeatable)")
+	c.Flags().BoolVar(&withReplay, "replay", false, "state the counts of creto policy replay for the period; verification cannot repeat them")
 	cmdenv.OneOf(c, "framework", audit.Frameworks()...)
 	return c
 }

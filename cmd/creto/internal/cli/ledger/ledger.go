@@ -1,10 +1,13 @@
 package ledger
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -12,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/internal/oversight/replay"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/witness"
 	"github.com/creto-systems/creto/nhi"
@@ -139,8 +144,8 @@ inclusion proof for a checkpoint cosigned by the nodes. Waits until the event is
 
 func newLedgerExportCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
-		from, to, out    string
-		payloads, system bool
+		from, to, out, arguments string
+		payloads, system         bool
 	}
 	c := &cobra.Command{
 		Use: "export", Short: "Export a period of the log with a completeness proof",
@@ -148,7 +153,10 @@ func newLedgerExportCmd(env *cmdenv.Env) *cobra.Command {
 that none is missing. By default it covers the whole log.
 
 Operators can export the system log with --system. It records every node key since the genesis, so
-creto verify can check the trust file against it.`,
+creto verify can check the trust file against it.
+
+--arguments also writes the arguments of tool calls and other actions, for creto policy replay. That
+file can contain secrets and personal data, and erasure does not reach it.`,
 		Example: `  creto ledger export --from 2026-11-01 --to 2026-12-01 --payloads --out november.creto-complete
   creto verify november.creto-complete --report november.html
   creto ledger export --system --payloads --out system.creto-complete`,
@@ -174,7 +182,8 @@ creto verify can check the trust file against it.`,
 				}
 			}
 			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
-				return export(ctx, env, cl, &cretov1.ExportRequest{Tenant: t[:], FromTimeNs: from, ToTimeNs: to, WithPayloads: o.payloads}, o.out)
+				req := &cretov1.ExportRequest{Tenant: t[:], FromTimeNs: from, ToTimeNs: to, WithPayloads: o.payloads || o.arguments != ""}
+				return export(ctx, env, cl, req, o.out, o.arguments)
 			})
 		},
 	}
@@ -183,16 +192,39 @@ creto verify can check the trust file against it.`,
 	f.StringVar(&o.to, "to", "", "end commit time, exclusive")
 	f.BoolVar(&o.payloads, "payloads", false, "include the signed events")
 	f.BoolVar(&o.system, "system", false, "export the system log")
+	f.StringVar(&o.arguments, "arguments", "", "also write the actions' arguments to this file (must not exist); implies --payloads")
+	c.MarkFlagsMutuallyExclusive("system", "arguments")
 	f.StringVar(&o.out, "out", "", "output file (must not exist)")
 	return c
 }
 
-func export(ctx context.Context, env *cmdenv.Env, cl *creto.Client, req *cretov1.ExportRequest, out string) error {
+func export(ctx context.Context, env *cmdenv.Env, cl *creto.Client, req *cretov1.ExportRequest, out, arguments string) error {
 	v, err := cmdenv.FetchExport(ctx, env, cl, req, out)
 	if err != nil {
 		return err
 	}
+	if arguments != "" {
+		if err := exportArguments(ctx, cl, out, arguments); err != nil {
+			return errors.Join(err, os.Remove(out)) // so that the same command can be repeated
+		}
+	}
 	return env.PrintObject(v)
+}
+
+func exportArguments(ctx context.Context, cl *creto.Client, export, path string) error {
+	h, err := cmdenv.ReadLogHeader(export)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return cmdenv.LocalError(fmt.Errorf("write arguments: %w", err))
+	}
+	w := bufio.NewWriter(f)
+	if err := cmp.Or(replay.WriteArguments(ctx, policy.Cluster{Conn: cl, Tenant: h.Tenant}, h, w), w.Flush(), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 type consistencyView struct {

@@ -304,6 +304,8 @@ func notProofHint(name string, d evidence.Document) string {
 		return "this file has Windows line ends, a byte order mark or UTF-16, but its signatures cover the exact bytes; save it as UTF-8 with LF line ends (dos2unix does this), or ask for the original in a ZIP archive"
 	case evidence.ConvertedDisclosure:
 		return is + "a disclosure is binary, so ask for the original in a ZIP archive, or for a new one from `creto message disclose`"
+	case evidence.Arguments:
+		return is + "use `creto policy replay EXPORT --arguments " + arg + "`"
 	case evidence.Archive:
 		return is + "extract it and verify the files inside"
 	}
