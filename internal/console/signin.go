@@ -25,6 +25,7 @@ const (
 )
 
 func (c *Console) signInRoutes() {
+	c.public("GET /r/{link}", c.openShortLink)
 	c.public("GET /signin", c.signInPage)
 	c.public("POST /signin/dev", c.signInDev)
 	c.public("POST /signin/passkey/options", c.beginPasskeySignIn)

@@ -24,15 +24,22 @@ func (s *Service) DescribeApproval(ctx context.Context, req *cretov1.DescribeApp
 	deadline := time.NewTimer(time.Duration(req.GetWaitMs()) * time.Millisecond)
 	defer deadline.Stop()
 	waiting := req.GetWaitMs() > 0
+	var policy nhi.Digest // in force at the last read
 	// Only the first read is linearizable. Later ones follow what this node applies.
 	for c := cretov1.Consistency_CONSISTENCY_LINEARIZABLE; ; c = cretov1.Consistency_CONSISTENCY_STALE {
 		changed := s.cfg.Reads.Changed(ctx, tenant)
 		var resp *cretov1.DescribeApprovalResponse
 		err := s.Read(ctx, tenant, c, func(state *State) error {
-			if waiting && oversight.Unchanged(state.View, req.GetRequestId(), req.GetKnownComments()) {
-				return nil
-			}
 			state.TakeTurns(ctx, reader)
+			if before := policy; waiting && oversight.Unchanged(state.View, req.GetRequestId(), req.GetKnownComments()) {
+				// A request that was void already waits in full, or clients that ignore Voided would spin.
+				if policy, _ = oversight.PolicyVersion(state.View); before == (nhi.Digest{}) || before == policy {
+					return nil
+				}
+				if a, _ := oversight.GetApproval(state.View, req.GetRequestId()); !state.Voided(a) {
+					return nil
+				}
+			}
 			detail, err := state.Detail(req.GetRequestId(), reader)
 			if err != nil {
 				return err
@@ -83,23 +90,28 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 		})
 	}
 	_, d.Stopped = oversight.Stopped(s.View, a.Members)
+	d.Voided = s.Voided(a)
 	s.addDelegation(d, a)
 	s.addApprovers(d, a)
 	s.addThread(d, a)
 	for _, rule := range s.rules(a) {
-		d.Rules = append(d.Rules, &cretov1.PolicyRule{Id: rule.ID, Text: rule.Text})
+		d.Rules = append(d.Rules, &cretov1.PolicyRule{Id: rule.ID, Text: rule.Text, Reason: reasonOf(rule)})
 	}
 	return d, nil
 }
 
 // summary returns the part of a request's detail that needs no decryption.
 func (s *State) summary(a *oversight.Approval) *cretov1.ApprovalDetail {
-	return &cretov1.ApprovalDetail{
+	d := &cretov1.ApprovalDetail{
 		Approval: a.Proto(), Outcome: a.Outcome(), Supersedes: a.Supersedes, SupersededBy: a.SupersededBy, ReviewDue: a.ReviewDue,
 		Action:      &cretov1.ApprovalAction{Operation: a.Action.Operation, Resource: a.Action.Resource, Run: a.Action.Run, Erasable: a.Action.Erasable()},
 		NotBeforeNs: a.Opens, PolicyIndex: a.PolicyIndex, ClaimIndex: a.Claim, ReportIndex: a.Report,
 		ConsoleUrl: s.cfg.RequestURL(s.Tenant().ID, a.ID),
 	}
+	if s.cfg.ConsoleURL != "" {
+		d.ShortUrl = s.cfg.ConsoleURL + ShortPath(s.Tenant().ID, a.ID)
+	}
+	return d
 }
 
 func (s *State) addArguments(d *cretov1.ApprovalDetail, a *oversight.Approval) {

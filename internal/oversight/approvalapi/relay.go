@@ -42,6 +42,9 @@ func (s *Service) Relay(ctx context.Context, tenant nhi.ID, body kind.Body, adde
 	if err != nil {
 		return edge.Result{}, invalid(err)
 	}
+	if err := s.checkVoided(ctx, tenant, body); err != nil {
+		return edge.Result{}, err
+	}
 	r, err := s.cfg.SubmitAsNode(ctx, tenant, body.Kind(), raw, addenda)
 	if err != nil {
 		return r, err

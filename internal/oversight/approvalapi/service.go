@@ -9,7 +9,9 @@ import (
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -31,7 +33,9 @@ type Event struct {
 
 // Config names the service's dependencies. The caller of an RPC is authorized before it runs.
 type Config struct {
-	Reads        Reads
+	Reads Reads
+	// Oversight evaluates policy. Without it, no request reads as voided.
+	Oversight    *oversight.Oversight
 	OpenAddendum func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error)
 	// WaitTurn limits concurrent reads of large addenda, in total and for each reader. It may be nil.
 	WaitTurn func(ctx context.Context, reader nhi.ID) (release func(), err error)
@@ -71,7 +75,7 @@ func (s *Service) Read(ctx context.Context, tenant nhi.ID, c cretov1.Consistency
 		if err != nil {
 			return err
 		}
-		state := &State{View: v, Info: info, cfg: &s.cfg, snap: snap, names: make(map[string]string)}
+		state := &State{View: v, Info: info, cfg: &s.cfg, snap: snap, names: make(map[string]string), engines: make(map[nhi.Digest]*authz.Engine)}
 		defer state.reads.endTurn()
 		if err := fn(state); err != nil {
 			return err

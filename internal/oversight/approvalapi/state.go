@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -27,6 +28,7 @@ type State struct {
 	err   error
 
 	ruleTexts map[policySet]map[string]string // by rule ID
+	engines   map[nhi.Digest]*authz.Engine    // by policy digest
 }
 
 // NewAddendum returns a salted addendum and its digest.

@@ -74,3 +74,11 @@ func (s *State) rules(a *oversight.Approval) (rules []display.Rule) {
 	}
 	return rules
 }
+
+// reasonOf returns a rule's @reason, or "".
+func reasonOf(rule display.Rule) string {
+	if !strings.Contains(rule.Text, "@reason") {
+		return ""
+	}
+	return authz.PolicyReasons([]byte(rule.Text))[rule.ID]
+}
