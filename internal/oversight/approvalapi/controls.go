@@ -31,8 +31,10 @@ func (s *State) Controls(member nhi.ID) *cretov1.GetControlsResponse {
 			Agent: s.mention(stop.Agent), SetBy: s.mention(stop.By), Reason: reason, Index: stop.Index, TimeNs: stop.Time,
 		})
 	}
-	for _, g := range oversight.StandingGrants(s.View, nhi.ID{}, pageSize) {
-		if member.IsZero() || g.Human == member || s.owns(member, g.Terms.Agent) {
+	listed := make(map[bool]int) // by Always, so that neither kind crowds out the other
+	for _, g := range oversight.StandingGrants(s.View, nhi.ID{}, math.MaxInt) {
+		if listed[g.Terms.Always] < pageSize && (member.IsZero() || g.Human == member || !g.Terms.Always && s.owns(member, g.Terms.Agent)) {
+			listed[g.Terms.Always]++
 			restore, _ := g.SuspendedBy(s.View)
 			if g.Terms.Always {
 				g.End = 0
@@ -44,13 +46,14 @@ func (s *State) Controls(member nhi.ID) *cretov1.GetControlsResponse {
 			})
 		}
 	}
-	resp.ReviewsDue = slices.DeleteFunc(oversight.ReviewsDue(s.View, pageSize), func(id uint64) bool {
+	resp.ReviewsDue = slices.DeleteFunc(oversight.ReviewsDue(s.View, math.MaxInt), func(id uint64) bool {
 		if member.IsZero() {
 			return false
 		}
 		a, ok := oversight.GetApproval(s.View, id)
 		return !ok || !a.Involves(member)
 	})
+	resp.ReviewsDue = resp.ReviewsDue[:min(pageSize, len(resp.ReviewsDue))]
 	return resp
 }
 

@@ -189,7 +189,10 @@ func (r *request) outcome() string {
 type fact struct{ Label, Value string }
 
 func (r *request) facts() []fact {
-	var delegation, reserved []string
+	var delegation, reserved, why []string
+	for _, rule := range r.detail.GetRules() { // without what the call lacks, which would reveal its arguments
+		why = append(why, approvalapi.RuleSentence(r.Approval, rule.GetId(), rule.GetReason()))
+	}
 	for _, id := range r.detail.GetDelegation() {
 		delegation = append(delegation, r.name(id))
 	}
@@ -202,7 +205,7 @@ func (r *request) facts() []fact {
 	}
 	facts := []fact{
 		{"Agent", r.name(r.Agent.String())}, {"Operation", r.Action.Operation}, {"Resource", r.brief.Resource},
-		{"Delegation", strings.Join(delegation, " > ")}, {"Rule", strings.Join(r.Policies, ", ")}, {"Reserves", strings.Join(reserved, ", ")},
+		{"Delegation", strings.Join(delegation, " > ")}, {"Why", strings.ReplaceAll(strings.Join(why, " "), "`", `"`)}, {"Reserves", strings.Join(reserved, ", ")},
 	}
 	if r.erased() && r.pending() {
 		facts = append(facts, fact{"Parameters", "erased, so the request cannot be approved"})
