@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // exportPolicyDir is the subdirectory to which Save writes the policy.
@@ -77,7 +78,7 @@ func (p *Plan) planPolicy(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	if epoch == 0 {
 		diff.Action, diff.From = Create, ""
 	}
-	return []Change{{Diff: diff, kind: kind.Publish, body: want.Encode}}, nil
+	return []Change{{Diff: diff, kind: kind.Publish, body: want.Encode, options: []creto.EventOption{creto.WithSaltedAddendum(kind.Replaces(epoch))}}}, nil
 }
 
 // identityResolver resolves names of identities. It reads the names when it first needs one.

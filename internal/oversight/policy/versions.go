@@ -76,6 +76,22 @@ func (c Cluster) LoadTotals(ctx context.Context, p *oversight.Policy) (bool, err
 	return true, nil
 }
 
+// Voided returns the IDs of the void ones among the newest open requests that the caller can read.
+func (c Cluster) Voided(ctx context.Context) (ids []string) {
+	const maxChecked = 50 // of each state
+	for _, state := range []kind.State{kind.StateApproved, kind.StatePending} {
+		// The getters treat a call that failed as an empty answer.
+		list, _ := cretov1.NewOversightServiceClient(c.Conn).ListApprovals(ctx, &cretov1.ListApprovalsRequest{Tenant: c.Tenant[:], State: state.String(), PageSize: maxChecked})
+		for _, a := range list.GetApprovals() {
+			r, _ := cretov1.NewApprovalServiceClient(c.Conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: c.Tenant[:], RequestId: a.GetRequestId()})
+			if r.GetDetail().GetVoided() {
+				ids = append(ids, fmt.Sprint(a.GetRequestId()))
+			}
+		}
+	}
+	return ids
+}
+
 // RuleLines returns the line at which each rule starts. Its keys are like "hard/ID" and "soft/ID".
 func RuleLines(b authz.Bundle) map[string]int {
 	lines := make(map[string]int)

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
@@ -173,6 +176,7 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 	publish := &cobra.Command{
 		Use: "publish", Short: "Replace the tenant's policy",
 		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n" +
+			"It is refused if somebody else publishes at the same time, and names the open requests that it voids.\n" +
 			"Without files, this restores the default policy; it refuses to if ./policy contains policy files.\n\n" + policyHelp +
 			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.\n" +
 			"In a strict tenant, that human also needs the tenant-admin role, or a permit that names\npolicy.publish.",
@@ -196,10 +200,20 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				warnings := policy.Cluster{Conn: w.Client, Tenant: w.Tenant()}.Warnings(ctx, b)
-				r, err := w.Do(ctx, kind.Publish, body)
+				cluster := policy.Cluster{Conn: w.Client, Tenant: w.Tenant()}
+				var options []creto.EventOption
+				if _, epoch, err := cluster.Published(ctx); err == nil { // a publisher needs no right to read
+					options = append(options, creto.WithSaltedAddendum(kind.Replaces(epoch)))
+				} else if code := status.Code(err); code != codes.PermissionDenied && code != codes.Unauthenticated {
+					return err
+				}
+				warnings := cluster.Warnings(ctx, b)
+				r, err := w.Do(ctx, kind.Publish, body, options...)
 				if err != nil {
 					return err
+				}
+				if voided := cluster.Voided(ctx); len(voided) > 0 {
+					warnings = append(warnings, "these open requests are void under this policy, so their agents must ask again: "+strings.Join(voided, ", "))
 				}
 				for _, warning := range warnings {
 					env.Infof("warning: %s", warning)
