@@ -25,17 +25,22 @@ type approvalPage struct {
 	*oversight.Approval
 	Detail *cretov1.ApprovalDetail
 
-	Status                 statusBadge
-	Summary                display.Summary
-	Question               bool
-	Parameters, Suggestion []display.Parameter
-	Editable               string
-	Ballot                 string
-	Options                options
-	Progress               []chainProgress
-	Timeline               []timelineEntry
-	Spending               *spending
-	Evidence               bool // the person can download it
+	Status      statusBadge
+	Summary     display.Summary
+	Question    bool
+	Arguments   display.Arguments
+	Suggestion  []display.Parameter
+	Reasons     []approvalapi.Reason
+	History     approvalapi.History
+	Always      []*kind.StandingBody // what the owner can always allow
+	EditsPolicy bool
+	Editable    string
+	Ballot      string
+	Options     options
+	Progress    []chainProgress
+	Timeline    []timelineEntry
+	Spending    *spending
+	Evidence    bool // the person can download it
 
 	uncounted map[nhi.ID]string // why a person's vote does not count
 
@@ -60,6 +65,33 @@ func (p *approvalPage) References() []string {
 	return slices.DeleteFunc(slices.Clone(p.Detail.GetMemory()), func(s string) bool { return strings.HasPrefix(s, display.UnitReference) })
 }
 
+// Prose returns a sentence, with the parts between backquotes as code.
+func (p *approvalPage) Prose(text string) (html template.HTML) {
+	for i, part := range strings.Split(text, "`") {
+		if i%2 == 1 {
+			html += `<code class="code">` + display.Text(part) + "</code>"
+		} else {
+			html += display.Text(part)
+		}
+	}
+	return html
+}
+
+// Confirmation says how the agent's owner confirmed the action, or is "".
+func (p *approvalPage) Confirmation() string {
+	switch {
+	case p.Prompted:
+		return "The client reported that it asked the agent's owner with its own prompt. This is unverified, and not a vote."
+	case p.Owner.IsZero() || len(p.Votes) == 0 || p.Votes[0].Choice != kind.Approve || !p.Detail.GetVotes()[0].GetCounted():
+		return ""
+	case p.Votes[0].Standing:
+		return "The agent's owner always allows this for their agents."
+	case p.Votes[0].Assurance == kind.AssuranceKey:
+		return "The agent's owner confirmed this with their own key."
+	}
+	return "The agent's owner confirmed this in the console."
+}
+
 // RuleText returns a rule with colors.
 func (p *approvalPage) RuleText(text string) template.HTML { return display.Code(text, display.Cedar) }
 
@@ -73,7 +105,7 @@ func evidenceFile(request uint64) string {
 // setParameters renders the parameters. The keyring has checked erasable ones against their digest.
 func (p *approvalPage) setParameters() {
 	if parameters := []byte(p.Detail.GetAction().GetParameters()); !p.Erased() {
-		if p.Parameters = display.Parameters(parameters); p.Options.Vote {
+		if p.Arguments = display.ArgumentsOf(p.Action.Operation, parameters); p.Options.Vote {
 			p.Editable = editableJSON(parameters)
 		}
 	}
@@ -87,27 +119,37 @@ func (c *Console) showApproval(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := &approvalPage{Evidence: r.Can(roles.LedgerProof)}
+	p := &approvalPage{Evidence: r.Can(roles.LedgerProof), EditsPolicy: r.Roles.Has(roles.TenantAdmin)}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
 		state.TakeTurns(r.Context(), r.Human)
 		if p.Detail, err = state.Detail(id, r.Human); err != nil {
 			return err
 		}
 		p.Approval, _ = oversight.GetApproval(state.View, id)
-		if !r.scripted() {
-			p.Summary = state.Summary(p.Approval)
-		}
 		p.uncounted = make(map[nhi.ID]string)
 		for _, v := range p.Votes {
 			p.uncounted[v.Human] = p.whyUncounted(state, v)
 		}
 		p.Options, p.Timeline = optionsOf(state.View, p.Approval, r.session), timelineOf(state, p)
+		if p.Detail.GetVoided() {
+			p.Options = options{}
+		}
+		if !r.scripted() {
+			p.Summary, p.Reasons = state.Summary(p.Approval), state.Reasons(p.Approval)
+			if p.Options.Vote {
+				p.Always = state.AlwaysOffer(p.Approval)
+			}
+			p.History = state.History(p.Approval, r.requestsOf())
+		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
+	if p.Detail.GetVoided() {
+		p.Status = statusBadge{"Voided", "warning"}
+	}
 	if !r.scripted() { // a live update keeps the parameters, which can be large
 		p.setParameters()
 	}
@@ -126,7 +168,7 @@ func (c *Console) showApproval(r *request) error {
 // setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:
 // a new revision shows a notice, so that nobody signs it unread, and other forms need a reload.
 func (p *approvalPage) setPollURL(r *request) (reload bool) {
-	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy, p.Erased()))
+	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy, p.Erased(), p.Detail.GetVoided()))
 	shown := url.Values{"ballot": {p.Ballot}, "forms": {fmt.Sprintf("%.8x", forms)}}
 	if r.scripted() && r.Form.Has("forms") {
 		p.Revised = p.Pending() && r.Form.Get("ballot") != p.Ballot
@@ -238,6 +280,9 @@ func (p *approvalPage) basisOf(chain string, human nhi.ID) string {
 		default:
 			return "Member of " + b.GetGroup()
 		}
+	}
+	if human == p.Owner {
+		return "The agent's owner"
 	}
 	return "Named in the chain"
 }

@@ -63,7 +63,7 @@ type bulkReview struct {
 type reviewedRequest struct {
 	*oversight.Approval
 	Summary        display.Summary
-	Parameters     []display.Parameter
+	Arguments      display.Arguments
 	Ballot, Reason string
 	Cost, Answers  []string
 	Memory         []string
@@ -81,16 +81,20 @@ func (c *Console) reviewMany(r *request, selected *kind.DecideBody) error {
 				return errNotFound
 			}
 			shown := state.Displayed(a)
-			if why := r.bulkObstacle(a, unlisted(shown.Parameters, state.Omitted())); why != "" {
+			why := r.bulkObstacle(a, unlisted(shown.Parameters, state.Omitted()))
+			if why == "" && state.Voided(a) {
+				why = "A policy change voided it."
+			}
+			if why != "" {
 				p.Skipped = append(p.Skipped, bulkItem{Request: a.ID, Message: why})
 				continue
 			}
 			one := reviewedRequest{
-				Approval: a, Summary: display.Summarize(shown), Parameters: display.Parameters(shown.Parameters),
+				Approval: a, Summary: display.Summarize(shown), Arguments: display.ArgumentsOf(a.Action.Operation, shown.Parameters),
 				Ballot: formatBallot(a.Ballot()), Reason: state.Reason(a), Cost: reservedBy(a), Memory: shown.Memory,
 			}
-			for i := range one.Parameters {
-				one.Parameters[i].Long = false // no scrolling boxes inside a long page
+			for i := range one.Arguments.All {
+				one.Arguments.All[i].Long = false // no scrolling boxes inside a long page
 			}
 			for _, comment := range oversight.Comments(state.View, a.ID) {
 				if comment.Author == a.Agent {

@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,8 +17,11 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// maxReviews is the most due reviews that the page lists.
-const maxReviews = 50
+// The most due reviews, and owners' grants, that the page lists at once.
+const (
+	maxReviews = 50
+	maxAlways  = 200
+)
 
 func (c *Console) controlRoutes() {
 	c.private("GET /controls", c.showControls)
@@ -32,6 +37,27 @@ type controlsPage struct {
 	Member    bool
 	Agents    []string
 	Reviews   []dueReview
+	Always    []alwaysGrant
+	Next      int // the skip of the next page of Always, or 0
+}
+
+type alwaysGrant struct {
+	*oversight.StandingGrant
+	Owner     string
+	Suspended bool // by a restore
+}
+
+// addAlways lists a page of a member's own grants, or of everybody's if member is zero.
+func (p *controlsPage) addAlways(state *approvalapi.State, member nhi.ID, skip int) {
+	p.StandingGrants = slices.DeleteFunc(p.StandingGrants, (*cretov1.StandingGrant).GetAlways)
+	all := slices.DeleteFunc(oversight.StandingGrants(state.View, member, math.MaxInt), func(g *oversight.StandingGrant) bool { return !g.Terms.Always })
+	if all = all[min(max(skip, 0), len(all)):]; len(all) > maxAlways {
+		all, p.Next = all[:maxAlways], max(skip, 0)+maxAlways
+	}
+	for _, g := range all {
+		_, suspended := g.SuspendedBy(state.View)
+		p.Always = append(p.Always, alwaysGrant{g, state.Name(g.Human), suspended})
+	}
 }
 
 type dueReview struct {
@@ -53,6 +79,8 @@ func (c *Console) showControls(r *request) (err error) {
 	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		p.GetControlsResponse = state.Controls(r.controlsOf())
+		skip, _ := strconv.Atoi(r.Form.Get("skip"))
+		p.addAlways(state, r.controlsOf(), skip)
 		for _, id := range p.ReviewsDue[:min(len(p.ReviewsDue), maxReviews)] {
 			if a, ok := oversight.GetApproval(state.View, id); ok && (r.Can(roles.ApprovalRead) || a.Involves(r.Human)) {
 				review := dueReview{Approval: a, AgentName: identityName(state, a.Agent)}
@@ -119,6 +147,9 @@ func (c *Console) createStandingGrant(r *request) error {
 		return err
 	}
 	if body.AtMost, err = grantConditions("Upper limits", field("at_most")); err != nil {
+		return err
+	}
+	if err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error { return state.CheckStanding(body) }); err != nil {
 		return err
 	}
 	if _, err := c.commit(r, body); err != nil {

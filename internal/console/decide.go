@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -122,6 +123,10 @@ func (c *Console) decideOne(r *request) error {
 	if len(body.Ballots) != 1 || body.Ballots[0].Request != id {
 		return errBallot
 	}
+	grants, err := c.alwaysFromForm(r, id, body.Choice)
+	if err != nil {
+		return err
+	}
 	results, err := c.decide(r, body)
 	if err != nil {
 		return err
@@ -129,7 +134,34 @@ func (c *Console) decideOne(r *request) error {
 	if !results[0].Counted && body.Choice != kind.Abstain {
 		return failure(http.StatusConflict, "%s", lateVote(results[0].State))
 	}
-	return c.done(r, RequestPath(r.Tenant, id), decisionNotices[body.Choice])
+	notice := decisionNotices[body.Choice]
+	for _, grant := range grants {
+		if _, err := c.commit(r, grant); err != nil {
+			return failure(http.StatusConflict, "You confirmed this call, but it is not always allowed. %s", explain(err).Message)
+		}
+		notice = "You confirmed this call, and always allow it. You can revoke that under Controls."
+	}
+	return c.done(r, RequestPath(r.Tenant, id), notice)
+}
+
+// alwaysFromForm returns the grants that the fields "always" name. They must be those that the request
+// offers now. A session signs them, because a passkey would need a prompt for each.
+func (c *Console) alwaysFromForm(r *request, id uint64, choice kind.Choice) (grants []*kind.StandingBody, err error) {
+	if !r.PostForm.Has("always") {
+		return nil, nil
+	}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		state.TakeTurns(r.Context(), r.Human)
+		if a, ok := oversight.GetApproval(state.View, id); ok && a.Owner == r.Human {
+			grants = state.AlwaysOffer(a)
+		}
+		return nil
+	})
+	shown := slices.EqualFunc(grants, r.PostForm["always"], func(g *kind.StandingBody, command string) bool { return g.Command == command })
+	if err == nil && (!shown || choice != kind.Approve || r.PostForm.Has(passkeyField)) {
+		err = failure(http.StatusConflict, "What you can always allow has changed. Reload the page.")
+	}
+	return grants, err
 }
 
 func lateVote(state kind.State) string {

@@ -36,6 +36,11 @@ func (s *session) controlsOf() nhi.ID {
 	return s.requestsOf()
 }
 
+// reads reports whether the person can open a request.
+func (s *session) reads(a *oversight.Approval) bool {
+	return s.Can(roles.ApprovalRead) || s.OwnOnly(roles.ApprovalRead) && a.Involves(s.Human)
+}
+
 // checkRequests returns errNotFound unless the person can see all the requests.
 func (c *Console) checkRequests(r *request, ids ...uint64) error {
 	if r.Can(roles.ApprovalRead) {

@@ -76,6 +76,8 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 	case a.ReviewDue && !o.Review:
 		o.Why = "Another approver or a tenant admin must review this request."
 	case !pending || eligible:
+	case !a.Owner.IsZero():
+		o.Why = "Only the agent's owner can confirm this, signed in as the identity that delegated to the agent."
 	case inChain:
 		o.Why = "The agent acts on your behalf, so another person must decide."
 	case own != nil:

@@ -10,8 +10,10 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -44,10 +46,45 @@ func (c *Console) policyEditPage(r *request) error {
 	if err != nil {
 		return err
 	}
+	allowed, err := c.allowRequest(r, source)
+	if err != nil {
+		return err
+	}
 	return c.render(r, "policy_edit", page{Title: "Edit policy", Section: "policy", Data: struct {
-		Policy currentPolicy
-		Fields []editorField
-	}{p, editorFields(source)}})
+		Policy  currentPolicy
+		Fields  []editorField
+		Allowed []allowedRule
+	}{p, editorFields(source), allowed}})
+}
+
+// allowedRule is a rule that held a request back.
+type allowedRule struct {
+	ID    string
+	Added []string // to its list in the draft
+	Line  int
+}
+
+// allowRequest adds what the request in the field "request" lacked to the lists of its rules.
+func (c *Console) allowRequest(r *request, source *policy.Source) (rules []allowedRule, err error) {
+	id, err := r.optionalIndex("request", 0)
+	if id == 0 || err != nil {
+		return nil, err
+	}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		a, ok := oversight.GetApproval(state.View, id)
+		if !ok || !r.reads(a) {
+			return errNotFound
+		}
+		state.TakeTurns(r.Context(), r.Human)
+		for _, reason := range state.Reasons(a) {
+			rule := allowedRule{ID: reason.Rule}
+			if source.Soft, rule.Added, rule.Line = policy.ExtendList(source.Soft, reason.Rule, reason.Call); rule.Line > 0 {
+				rules = append(rules, rule)
+			}
+		}
+		return nil
+	})
+	return rules, err
 }
 
 // policyDraft is the editor's text, checked.
@@ -153,6 +190,34 @@ type policyReview struct {
 	Warnings []string
 	Missed   []policyVersion // the newest of those published since Base
 	Replay   *draftReplay
+	Voids    voidedRequests
+}
+
+// voidedRequests are the open requests that a draft would void.
+type voidedRequests struct {
+	Count      int
+	Readable   []queueRow
+	Incomplete bool // older requests were not checked
+}
+
+func (c *Console) addVoided(r *request, voids *voidedRequests, draft *authz.Bundle) error {
+	const maxChecked = 200 // of each state
+	return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		state.TakeTurns(r.Context(), r.Human)
+		for _, open := range []kind.State{kind.StateApproved, kind.StatePending} {
+			list, older := oversight.ListApprovals(state.View, oversight.ListQuery{State: open, Limit: maxChecked})
+			voids.Incomplete = voids.Incomplete || older != 0
+			for _, a := range list {
+				if r.Context().Err() != nil || !state.VoidedBy(a, draft) || state.Voided(a) {
+					continue
+				}
+				if voids.Count++; r.reads(a) {
+					voids.Readable = append(voids.Readable, queueRow{Approval: a, Summary: state.Summary(a), Status: badgeOf(a)})
+				}
+			}
+		}
+		return r.Context().Err()
+	})
 }
 
 func (c *Console) reviewPolicy(r *request) error {
@@ -195,6 +260,9 @@ func (c *Console) addChanges(r *request, review *policyReview) error {
 	}
 	next := policy.Bundle(review.body)
 	review.Warnings = append(review.source.Warnings(review.body), c.policyCluster(r).Warnings(r.Context(), review.body)...)
+	if err := c.addVoided(r, &review.Voids, &next); err != nil {
+		return err
+	}
 	if why := review.Current.me.Obstacle(next); why != "" && review.Current.Obstacle() == "" {
 		review.Warnings = append(review.Warnings, "you will not be able to change the policy again: "+why)
 	}
@@ -221,7 +289,9 @@ func (c *Console) publishPolicy(r *request) error {
 	case d.body == nil || d.Digest() != r.PostForm.Get("reviewed"):
 		return failure(http.StatusConflict, "The text, or a person that it names, changed after your review. Review your changes again.")
 	}
-	_, err = c.confirm(r, func(p *proposal) error { return change.Submit(r.Context(), p, kind.Publish, nhi.ID{}, d.body) })
+	_, err = c.confirm(r, func(p *proposal) error {
+		return change.Submit(r.Context(), p, kind.Publish, nhi.ID{}, d.body, kind.Replaces(d.Base))
+	})
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ function restoreDraft() {
   if (fields.every(([name, value]) => name === "base" || editor.elements[name].value === value)) return;
   for (const [name, value] of fields) editor.elements[name].value = value;
   document.getElementById("restored").hidden = false;
+  document.getElementById("allowed")?.remove(); // it describes the text that was replaced
 }
 
 if (editor) {
@@ -50,7 +51,7 @@ if (editor) {
     const { id, dataset, hash } = event.target;
     if (id === "discard") {
       sessionStorage.removeItem(draftKey);
-      location.assign(location.pathname);
+      location.assign(location.pathname + location.search);
     } else if (dataset.base) {
       editor.elements.base.value = dataset.base;
       saveDraft();
@@ -62,6 +63,7 @@ if (editor) {
   });
   restoreDraft();
   for (const area of editor.querySelectorAll("textarea")) numberLines(area);
+  document.querySelector("#allowed a")?.click();
 } else if (document.getElementById("current-policy") && document.querySelector("main > .notice.success")) {
   sessionStorage.removeItem(draftKey); // it was just published
 }

@@ -27,6 +27,7 @@ async function approveAfterQuestion(approver, reviewer, owner) {
   }
 
   await open(approver, id, "Ask the agent");
+  await approver.locator("#rules summary").click();
   const text = await approver.innerText("main");
   for (const want of [/dev-owner\s+support-agent\s+billing-agent/, /amount_cents\s+125000/, /amount_cents > 50000/, /Member of finance/, /1250\.00 USD/, /5,000\.00 USD left/, /then escalates/]) {
     assert.match(text, want);
