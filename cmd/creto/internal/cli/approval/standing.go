@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -84,6 +86,14 @@ by *. Parameters that --equal and --at-most do not name can have any value.`,
 				r, err := w.Do(ctx, kind.Standing, raw)
 				if err != nil {
 					return err
+				}
+				if p, err := cretov1.NewOversightServiceClient(w.Client).GetPolicy(ctx, &cretov1.GetPolicyRequest{Tenant: new(w.Tenant())[:]}); err == nil {
+					reached := policy.ChainsFor([]byte(p.GetSoft()), body.Operation)
+					if !slices.ContainsFunc(p.GetChains(), func(c *cretov1.Chain) bool {
+						return c.GetMaxStandingNs() >= body.Duration && slices.Contains(reached, c.GetName())
+					}) {
+						env.Infof("warning: no rule sends %q to a chain with a max_standing of %s or more, so the grant counts only if a delegation requires such a chain", body.Operation, duration)
+					}
 				}
 				return env.PrintObject(standingView{
 					ID: cmdenv.Count(r.Index), Approver: w.ID().String(), Agent: body.Agent.String(), Operation: body.Operation, Resource: body.Resource,
