@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 )
 
 // maxEvent is far above the limit on arguments, because an event can also contain a tool's result.
@@ -15,6 +17,7 @@ const maxEvent = 128 << 20
 // Names of the events that the hook handles.
 const (
 	preToolUse         = "PreToolUse"
+	preSkillCommand    = "PreSkillShellCommand"
 	postToolUse        = "PostToolUse"
 	postToolUseFailure = "PostToolUseFailure"
 	permissionDenied   = "PermissionDenied"
@@ -28,6 +31,9 @@ type event struct {
 	CallID  string          `json:"tool_use_id"`
 	Tool    string          `json:"tool_name"`
 	Input   json.RawMessage `json:"tool_input"`
+	Mode    string          `json:"permission_mode"`
+	// Transcript is the file in which the client records the session.
+	Transcript string `json:"transcript_path"`
 }
 
 func readEvent(r io.Reader) (*event, error) {
@@ -43,8 +49,8 @@ func readEvent(r io.Reader) (*event, error) {
 		return nil, errors.New("standard input is not a hook event in JSON")
 	}
 	switch {
-	case e.Name != preToolUse && e.Name != postToolUse && e.Name != postToolUseFailure && e.Name != permissionDenied:
-		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for PreToolUse, PostToolUse, PostToolUseFailure and PermissionDenied", e.Name)
+	case !slices.Contains(Claude.Events(), e.Name):
+		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for %s", e.Name, strings.Join(Claude.Events(), ", "))
 	case e.Session == "" || e.CallID == "" || e.Tool == "" || e.Input == nil:
 		return nil, errors.New("the event lacks session_id, tool_use_id, tool_name or tool_input; update the client")
 	}

@@ -1,8 +1,8 @@
 // Package hook implements the tool hooks of Claude Code and Codex. Before a tool call it obtains
 // Creto's permission, and after the call it reports the outcome.
 //
-// The hook only ever blocks a call or changes its arguments. The client's own permission rules and
-// prompts apply to every call that it lets through.
+// The hook only ever blocks a call, has the client ask its user, or changes the call's arguments. The
+// client's own permission rules and prompts apply to every call that it lets through.
 package hook
 
 import (
@@ -40,7 +40,7 @@ func (c Client) Events() []string {
 	if c == Codex {
 		return []string{preToolUse, postToolUse}
 	}
-	return []string{preToolUse, postToolUse, postToolUseFailure, permissionDenied}
+	return []string{preToolUse, preSkillCommand, postToolUse, postToolUseFailure, permissionDenied}
 }
 
 const (
@@ -58,12 +58,16 @@ type Hook struct {
 	Client   Client
 	Wait     time.Duration // for approval
 	StateDir string
+	// Attended is the value of AttendedVariable.
+	Attended string
+	// Stderr, if set, is told at once that a call waits.
+	Stderr io.Writer
 	// Connect returns a checker that uses StateDir. It is called at most once.
 	Connect func(context.Context) (*toolcheck.Checker, error)
 }
 
-// Run reads an event from in, and writes to out only if the call's arguments must change. An error's
-// text is for the model. After any error, the process must exit with code 2, which blocks the call.
+// Run reads an event from in, and writes its answer, if it has one, to out. An error's text is for the
+// model. After any error, the process must exit with code 2, which blocks the call.
 func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -77,7 +81,7 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 	ctx, cancel := context.WithTimeout(ctx, h.Wait+rpcTimeout)
 	defer cancel()
 	calls := runningCalls{filepath.Join(h.StateDir, "running")}
-	if e.Name == preToolUse {
+	if e.Name == preToolUse || e.Name == preSkillCommand {
 		return h.authorize(ctx, calls, e, out)
 	}
 	if err := h.report(ctx, calls, e); err != nil {
@@ -99,15 +103,32 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	if err := calls.prepare(); err != nil {
 		return failure(err)
 	}
-	execution, err := checker.Authorize(ctx, toolcheck.Call{
+	if h.Client == Claude {
+		reportDeclined(ctx, checker, calls, e)
+	}
+	call := toolcheck.Call{
 		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
 		ID: e.CallID, Conversation: e.conversation(h.Client), Wait: h.Wait,
-	})
+		Announce: h.watched(e), CanPrompt: h.canPrompt(e),
+	}
+	if h.Stderr != nil {
+		call.Waiting = func(notice string) { fmt.Fprintln(h.Stderr, toolcheck.NotYet+notice) }
+	}
+	execution, err := checker.Authorize(ctx, call)
 	if err != nil {
+		// Claude Code shortens the reason for a block, but shows this message in full.
+		if notice := toolcheck.Notice(err); notice != "" && call.Announce && h.Client == Claude {
+			_ = json.NewEncoder(out).Encode(map[string]string{"systemMessage": notice}) // the block stands
+		}
 		return err
 	}
-	if err = calls.add(e, *execution); err == nil && execution.Edited != nil {
-		err = h.writeEdit(out, e, execution.Edited)
+	if e.Name == preSkillCommand { // no event follows it
+		checker.Forget(execution)
+	} else {
+		err = calls.add(e, *execution)
+	}
+	if err == nil {
+		err = h.answer(out, e, execution)
 	}
 	if err != nil {
 		calls.remove(e)
@@ -116,17 +137,26 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	return nil
 }
 
-// writeEdit tells the client to use an approver's arguments.
-func (h *Hook) writeEdit(out io.Writer, e *event, arguments json.RawMessage) error {
-	output := map[string]any{"hookEventName": preToolUse, "updatedInput": arguments, "additionalContext": toolcheck.EditNote(arguments)}
-	if h.Client == Codex {
-		// Codex accepts new arguments only with "allow", and still applies its rules and prompts to
-		// them. In Claude Code, "allow" would skip the user's prompt.
-		output["permissionDecision"] = "allow"
+// answer tells the client to ask its user, or to use an approver's arguments. Otherwise it is silent.
+func (h *Hook) answer(out io.Writer, e *event, execution *toolcheck.Execution) error {
+	if execution.Prompt == "" && execution.Edited == nil {
+		return nil
 	}
-	// A client may run the original call if it cannot use the new arguments.
-	if !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {
-		return fmt.Errorf("the tool cannot take an approver's new arguments, %s", arguments)
+	output := map[string]any{"hookEventName": preToolUse}
+	if execution.Prompt != "" {
+		output["permissionDecision"], output["permissionDecisionReason"] = "ask", execution.Prompt
+	}
+	if arguments := execution.Edited; arguments != nil {
+		// A client may run the original call if it cannot use the new arguments.
+		if e.Name == preSkillCommand || !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {
+			return fmt.Errorf("the tool cannot take an approver's new arguments, %s", arguments)
+		}
+		output["updatedInput"], output["additionalContext"] = arguments, toolcheck.EditNote(arguments)
+		if h.Client == Codex {
+			// Codex accepts new arguments only with "allow", and still applies its rules and prompts to
+			// them. In Claude Code, "allow" would skip the user's prompt.
+			output["permissionDecision"] = "allow"
+		}
 	}
 	return json.NewEncoder(out).Encode(map[string]any{"hookSpecificOutput": output})
 }

@@ -27,6 +27,8 @@ const (
 	// startWindow is how long a claim allows its action to start.
 	startWindow = time.Minute
 	retryDelay  = time.Second
+	// maxRenewals is how often one attempt replaces a request that a policy change has voided.
+	maxRenewals = 3
 )
 
 // Checker checks the calls of one agent. It is safe for concurrent use, and must not be copied.
@@ -64,6 +66,13 @@ type Call struct {
 	StopWaiting <-chan struct{}
 	// Progress, if set, is called every few seconds during the wait.
 	Progress func(message string)
+	// Waiting, if set, is called when the wait for a request begins, with a notice for the user.
+	Waiting func(notice string)
+	// Announce makes a call that opens a request return at once, so that only its repeat waits. It is
+	// for clients that show their user nothing during the wait.
+	Announce bool
+	// CanPrompt is true if the client can ask its user before it runs the call.
+	CanPrompt bool
 }
 
 // Execution is the permission to run one call. It has no arguments except Edited, and can be passed
@@ -74,6 +83,8 @@ type Execution struct {
 	Fence   string `json:"fence,omitempty"`
 	// Approved is true if people approved the call, and false if policy allowed it.
 	Approved bool `json:"approved,omitempty"`
+	// Prompt, if set, is why the client must ask its user before it runs the call.
+	Prompt string `json:"-"`
 	// Edited has the arguments to use instead of the call's, if an approver replaced them.
 	Edited json.RawMessage `json:"edited,omitempty"`
 	// State names the call's file in StateDir, if it has one. Until Forget or Report removes that
@@ -91,6 +102,7 @@ type attempt struct {
 	key       string // idempotency key of the call's requests
 	// released is set once the server has turned out to predate erasable arguments.
 	released bool
+	hold     time.Duration // that the request had left at its last read, by the ledger's clock
 }
 
 // Authorize returns the permission to run a call. Otherwise the error's text tells the model why
@@ -123,14 +135,33 @@ func (c *Checker) Authorize(ctx context.Context, call Call) (*Execution, error) 
 
 // obtain requests the action and follows approvers' edits until it can run.
 func (a *attempt) obtain(ctx context.Context) error {
-	for supersedes := uint64(0); ; {
+	isNew := a.State == ""
+	for supersedes, renewals := uint64(0), 0; ; {
 		d, err := a.request(ctx, supersedes)
 		if err != nil || d == nil {
 			return err
 		}
-		waited := d.GetOutcome() == "pending" || holdOf(d) > 0
+		if d.GetOutcome() == "pending" && !d.GetVoided() {
+			if a.CanPrompt && leftToOwner(d) {
+				return a.claimForPrompt(ctx, d)
+			}
+			if a.Announce && isNew && a.State != "" && a.Wait > 0 { // without State, every repeat would be new
+				return announcement(d)
+			}
+		}
+		waited := d.GetOutcome() == "pending" || a.hold > 0
 		if d, err = a.await(ctx, d); err != nil {
 			return err
+		}
+		if d.GetVoided() {
+			if renewals++; renewals > maxRenewals {
+				return NotRun("the policy keeps changing while it waits for approval. Try again later.")
+			}
+			if err := a.startOver(ctx, d); err != nil {
+				return err
+			}
+			supersedes, isNew = 0, true
+			continue
 		}
 		if outcome := d.GetOutcome(); outcome != "approved" && outcome != "edited" {
 			return outcomeError(d)
@@ -142,11 +173,11 @@ func (a *attempt) obtain(ctx context.Context) error {
 			if a.Edited, err = suggestedArguments(d, a.arguments); err != nil {
 				return invalidArguments(err)
 			}
-			supersedes = d.GetApproval().GetRequestId()
+			supersedes, isNew = d.GetApproval().GetRequestId(), waited
 			continue
 		}
-		err = a.claim(ctx, d.GetApproval().GetRequestId())
-		if reasonOf(err) == kind.ReasonOnHold { // the local clock is ahead of the cluster's
+		err = a.claim(ctx, d.GetApproval().GetRequestId(), false)
+		if reasonOf(err) == kind.ReasonOnHold {
 			return stillWaiting(d)
 		}
 		if reasonOf(err) == kind.ReasonRestored && status.Code(err) == codes.PermissionDenied {
@@ -154,6 +185,32 @@ func (a *attempt) obtain(ctx context.Context) error {
 		}
 		return err
 	}
+}
+
+// claimForPrompt claims a pending request that the owner will answer in the client.
+func (a *attempt) claimForPrompt(ctx context.Context, d *cretov1.ApprovalDetail) error {
+	if err := a.claim(ctx, d.GetApproval().GetRequestId(), true); err != nil {
+		return err
+	}
+	// The client may never say that its user declined, and an identical call must then ask again.
+	a.Forget(&a.Execution)
+	a.State, a.Prompt = "", promptText(d)
+	return nil
+}
+
+// startOver cancels a voided request, and gives the call a new key and its original arguments.
+func (a *attempt) startOver(ctx context.Context, d *cretov1.ApprovalDetail) error {
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	_, err := cretov1.NewApprovalServiceClient(a.Cluster).CancelApproval(ctx, &cretov1.CancelApprovalRequest{
+		Tenant: a.Tenant[:], RequestId: d.GetApproval().GetRequestId(),
+	})
+	if err != nil && reasonOf(err) != kind.ReasonOver {
+		return err
+	}
+	a.Forget(&a.Execution)
+	a.key, a.State, a.Edited = rand.Text(), "", nil
+	return nil
 }
 
 // action returns the action to request. Without a resource, the server uses the token's account.
@@ -198,10 +255,28 @@ func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.Appr
 		return nil, NotRun("the cluster returned no decision.")
 	}
 	a.saveKey()
+	if a.hold = 0; resp.GetDetail().GetOutcome() == "approved" && resp.GetDetail().GetNotBeforeNs() != 0 {
+		return a.describe(rpcCtx, resp.GetDetail(), 0) // only that response has the ledger's time
+	}
 	return resp.GetDetail(), nil
 }
 
-// await returns a request once it is decided and its hold has passed.
+// describe reads a request again and updates a.hold. It waits for a pending request to change.
+func (a *attempt) describe(ctx context.Context, d *cretov1.ApprovalDetail, wait time.Duration) (*cretov1.ApprovalDetail, error) {
+	resp, err := cretov1.NewApprovalServiceClient(a.Cluster).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{
+		Tenant: a.Tenant[:], RequestId: d.GetApproval().GetRequestId(),
+		WaitMs: uint32(wait.Milliseconds()), KnownComments: uint32(len(d.GetComments())),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if a.hold = 0; resp.GetDetail().GetOutcome() == "approved" {
+		a.hold = max(0, time.Duration(resp.GetDetail().GetNotBeforeNs()-resp.GetRead().GetTimeNs()))
+	}
+	return resp.GetDetail(), nil
+}
+
+// await returns a request once it is voided, or decided and no longer on hold.
 func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov1.ApprovalDetail, error) {
 	ctx, cancel := context.WithDeadline(ctx, a.started.Add(a.Wait))
 	defer cancel()
@@ -213,8 +288,7 @@ func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov
 		}
 	}()
 	for first := true; ; first = false {
-		hold := holdOf(d)
-		if d.GetOutcome() != "pending" && hold == 0 {
+		if d.GetVoided() || d.GetOutcome() != "pending" && a.hold == 0 {
 			return d, nil
 		}
 		if first {
@@ -223,19 +297,21 @@ func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov
 		if ctx.Err() != nil {
 			return nil, stillWaiting(d)
 		}
+		if first && a.Waiting != nil {
+			a.Waiting(notice(d))
+		}
 		if a.Progress != nil {
 			a.Progress(waitingText(d))
 		}
-		sleep(ctx, min(hold, pollInterval))
-		resp, err := cretov1.NewApprovalServiceClient(a.Cluster).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{
-			Tenant: a.Tenant[:], RequestId: d.GetApproval().GetRequestId(),
-			WaitMs: uint32(pollInterval.Milliseconds()), KnownComments: uint32(len(d.GetComments())),
-		})
+		if a.hold > 0 { // the ledger's time advances in steps
+			sleep(ctx, min(max(a.hold, retryDelay), pollInterval))
+		}
+		now, err := a.describe(ctx, d, pollInterval)
 		switch {
-		case lost(d, resp.GetDetail(), err):
+		case lost(d, now, err):
 			return nil, lostError(d)
 		case err == nil:
-			d = resp.GetDetail()
+			d = now
 		case ctx.Err() != nil:
 			return nil, stillWaiting(d)
 		case creto.Unavailable(err):
@@ -244,14 +320,6 @@ func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov
 			return nil, err
 		}
 	}
-}
-
-// holdOf returns how long an approved request is still on hold.
-func holdOf(d *cretov1.ApprovalDetail) time.Duration {
-	if d.GetOutcome() != "approved" {
-		return 0
-	}
-	return max(0, time.Until(time.Unix(0, d.GetNotBeforeNs())))
 }
 
 // lost reports whether a request is gone, or its ID now names another one. Both happen when a restore
@@ -263,7 +331,7 @@ func lost(was, now *cretov1.ApprovalDetail, err error) bool {
 	return !bytes.Equal(was.GetApproval().GetRequestDigest(), now.GetApproval().GetRequestDigest())
 }
 
-func (a *attempt) claim(ctx context.Context, request uint64) error {
+func (a *attempt) claim(ctx context.Context, request uint64, prompted bool) error {
 	action, err := a.action(ctx)
 	if err != nil {
 		return err
@@ -276,6 +344,7 @@ func (a *attempt) claim(ctx context.Context, request uint64) error {
 	defer cancel()
 	claim, err := cretov1.NewApprovalServiceClient(a.Cluster).ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
 		Tenant: a.Tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
+		Prompted: prompted,
 	})
 	if err != nil {
 		return err

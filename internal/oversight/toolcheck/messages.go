@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -34,9 +33,12 @@ func invalidArguments(err error) error {
 }
 
 // pendingError means that the call has not started, and that a repeat continues its request.
-type pendingError string
+type pendingError struct{ text, notice string }
 
-func (e pendingError) Error() string { return "Creto has not run this call yet. " + string(e) }
+// NotYet starts every text about a call that still waits. Inference gateways match it.
+const NotYet = "Creto has not run this call yet. "
+
+func (e pendingError) Error() string { return NotYet + e.text }
 
 // IsPending reports whether an error of Authorize asks the model to repeat the call.
 func IsPending(err error) bool {
@@ -45,20 +47,25 @@ func IsPending(err error) bool {
 }
 
 func stillWaiting(d *cretov1.ApprovalDetail) error {
-	return pendingError(waitingText(d) + "\nTell the user. To keep waiting, call the tool again with the same arguments: that continues this request.")
+	return pendingError{waitingText(d) + "\nTell the user. To keep waiting, call the tool again with the same arguments: that continues this request.", notice(d)}
+}
+
+// announcement is for a request that has just opened. The client shows it to the user.
+func announcement(d *cretov1.ApprovalDetail) error {
+	return pendingError{waitingText(d) + "\nCall the tool again now with the same arguments: that waits for the decision.", notice(d)}
 }
 
 // decidedError is for a decision that came too late to run the tool before the client's timeout.
 func decidedError(d *cretov1.ApprovalDetail) error {
-	return pendingError(fmt.Sprintf("Approval request %d is now %s. Call the tool again with the same arguments to continue.",
-		d.GetApproval().GetRequestId(), d.GetOutcome()))
+	return pendingError{text: fmt.Sprintf("Approval request %d is now %s. Call the tool again with the same arguments to continue.",
+		d.GetApproval().GetRequestId(), d.GetOutcome())}
 }
 
 func waitingText(d *cretov1.ApprovalDetail) string {
 	id := d.GetApproval().GetRequestId()
-	text := fmt.Sprintf("Approval request %d is pending (required by %s).", id, strings.Join(d.GetApproval().GetPolicies(), ", "))
+	text := fmt.Sprintf("Approval request %d is pending (required by %s). It waits for %s.", id, strings.Join(d.GetApproval().GetPolicies(), ", "), awaited(d))
 	if d.GetOutcome() == "approved" {
-		text = fmt.Sprintf("Approval request %d is approved, but on hold until %s.", id, time.Unix(0, d.GetNotBeforeNs()).UTC().Format(time.RFC3339))
+		text = fmt.Sprintf("Approval request %d is approved, but on hold until %s.", id, holdEnd(d))
 	}
 	if cutoff := d.GetApproval().GetRestoredToNs(); cutoff != 0 {
 		text += " " + kind.RestoreNotice(cutoff)
@@ -66,10 +73,7 @@ func waitingText(d *cretov1.ApprovalDetail) string {
 	if comments := d.GetComments(); len(comments) > 0 && !comments[len(comments)-1].GetFromAgent() {
 		text += fmt.Sprintf(" An approver asks: %q.", comments[len(comments)-1].GetText())
 	}
-	if url := d.GetConsoleUrl(); url != "" {
-		text += " See " + url
-	}
-	return text
+	return text + link(d)
 }
 
 // outcomeError explains a request that can no longer be claimed.

@@ -44,7 +44,9 @@ func NewHookCmd(env *cmdenv.Env) *cobra.Command {
 
 Before a tool call, the hook requests the action tool.NAME, such as tool.Bash, with the tool's input
 as the context. The call goes ahead if policy allows it or once people approve it, and the client's
-own permission settings still apply. After the call, the hook reports its outcome.
+own permission settings still apply. If policy leaves the call to the agent's owner, Claude Code asks
+with its own prompt; in Codex and without a terminal, the owner confirms in the console. After the
+call, the hook reports its outcome.
 
 The command acts with the token of --agent or CRETO_TOKEN, or with your login. To block a call it
 exits with code 2 and writes the reason for the model to standard error. Every failure of its own
@@ -79,6 +81,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 		}
 		h.StateDir = filepath.Join(cache, "creto", "hook")
 	}
+	h.Attended, h.Stderr = env.Getenv(hook.AttendedVariable), env.Err
 	var connection io.Closer
 	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
 		cluster, tenant, err := env.DialAsAgent(ctx)
