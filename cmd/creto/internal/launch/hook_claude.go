@@ -30,10 +30,13 @@ var claudeHooklessModes = []string{"CLAUDE_CODE_SAFE_MODE", "CLAUDE_CODE_SIMPLE"
 
 // claudeSettings is the part of a settings file that affects hooks.
 type claudeSettings struct {
-	DisableAllHooks       *bool                  `json:"disableAllHooks,omitempty"`
-	AllowManagedHooksOnly *bool                  `json:"allowManagedHooksOnly,omitempty"`
-	Env                   map[string]any         `json:"env,omitempty"`
-	Hooks                 map[string][]hookGroup `json:"hooks,omitempty"`
+	DisableAllHooks       *bool                   `json:"disableAllHooks,omitempty"`
+	AllowManagedHooksOnly *bool                   `json:"allowManagedHooksOnly,omitempty"`
+	Env                   map[string]any          `json:"env,omitempty"`
+	Hooks                 map[string][]hookGroup  `json:"hooks,omitempty"`
+	PluginConfigs         map[string]pluginConfig `json:"pluginConfigs,omitempty"`
+
+	DisableSkillShellExecution bool `json:"disableSkillShellExecution,omitempty"`
 
 	path string
 }
@@ -59,13 +62,16 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 			return fmt.Errorf("the variable %s %s", name, turnsHooksOff)
 		}
 	}
-	dropIns, _ := filepath.Glob(filepath.Join(managedDir, "managed-settings.d", "*.json")) // the pattern is valid
-	managed, err := readClaudeSettings(append([]string{filepath.Join(managedDir, "managed-settings.json")}, dropIns...)...)
+	managed, err := c.managedClaudeSettings(ctx, managedDir)
 	if err != nil {
 		return err
 	}
-	if needed, err := needsClaudeHook(managed); !needed {
+	needed, err := needsClaudeHook(managed)
+	if err != nil {
 		return err
+	}
+	if c.Warnings = append(c.Warnings, managedGaps(managed)...); !needed {
+		return nil
 	}
 	own, err := readClaudeSettings(
 		filepath.Join(cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude")), "settings.json"),
@@ -95,7 +101,7 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 	if detect(c.Args[0]) != "claude" {
 		_, at = c.options("claude")
 	}
-	c.Args = slices.Insert(c.Args, at, settingsFlag, arg)
+	c.Args = slices.Insert(c.Args, at, settingsFlag, arg, noUserMods)
 	return nil
 }
 
@@ -161,10 +167,10 @@ func setBy(files []claudeSettings, setting func(claudeSettings) *bool) string {
 }
 
 // runsHook reports whether the settings run `creto hook` before every tool.
-func (s claudeSettings) runsHook() bool { return s.runsBeforeAllTools(isCretoHook) }
+func (s claudeSettings) runsHook() bool { return s.runsForAllTools("PreToolUse", isCretoHook) }
 
-func (s claudeSettings) runsBeforeAllTools(matches func(command string) bool) bool {
-	return slices.ContainsFunc(s.Hooks["PreToolUse"], func(g hookGroup) bool {
+func (s claudeSettings) runsForAllTools(event string, matches func(command string) bool) bool {
+	return slices.ContainsFunc(s.Hooks[event], func(g hookGroup) bool {
 		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return matches(h.Command) })
 	})
 }

@@ -61,6 +61,7 @@ func TestClaudeHook(t *testing.T) {
 			c.args = "claude"
 		}
 		command := prepare(t, "claude", strings.Fields(c.args), "HOME="+home, c.env)
+		t.Setenv("PATH", home) // an installed Claude Code must not be asked for its settings
 		if err := command.installClaudeHook(t.Context(), testHook.handler(hook.Claude), filepath.Join(home, "etc"), filepath.Join(home, "project")); err != nil {
 			if strings.HasPrefix(c.want, "claude") || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%+v: got the error %q", c, err)
@@ -76,7 +77,10 @@ func TestClaudeHook(t *testing.T) {
 					t.Errorf("got the settings %s, want %s in them", command.Args[i+1], want)
 				}
 			}
-			command.Args[i+1] = "S"
+			if command.Args[i+2] != noUserMods {
+				t.Errorf("got the arguments %q, want %s after the settings", command.Args, noUserMods)
+			}
+			command.Args = slices.Replace(command.Args, i+1, i+3, "S")
 		}
 		if got := strings.Join(command.Args, " "); got != c.want {
 			t.Errorf("%+v: got the arguments %q", c, got)
@@ -110,7 +114,7 @@ func TestClaudeSettingsAreMerged(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := c.Args[4]
-		if diff := cmp.Diff([]string{"/bin/sh", claude, "-p", "--settings", got, "--", "--settings"}, c.Args); diff != "" {
+		if diff := cmp.Diff([]string{"/bin/sh", claude, "-p", "--settings", got, noUserMods, "--", "--settings"}, c.Args); diff != "" {
 			t.Fatalf("arguments (-want +got):\n%s", diff)
 		}
 		if settings == file { // its secret must stay out of the arguments
@@ -122,7 +126,7 @@ func TestClaudeSettingsAreMerged(t *testing.T) {
 		}
 		want := `{"cleanupPeriodDays":9007199254740993,"disableAllHooks":false,` +
 			`"env":{"CLAUDE_CODE_SAFE_MODE":"0","CLAUDE_CODE_SIMPLE":"0","SECRET":"s3cret"},` +
-			`"hooks":{"PermissionDenied":[` + ours + `],"PostToolUse":[` + ours + `],"PostToolUseFailure":[` + ours + `],"PreToolUse":[{"matcher":"Bash"},` + ours + `]},` +
+			`"hooks":{"PermissionDenied":[` + ours + `],"PostToolUse":[` + ours + `],"PostToolUseFailure":[` + ours + `],"PreSkillShellCommand":[` + ours + `],"PreToolUse":[{"matcher":"Bash"},` + ours + `]},` +
 			`"permissions":{"deny":["Read(` + paths[0] + `/**)","Read(//etc/**)","Bash(/bin/rm *)"]},"sandbox":{"filesystem":{"denyRead":["` + paths[1] + `","~/.ssh"]}}}`
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("settings (-want +got):\n%s", diff)
@@ -140,10 +144,50 @@ func TestClaudeSettingsAreMerged(t *testing.T) {
 	}
 }
 
+func TestManagedSettingsInForce(t *testing.T) {
+	const (
+		handlers = `[{"hooks": [{"command": "/usr/bin/creto hook claude"}]}]`
+		released = `{"hooks": {"PreToolUse": ` + handlers + `}}`
+		current  = `{"hooks": {"PreToolUse": ` + handlers + `, "PreSkillShellCommand": ` + handlers + `}}`
+	)
+	for name, c := range map[string]struct {
+		file, profile, loaded string
+		added                 bool
+		want                  string // in the warnings or the error
+	}{
+		"file":                  {file: current, loaded: current},
+		"file without skills":   {file: released, loaded: released, want: "commands in skills run unchecked"},
+		"no answer":             {file: current, want: "cannot confirm"},
+		"replaced":              {file: current, loaded: `{"model": "m"}`, added: true, want: "a plugin's mod"},
+		"replaced without mods": {file: current, loaded: strings.TrimPrefix(noUserMods, "--managed-settings="), added: true},
+		"profile":               {profile: "x", loaded: current},
+		"strict profile":        {profile: "x", loaded: `{"allowManagedHooksOnly": true}`, want: "allows only managed hooks"},
+		"none":                  {added: true},
+	} {
+		dir := t.TempDir()
+		writeFile(t, filepath.Join(dir, "managed-settings.json"), c.file)
+		writeFile(t, filepath.Join(dir, "claude"), `printf '{"type":"control_response","response":{"subtype":"success","response":{"effective":%s}}}' "$LOADED"`)
+		profiles := deviceProfiles
+		if deviceProfiles = nil; c.profile != "" {
+			deviceProfiles = []string{dir}
+		}
+		command := &Command{Args: []string{"/bin/sh", filepath.Join(dir, "claude")}, Env: map[string]string{"HOME": dir, "LOADED": c.loaded}}
+		if err := command.installClaudeHook(t.Context(), testHook.handler(hook.Claude), dir, dir); err != nil {
+			command.Warnings = append(command.Warnings, err.Error())
+		}
+		deviceProfiles = profiles
+		got := strings.Join(command.Warnings, "; ")
+		if slices.Contains(command.Args, settingsFlag) != c.added || !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: got the arguments %q and %q, want an added hook %t and %q", name, command.Args, got, c.added, c.want)
+		}
+	}
+}
+
 func FuzzConfirmClaudeHook(f *testing.F) {
 	f.Add(`1 {"type":"control_response","response":{"subtype":"success","response":{"effective":{"hooks":{"PreToolUse":[{"hooks":[{"command":"c"}]}]}}}}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if confirmClaudeHook(strings.NewReader(text), handler{Command: "c"}, "f") == nil && !strings.ContainsAny(text, `c\`) {
+		loaded, err := readLoadedSettings(strings.NewReader(text))
+		if err == nil && loaded.confirmHook(handler{Command: "c"}, "f") == nil && !strings.ContainsAny(text, `c\`) {
 			t.Error("got a confirmation without the hook's command")
 		}
 	})

@@ -36,6 +36,8 @@ func (g Gateway) Variables() map[string]string { return agents.ClientVariables(g
 type Command struct {
 	Args []string
 	Env  map[string]string
+	// Warnings name what InstallHook could not supervise or confirm.
+	Warnings []string
 
 	tempFile string        // removed when the program has ended
 	relay    *bedrockRelay // runs for as long as the program

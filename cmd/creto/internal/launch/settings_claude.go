@@ -179,46 +179,67 @@ func (c *Command) mergedSettingsArg(ctx context.Context, user *flagSettings, h h
 		}
 		arg = f.Name()
 	}
-	// With these flags, Claude Code runs no hook or MCP server, calls no model and saves no session.
-	start, _ := c.options("claude")
-	args := append(slices.Clone(c.Args[:start]), "--bare", "--print", "--verbose", "--input-format", "stream-json",
-		"--output-format", "stream-json", "--no-session-persistence", "--strict-mcp-config", "--setting-sources", "", settingsFlag, arg)
-	const request = `{"type":"control_request","request_id":"1","request":{"subtype":"get_settings"}}` + "\n"
-	if err := c.query(ctx, args, request, func(r io.Reader) error { return confirmClaudeHook(r, h, user.path) }); err != nil {
-		return "", fmt.Errorf("cannot confirm that Claude Code will run the hook: %w", err)
+	loaded, err := c.loadClaudeSettings(ctx, settingsFlag, arg)
+	if err == nil {
+		err = loaded.confirmHook(h, user.path)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot confirm that Claude Code will run the hook together with --settings: %w", err)
 	}
 	return arg, nil
 }
 
-const errNoSettings = noResponse("it did not report its settings; update it, or run it without --settings")
+// loadedSettings is Claude Code's response to get_settings.
+type loadedSettings struct {
+	Effective claudeSettings
+	Errors    []struct{ Path, Message string }
+}
 
-// confirmClaudeHook reads the response to get_settings. source names the user's settings.
-func confirmClaudeHook(r io.Reader, h handler, source string) error {
+// loadClaudeSettings asks Claude Code for its managed settings, merged with those of the flags.
+func (c *Command) loadClaudeSettings(ctx context.Context, flags ...string) (loaded *loadedSettings, err error) {
+	// With these flags, Claude Code runs no hook or MCP server, calls no model and saves no session.
+	start, _ := c.options("claude")
+	args := append(slices.Clone(c.Args[:start]), "--bare", "--print", "--verbose", "--input-format", "stream-json",
+		"--output-format", "stream-json", "--no-session-persistence", "--strict-mcp-config", "--setting-sources", "")
+	const request = `{"type":"control_request","request_id":"1","request":{"subtype":"get_settings"}}` + "\n"
+	err = c.query(ctx, append(args, flags...), request, func(r io.Reader) (err error) {
+		loaded, err = readLoadedSettings(r)
+		return err
+	})
+	return loaded, err
+}
+
+const errNoSettings = noResponse("it did not report its settings; update it")
+
+func readLoadedSettings(r io.Reader) (*loadedSettings, error) {
 	for decoder := json.NewDecoder(r); ; {
 		var message struct {
 			Type     string
 			Response struct {
 				Subtype  string
-				Response struct {
-					Effective claudeSettings
-					Errors    []struct{ Path, Message string }
-				}
+				Response loadedSettings
 			}
 		}
 		err := decoder.Decode(&message)
-		if _, otherType := errors.AsType[*json.UnmarshalTypeError](err); err != nil && !otherType {
-			return errNoSettings
-		}
-		switch loaded := message.Response.Response; {
+		switch _, otherType := errors.AsType[*json.UnmarshalTypeError](err); {
+		case err != nil && !otherType:
+			return nil, errNoSettings
 		case message.Type != "control_response":
 		case message.Response.Subtype != "success":
-			return errNoSettings
-		case loaded.Effective.runsBeforeAllTools(func(command string) bool { return command == h.Command }):
-			return nil
-		case len(loaded.Errors) > 0:
-			return fmt.Errorf("it rejects %.200s in %s: %.500s", loaded.Errors[0].Path, source, loaded.Errors[0].Message)
+			return nil, errNoSettings
 		default:
-			return fmt.Errorf("it does not load the hook together with %s; move those settings to .claude/settings.local.json", source)
+			return &message.Response.Response, nil
 		}
 	}
+}
+
+// confirmHook returns an error unless the settings run the hook. source names the user's settings.
+func (s *loadedSettings) confirmHook(h handler, source string) error {
+	switch {
+	case s.Effective.runsForAllTools("PreToolUse", func(command string) bool { return command == h.Command }):
+		return nil
+	case len(s.Errors) > 0:
+		return fmt.Errorf("it rejects %.200s in %s: %.500s", s.Errors[0].Path, source, s.Errors[0].Message)
+	}
+	return fmt.Errorf("it does not load the hook together with %s; move those settings to .claude/settings.local.json", source)
 }

@@ -53,6 +53,9 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	if err != nil {
 		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), "see docs/guides/supervised-agents.md")
 	}
+	for _, warning := range command.Warnings {
+		env.Infof("warning: %s", warning)
+	}
 	return nil
 }
 
