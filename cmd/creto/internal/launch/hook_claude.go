@@ -30,11 +30,10 @@ var claudeHooklessModes = []string{"CLAUDE_CODE_SAFE_MODE", "CLAUDE_CODE_SIMPLE"
 
 // claudeSettings is the part of a settings file that affects hooks.
 type claudeSettings struct {
-	DisableAllHooks       *bool                   `json:"disableAllHooks,omitempty"`
-	AllowManagedHooksOnly *bool                   `json:"allowManagedHooksOnly,omitempty"`
-	Env                   map[string]any          `json:"env,omitempty"`
-	Hooks                 map[string][]hookGroup  `json:"hooks,omitempty"`
-	PluginConfigs         map[string]pluginConfig `json:"pluginConfigs,omitempty"`
+	DisableAllHooks       *bool                  `json:"disableAllHooks,omitempty"`
+	AllowManagedHooksOnly *bool                  `json:"allowManagedHooksOnly,omitempty"`
+	Env                   map[string]any         `json:"env,omitempty"`
+	Hooks                 map[string][]hookGroup `json:"hooks,omitempty"`
 
 	DisableSkillShellExecution bool `json:"disableSkillShellExecution,omitempty"`
 
@@ -66,12 +65,11 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 	if err != nil {
 		return err
 	}
-	needed, err := needsClaudeHook(managed)
-	if err != nil {
+	if needed, err := needsClaudeHook(managed); !needed {
+		if !slices.ContainsFunc(managed, claudeSettings.checksSkills) {
+			c.Warnings = append(c.Warnings, skillsUnchecked)
+		}
 		return err
-	}
-	if c.Warnings = append(c.Warnings, managedGaps(managed)...); !needed {
-		return nil
 	}
 	own, err := readClaudeSettings(
 		filepath.Join(cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude")), "settings.json"),

@@ -155,14 +155,13 @@ func TestManagedSettingsInForce(t *testing.T) {
 		added                 bool
 		want                  string // in the warnings or the error
 	}{
-		"file":                  {file: current, loaded: current},
-		"file without skills":   {file: released, loaded: released, want: "commands in skills run unchecked"},
-		"no answer":             {file: current, want: "cannot confirm"},
-		"replaced":              {file: current, loaded: `{"model": "m"}`, added: true, want: "a plugin's mod"},
-		"replaced without mods": {file: current, loaded: strings.TrimPrefix(noUserMods, "--managed-settings="), added: true},
-		"profile":               {profile: "x", loaded: current},
-		"strict profile":        {profile: "x", loaded: `{"allowManagedHooksOnly": true}`, want: "allows only managed hooks"},
-		"none":                  {added: true},
+		"file":                {file: current, loaded: current},
+		"file without skills": {file: released, loaded: released, want: "commands in skills run unchecked"},
+		"no answer":           {file: current, want: "cannot confirm"},
+		"replaced":            {file: current, loaded: `{"model": "m"}`, added: true},
+		"profile":             {profile: "x", loaded: current},
+		"strict profile":      {profile: "x", loaded: `{"allowManagedHooksOnly": true}`, want: "allows only managed hooks"},
+		"none":                {added: true},
 	} {
 		dir := t.TempDir()
 		writeFile(t, filepath.Join(dir, "managed-settings.json"), c.file)
@@ -173,7 +172,7 @@ func TestManagedSettingsInForce(t *testing.T) {
 		}
 		command := &Command{Args: []string{"/bin/sh", filepath.Join(dir, "claude")}, Env: map[string]string{"HOME": dir, "LOADED": c.loaded}}
 		if err := command.installClaudeHook(t.Context(), testHook.handler(hook.Claude), dir, dir); err != nil {
-			command.Warnings = append(command.Warnings, err.Error())
+			command.Warnings = []string{err.Error()}
 		}
 		deviceProfiles = profiles
 		got := strings.Join(command.Warnings, "; ")

@@ -7,16 +7,9 @@ import (
 	"slices"
 )
 
-// A mod is a plugin with code, which can approve a call that a hook blocked unless that hook is managed.
-// The flag noUserMods keeps the user's mods from loading. Only managed settings can have this option.
-const (
-	modGuard   = "cc-plugin-sec-default@builtin"
-	noUserMods = `--managed-settings={"pluginConfigs":{"` + modGuard + `":{"options":{"allowManagedModsOnly":true}}}}`
-)
-
-type pluginConfig struct {
-	Options struct{ AllowManagedModsOnly bool }
-}
+// noUserMods is a flag that keeps the user's mods from loading. A mod is a plugin with code. On a machine
+// without managed settings, it can approve a call that a hook blocked.
+const noUserMods = `--managed-settings={"pluginConfigs":{"cc-plugin-sec-default@builtin":{"options":{"allowManagedModsOnly":true}}}}`
 
 // deviceProfiles matches the macOS profiles of the machine and of its users.
 var deviceProfiles = []string{
@@ -41,21 +34,13 @@ func (c *Command) managedClaudeSettings(ctx context.Context, dir string) ([]clau
 	return []claudeSettings{loaded.Effective}, nil
 }
 
-// managedGaps returns a warning for each way around the hook that only an administrator can close.
-func managedGaps(managed []claudeSettings) []string {
-	has := func(f func(claudeSettings) bool) bool { return slices.ContainsFunc(managed, f) }
-	checksSkills := func(s claudeSettings) bool {
-		return s.DisableSkillShellExecution || s.runsForAllTools("PreSkillShellCommand", isCretoHook)
-	}
-	stopsMods := func(s claudeSettings) bool { return s.PluginConfigs[modGuard].Options.AllowManagedModsOnly }
-	switch hooked := has(claudeSettings.runsHook); {
-	case hooked && !has(checksSkills):
-		return []string{"the shell commands in skills run unchecked; ask your administrator to add `creto hook claude` for PreSkillShellCommand to Claude Code's managed settings"}
-	case !hooked && len(managed) > 0 && !has(stopsMods): // they take the place of noUserMods
-		return []string{"a plugin's mod can run a call that Creto blocks; ask your administrator to add `creto hook claude` or allowManagedModsOnly to Claude Code's managed settings"}
-	}
-	return nil
+// checksSkills reports whether the settings keep the shell commands in skills from running unchecked.
+func (s claudeSettings) checksSkills() bool {
+	return s.DisableSkillShellExecution || s.runsForAllTools("PreSkillShellCommand", isCretoHook)
 }
+
+const skillsUnchecked = "the shell commands in skills run unchecked; " +
+	"ask your administrator to add `creto hook claude` for PreSkillShellCommand to Claude Code's managed settings"
 
 func glob(pattern string) []string {
 	paths, _ := filepath.Glob(pattern) // the patterns are valid
