@@ -166,8 +166,8 @@ func testRefusal(t *testing.T, a codingAgent, s *session) {
 	}
 }
 
-// start starts the client after the words of prefix. The result waits for its output.
-func (a codingAgent) start(t *testing.T, s *session, prefix ...string) (wait func() ([]byte, error)) {
+// writeHome returns a new home directory with the client's configuration files.
+func (a codingAgent) writeHome(t *testing.T, s *session) string {
 	t.Helper()
 	home := t.TempDir()
 	for name, text := range a.configure(s.upstream.URL, s.compact) {
@@ -175,6 +175,13 @@ func (a codingAgent) start(t *testing.T, s *session, prefix ...string) (wait fun
 		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		check(t, os.WriteFile(path, []byte(text), 0o600))
 	}
+	return home
+}
+
+// start starts the client after the words of prefix. The result waits for its output.
+func (a codingAgent) start(t *testing.T, s *session, prefix ...string) (wait func() ([]byte, error)) {
+	t.Helper()
+	home := a.writeHome(t, s)
 	binary := installed(t, "CRETO_CODING_AGENTS", "node_modules/"+a.binary)
 	args := slices.Concat(prefix, []string{binary}, a.args)
 	if s.longTurn > 0 { // at a fallback price, such a turn does not fit the budget

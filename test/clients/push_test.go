@@ -174,13 +174,13 @@ func (p *push) awaitRequest(t *testing.T) (request string) {
 }
 
 // requests returns the IDs of the agent's requests, newest first.
-func (p *push) requests(t *testing.T) (ids []string) {
+func (p *push) requests(t *testing.T, flags ...string) (ids []string) {
 	t.Helper()
 	var requests []struct {
 		ID    json.Number `json:"request_id"`
 		Agent string
 	}
-	check(t, json.Unmarshal(output(t, p.gateway.command("approval", "list", "-o", "json")), &requests))
+	check(t, json.Unmarshal(output(t, p.gateway.command(append([]string{"approval", "list", "-o", "json"}, flags...)...)), &requests))
 	for _, r := range requests {
 		if r.Agent == p.agentID {
 			ids = append(ids, r.ID.String())
