@@ -332,7 +332,7 @@ screenshots: build browser-env ## seed a week, and check and save every console 
 		$(GO) test -count=1 -timeout 30m -run '^TestEveryPage$$' ./test/console
 
 clients: build usage-clients model-clients coding-agents idp ## coding agents (Linux) and other third-party clients, with a long Schemathesis run
-	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(CloudAgents|CloudClients|CodingAgents|EmbeddingAndAzureClients|Libraries|SupervisedAgents|SupervisedSignIn)$$' ./test/clients
+	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(CloudAgents|CloudClients|CodingAgents|EmbeddingAndAzureClients|Engineering|Libraries|SupervisedAgents|SupervisedSignIn)$$' ./test/clients
 	CRETO_REQUIRE_ALL=1 CRETO_SCHEMATHESIS_LONG=1 \
 		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|PythonClients|Schemathesis)$$' ./cmd/creto/node
 
