@@ -153,7 +153,7 @@ mutation sequence-numbers-settle-twice ./meter 'TestModel|TestReserveSettleClose
 	'	l.Next = s.to
 ' ''
 mutation self-approval ./oversight 'TestRaft29VoteRules|TestLinkDemandsOversight' oversight/decide.go \
-	'	case samePerson(v, human, r.Members...):
+	'	case r.excludes(v, human):
 ' '	case false && samePerson(v, human, r.Members...):
 '
 mutation claimed-twice ./oversight 'TestPath|TestClaimRules' oversight/claim.go \
