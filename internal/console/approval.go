@@ -148,7 +148,7 @@ func (c *Console) showApproval(r *request) error {
 	}
 	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
 	if p.Detail.GetVoided() {
-		p.Status = statusBadge{"Voided", "warning"}
+		p.Status = voidedBadge
 	}
 	if !r.scripted() { // a live update keeps the parameters, which can be large
 		p.setParameters()

@@ -172,6 +172,9 @@ func (p *queuePage) addRow(r *request, state *approvalapi.State, a *oversight.Ap
 		Approval: a, Summary: display.Summarize(shown), AgentName: shown.Agent, Status: badgeOf(a),
 		Omitted: unlisted(shown.Parameters, omitted), Confirmation: describeConfirmation(state, a),
 	}
+	if state.Voided(a) {
+		row.Status = voidedBadge
+	}
 	if row.Sentence = row.Summary.Sentence(); omitted > 0 {
 		row.Sentence += " " + row.Omitted
 	}
@@ -241,6 +244,8 @@ var outcomeBadges = map[string]statusBadge{
 	"unknown":   {"Outcome unknown", "danger"},
 	"lapsed":    {"Lapsed", ""},
 }
+
+var voidedBadge = statusBadge{"Voided", "warning"}
 
 func badgeOf(a *oversight.Approval) statusBadge {
 	if a.Prompted && a.State == kind.StateUnknown { // a client does not report that the owner declined

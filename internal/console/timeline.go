@@ -76,7 +76,9 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 	for _, r := range p.Restores {
 		entries = append(entries, timelineEntry{Time: r.Resumed, What: "The cluster was restored, which voided earlier approvals", Class: "danger"})
 	}
-	if !p.Allowed {
+	if p.Prompted {
+		addEvent(p.Claim, p.AgentName(), "reported that its client asks the owner")
+	} else if !p.Allowed {
 		addEvent(p.Claim, p.AgentName(), "claimed the approval")
 	}
 	if what, ok := stateEvents[p.State]; ok {
