@@ -141,15 +141,15 @@ func testEngineering(t *testing.T, p *push, a codingAgent) {
 
 	want := []string{"approvers executed", confirmedBy + " executed"}
 	if a.name == "claude" {
-		term.await(t, "Creto: ", "Do you want to proceed?")
-		term.tmux("send-keys", "Escape")
+		term.await(t, "Creto: ", permissionPrompt)
+		term.answer(t, "Escape")
 		term.await(t, "Interrupted")
 		term.tmux("send-keys", "Try again")
 		term.await(t, "Try again")
 		term.tmux("send-keys", "Enter")
-		term.await(t, "Creto: ", "Do you want to proceed?")
+		term.await(t, "Creto: ", permissionPrompt)
 		p.wantPushes(t, 0, "")
-		term.tmux("send-keys", "Enter")
+		term.answer(t, "Enter")
 		want = append(want, "owner_prompt failed")
 	} else {
 		p.approveWaiting(t, term, "dev-owner", 0, "")
@@ -169,6 +169,21 @@ func testEngineering(t *testing.T, p *push, a codingAgent) {
 	if len(allowed) != len(work) || p.decision(t, allowed[0]) != "policy executed" {
 		t.Errorf("got %d allowed calls, want %d that policy decided", len(allowed), len(work))
 	}
+}
+
+const permissionPrompt = "Do you want to proceed?"
+
+// answer presses a key until the prompt closes. Claude Code ignores keys just after a prompt opens.
+func (term terminal) answer(t *testing.T, key string) {
+	t.Helper()
+	eventually(t, "the prompt to close", func(context.Context) error {
+		screen := term.tmux("capture-pane", "-p")
+		if !strings.Contains(screen, permissionPrompt) {
+			return nil
+		}
+		term.tmux("send-keys", key)
+		return fmt.Errorf("the screen shows:\n%s", screen)
+	})
 }
 
 // approveWaiting checks that the screen names a person and has a whole link, and that nothing more was
