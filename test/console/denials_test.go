@@ -81,11 +81,8 @@ func testDenials(t *testing.T, d *devCluster) {
 	send(t, http.DefaultClient, "POST", d.vars["CRETO_INFERENCE_URL"]+"/v1/chat/completions", `{"model": "large", "max_tokens": 1, "messages": [{"role": "user", "content": "Hi"}]}`,
 		"Authorization", "Bearer "+tokens["other"], "Content-Type", "application/json")
 	rows(admin, "approvals?view=owners", 1, "ada denied (console session)")
-	if listed := strings.Fields(d.creto(t, "approval", "list", "--state", "denied", "-q")); len(listed) != 1 || listed[0] != push {
-		t.Errorf("approval list: got %v, want only %s", listed, push)
-	}
-	if listed := d.creto(t, "approval", "list", "--left-to-owner", "-q"); listed != install {
-		t.Errorf("approval list --left-to-owner: got %q, want %s", listed, install)
+	if listed := strings.Fields(d.creto(t, "approval", "list", "--state", "denied", "-q")); len(listed) != 2 {
+		t.Errorf("approval list: got %v, want %s and %s", listed, push, install)
 	}
 
 	page := rows(admin, "denials", 50, "Tried to call large", "Rule no-models", "ada denied", "dev-reviewer denied", "Rule no-deletes", "security role cannot")

@@ -40,7 +40,7 @@ REQUEST is a request's number (120) or short code (k7f2-4xqp).`,
 func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	var state, eligible string
 	var limit uint32
-	var reviewDue, allowed, owners bool
+	var reviewDue, allowed bool
 	var states []string
 	for s := kind.StatePending; s <= kind.StateLapsed; s++ {
 		states = append(states, s.String())
@@ -61,7 +61,7 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 				req.Eligible = id[:]
 			}
 			lists := []*cretov1.ListApprovalsRequest{req}
-			if pending := kind.StatePending.String(); usesLogin(env) && eligible == "" && !allowed && !owners && cmp.Or(state, pending) == pending {
+			if pending := kind.StatePending.String(); usesLogin(env) && eligible == "" && !allowed && cmp.Or(state, pending) == pending {
 				lists = slices.Insert(lists, 0, &cretov1.ListApprovalsRequest{State: pending, Eligible: env.Settings.LoginPerson[:]})
 				defer env.Infof("decide requests at %s", queueURL(env))
 			}
@@ -82,8 +82,7 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 					}
 					var rows []approvalView
 					for _, p := range r.GetApprovals() {
-						toOwner := len(p.GetOwner()) > 0
-						if allowed && !p.GetAllowed() || owners && !toOwner || !owners && toOwner && p.GetState() != kind.StatePending.String() {
+						if allowed && !p.GetAllowed() {
 							continue
 						}
 						row, err := listRow(ctx, env, cl, nhi.ID(tenant), p)
@@ -107,8 +106,6 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("review-due", "state")
 	c.Flags().BoolVar(&allowed, "allowed", false, "list the recorded actions that policy allowed without approval")
 	c.MarkFlagsMutuallyExclusive("review-due", "eligible", "allowed")
-	c.Flags().BoolVar(&owners, "left-to-owner", false, "list the calls that policy left to the agent's owner; other lists have them only while pending")
-	c.MarkFlagsMutuallyExclusive("review-due", "allowed", "left-to-owner")
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of results; 0 lists all")
 	return c
 }
