@@ -16,7 +16,10 @@ func (o Owner) Filter(req, resp any) bool {
 	case *cretov1.ListEventsResponse:
 		r.Events = slices.DeleteFunc(r.Events, o.hidesEvent)
 	case *cretov1.ListApprovalsResponse:
-		r.Approvals = keepOwned(o, r.Approvals)
+		// Only a login's list of the requests that ask its person is not narrowed to the agent.
+		if list, ok := req.(*cretov1.ListApprovalsRequest); !ok || o.is(list.GetAgent()) || len(list.GetEligible()) == 0 {
+			r.Approvals = keepOwned(o, r.Approvals)
+		}
 	case *cretov1.ListCallsResponse:
 		r.Calls = keepOwned(o, r.Calls)
 	case *cretov1.ListSandboxesResponse:
