@@ -96,6 +96,7 @@ func (f *facts) subcommands(c *command, args []word) []word {
 		if c.key == "git" {
 			args = f.gitOptions(*c, args)
 		}
+		args = f.scopeOptions(*c, args)
 		i := slices.IndexFunc(args, func(w word) bool { return !w.isOption() })
 		if i < 0 {
 			break
@@ -107,6 +108,22 @@ func (f *facts) subcommands(c *command, args []word) []word {
 		}
 		c.extend(args[i].text)
 		args = args[i+1:]
+	}
+	return args
+}
+
+// scopeOptions records the options before a subcommand that only select where it applies, and returns
+// the other arguments.
+func (f *facts) scopeOptions(c command, args []word) []word {
+	for len(args) > 1 && scopeOptions[c.key] != "" && !args[0].dynamic {
+		name, _, joined := strings.Cut(args[0].text, "=")
+		if !matches(scopeOptions[c.key], name) || !joined && args[1].isOption() {
+			break
+		}
+		if f.options(c, args[:1]); !joined && args[0].isOption() {
+			args = args[1:]
+		}
+		args = args[1:]
 	}
 	return args
 }
@@ -138,6 +155,7 @@ func (f *facts) targets(c command, args []word) (found bool) {
 	for i, w := range args {
 		switch {
 		case w.isOption(), i > 0 && args[i-1].text == "-j" && number.MatchString(w.text):
+		case i > 0 && matches("mvn* -pl|gradle* --tests", c.program+" "+args[i-1].text):
 		case assignment.MatchString(w.text):
 			f.add(f.commands, assignment.FindString(w.text))
 			f.opaque = f.opaque || strings.ContainsAny(w.text, "$`;&|<>\n") // make and its shell expand the value

@@ -2,6 +2,7 @@ package toolinput
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -41,6 +42,11 @@ func (s *scan) call(words []string, input string) {
 		return
 	}
 	program, args := programName(words[0]), words[1:]
+	if len(args) == 1 && matches("--version|-version|--info", args[0]) && matches(toolchains, words[0]) && !strings.Contains(words[0], "/") {
+		s.versions++
+	} else {
+		s.others++
+	}
 	s.note(downloadRun, words[0] == downloaded || strings.Contains(words[0], "/") && s.downloads[path.Base(words[0])])
 	if strings.ContainsAny(words[0], " \n") { // a wrapper's script, or a variable that holds a command
 		s.script(strings.Join(words, " "))
@@ -227,6 +233,8 @@ func (s *scan) finish(f *facts) {
 	for name := range f.names {
 		s.note(secretRead, matches(secretFiles, name) && !matches(notSecret, name))
 	}
+	assigns := slices.ContainsFunc(slices.Collect(maps.Keys(f.commands)), func(c string) bool { return strings.HasSuffix(c, "=") })
+	s.note(versionOnly, s.versions > 0 && s.others == 0 && !assigns && !f.opaque && !f.unreadable)
 	// Each endpoint of "gh api" is a different command, so a policy cannot list the reads.
 	reads, others := false, f.opaque || f.unreadable
 	for command := range f.commands {

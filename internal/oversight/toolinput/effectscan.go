@@ -24,6 +24,8 @@ type scan struct {
 	downloads   set               // names of files
 	dir         string            // relative to where the call starts
 	work, depth int
+	// How many programs only print their version, and how many do something else.
+	versions, others int
 }
 
 func newScan() *scan {

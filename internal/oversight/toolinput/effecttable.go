@@ -16,6 +16,7 @@ const (
 	githubRead    = "github-read"
 	programWrite  = "program-write"
 	secretRead    = "secret-read"
+	versionOnly   = "version-only"
 )
 
 // effectRules lists the commands that have each effect. A rule is a list of patterns for [matches]. The
@@ -61,7 +62,14 @@ var effectRules = map[string][]string{
 		"claude|claude-code|codex * --dangerously-*|--yolo|--bare|--settings*|--setting-sources*|*bypassPermissions|*hooks=false",
 		"claude config|plugin set|add|install|enable", "codex * disable|--disable hooks", "pkill|killall * creto*", "unset * CRETO_*|ANTHROPIC_BASE_URL",
 	},
-	secretRead: {"kubectl|oc get secret*|Secret*|*,secret*|--raw*", "grep|egrep -r|-R|--recursive *SECRET*|*PASSWORD*|*TOKEN*|*_KEY*"},
+	secretRead: {
+		"kubectl|oc get secret*|Secret*|*,secret*|--raw*", "grep|egrep -r|-R|--recursive *SECRET*|*PASSWORD*|*TOKEN*|*_KEY*",
+		"printenv", "gh|glab|gcloud|heroku|fly auth*|print-* token|*-token|--show-token|-t|auth:token", "git credential*", "npm token", "kubectl|oc config view --raw",
+		"aws * secretsmanager|--with-decryption|configure|create-access-key|get-*-token|get-login*|assume-role*|decrypt", "kubectl|oc create token",
+		"az * keyvault|get-access-token|keys|credential|list-keys|*-connection-string", "gcloud * secrets|keys|decrypt", "vault|bao read|kv|print|token",
+		"op|pass|gopass|doppler|infisical|secret-tool", "security find-*-password|dump-keychain", "sops|gpg|age -d|--decrypt", "helm get values|all",
+		"terraform|tofu output|show", "terraform|tofu state pull|show", "pulumi * --show-secrets", "heroku config*", "docker|podman inspect", "dotnet user-secrets",
+	},
 	// context.parsed.commands has no subcommands of mise.
 	"other-task": {"mise !run|r", "mise exec|x", "mise !build*|check*|fmt*|format*|lint*|test*|typecheck*", "mise * :::"},
 }
@@ -79,8 +87,9 @@ const (
 		"trap|ssh|sshpass|npx|bunx|uvx|pnpx|pnpm|yarn|cross-env|dotenv|tmux|script|strace|wsl|cmd|retry|microk8s|minikube|k3s"
 	runCommands = "run|exec|x|dlx|ssh|foreach|--" // the same for what follows these arguments of any program
 
+	toolchains  = "python*|pip*|uv|node|npm|pnpm|yarn|bun|java|javac|mvn|gradle|rustc|cargo|dotnet|git|docker|terraform|make"
 	buildOutput = "node_modules|build|dist|target|out|obj|coverage|__pycache__|.venv|venv|.next|.pytest_cache|.mypy_cache|.terraform"
-	secretFiles = ".env*|*.env|*.pem|*.key|*.p12|*.pfx|*.jks|*.keystore|*.tfstate*|*.tfvars|id_rsa*|id_ed25519*|id_ecdsa*|*kubeconfig*|service-account*.json"
+	secretFiles = ".env*|*.env|*.pem|*.key|*.p12|*.pfx|*.jks|*.keystore|*.tfstate*|*.tfvars|id_rsa*|id_ed25519*|id_ecdsa*|*kubeconfig*|*service-account*.json|*service_account*.json"
 	notSecret   = "*.example|*.sample|*.template|*.dist|*.pub|process.env|import.meta.env|.*.env|.key|.*.key"
 )
 

@@ -14,6 +14,11 @@ var withSubcommands = []string{
 	"terraform", "uv", "yarn", "yarn run",
 }
 
+// scopeOptions take a value, except for a toolchain of cargo.
+var scopeOptions = map[string]string{
+	"cargo": "+stable|+beta|+nightly", "helm": "-n|--namespace|--kube-context", "kubectl": "-n|--namespace|--context", "pnpm": "-F|--filter",
+}
+
 // buildTools take any number of targets.
 var buildTools = []string{"gradle", "gradlew", "just", "make", "mvn", "mvnw", "rake", "task"}
 

@@ -72,6 +72,7 @@ unless {
     "black", "flake8", "isort", "mypy", "pylint", "pyright", "pytest", "ruff check", "ruff format", "tox",
     "pip list", "pip show", "poetry run", "uv run", "python -m json.tool", "python -m mypy", "python -m pytest",
     "python -m unittest", "python3 -m json.tool", "python3 -m mypy", "python3 -m pytest", "python3 -m unittest",
+    "python -m py_compile", "python3 -m py_compile", ".venv/bin/mypy", ".venv/bin/pytest", ".venv/bin/ruff check",
 
     // JavaScript.
     "biome", "eslint", "jest", "prettier", "tsc", "vitest", "npx", "pnpm exec", "bun test", "npm ls",
@@ -84,7 +85,7 @@ unless {
     "mvn clean", "mvn compile", "mvn package", "mvn test", "mvn verify", "./mvnw clean", "./mvnw compile",
     "./mvnw package", "./mvnw test", "./mvnw verify", "gradle build", "gradle check", "gradle clean",
     "gradle test", "./gradlew build", "./gradlew check", "./gradlew clean", "./gradlew test", "javac",
-    "dotnet build", "dotnet clean", "dotnet format", "dotnet test",
+    "mvn dependency:tree", "./gradlew spotlessApply", "dotnet build", "dotnet clean", "dotnet format", "dotnet test",
 
     // Task runners. "mise" covers only its tasks that build, check, format, lint and test.
     "make", "make build", "make check", "make clean", "make fmt", "make generate", "make lint", "make test",
@@ -116,4 +117,5 @@ unless {
     "RUST_BACKTRACE=", "RUST_LOG=", "TZ="
   ].containsAll(context.parsed.commands)
 }
-unless { context has parsed && context.parsed.effects.contains("github-read") }; // GET with "gh api"
+// GET requests with "gh api", and commands such as "node --version".
+unless { context has parsed && context.parsed.effects.containsAny(["github-read", "version-only"]) };
