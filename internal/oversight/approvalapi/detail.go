@@ -97,6 +97,11 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	for _, rule := range s.rules(a) {
 		d.Rules = append(d.Rules, &cretov1.PolicyRule{Id: rule.ID, Text: rule.Text, Reason: reasonOf(rule)})
 	}
+	if !a.Owner.IsZero() { // the client's prompt shows only these reasons
+		for i, reason := range s.Reasons(a) {
+			d.Rules[i].Reason = reason.Sentence
+		}
+	}
 	return d, nil
 }
 

@@ -81,7 +81,11 @@ func outcomeError(d *cretov1.ApprovalDetail) error {
 	id := d.GetApproval().GetRequestId()
 	switch outcome := d.GetOutcome(); outcome {
 	case "denied":
-		return NotRun("an approver denied request %d. Reason: %q. Do not repeat the call; tell the user.", id, cmp.Or(d.GetResponse(), "none given"))
+		who := "an approver"
+		if leftToOwner(d) {
+			who = "the agent's owner"
+		}
+		return NotRun("%s denied request %d. Reason: %q. Do not repeat the call; tell the user.", who, id, cmp.Or(d.GetResponse(), "none given"))
 	case "responded":
 		return NotRun("an approver answered request %d with feedback: %q. Follow it before you call the tool again.", id, d.GetResponse())
 	case "expired":
@@ -125,7 +129,7 @@ func Explain(operation string, err error) error {
 		}
 		return NotRun("%s. Ask the user to check that the agent's scope includes %s.", st.Message(), scope)
 	}
-	return NotRun("%s.", st.Message())
+	return NotRun("%s.", strings.TrimSuffix(st.Message(), "."))
 }
 
 func reasonOf(err error) kind.Reason {

@@ -880,7 +880,7 @@ type PolicyRule struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Cedar. Empty for the requirement of a delegation.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// The rule's @reason, if it has one.
+	// The rule's @reason, if it has one. For an owner, a sentence that also names unlisted commands.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -207,12 +208,12 @@ func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
 				} else if code := status.Code(err); code != codes.PermissionDenied && code != codes.Unauthenticated {
 					return err
 				}
-				warnings := cluster.Warnings(ctx, b)
+				warnings, earlier := cluster.Warnings(ctx, b), cluster.Voided(ctx)
 				r, err := w.Do(ctx, kind.Publish, body, options...)
 				if err != nil {
 					return err
 				}
-				if voided := cluster.Voided(ctx); len(voided) > 0 {
+				if voided := slices.DeleteFunc(cluster.Voided(ctx), func(id string) bool { return slices.Contains(earlier, id) }); len(voided) > 0 {
 					warnings = append(warnings, "these open requests are void under this policy, so their agents must ask again: "+strings.Join(voided, ", "))
 				}
 				for _, warning := range warnings {
