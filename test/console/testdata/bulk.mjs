@@ -32,6 +32,7 @@ await browse(async (newPage) => {
   assert.equal(unreviewed, 409);
   await page.getByRole("button", { name: "Review and approve" }).click();
   await page.getByRole("heading", { name: "Review 50 requests" }).waitFor();
+  await page.waitForLoadState(); // the heading appears before the last request
   assert.equal((await page.innerText("#review")).match(/x{300} end of \d+/g).length, 50);
   assert.match(await page.innerText(`#request-${stale}`), /The table has grown/);
   await agent(`approvals/${stale}/comments`, { text: "It has grown again." });
