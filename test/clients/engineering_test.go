@@ -144,7 +144,7 @@ func testEngineering(t *testing.T, p *push, a codingAgent) {
 		term.await(t, "Creto: ", permissionPrompt)
 		term.answer(t, "Escape")
 		term.await(t, "Interrupted")
-		term.tmux("send-keys", "Try again")
+		term.tmux("send-keys", " Try again") // a repeated Escape swallows the next key
 		term.await(t, "Try again")
 		term.tmux("send-keys", "Enter")
 		term.await(t, "Creto: ", permissionPrompt)
