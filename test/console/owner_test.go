@@ -135,11 +135,11 @@ func TestOwnerRequestsAndPolicyChanges(t *testing.T) {
 		if strings.Contains(text, "version 2 was published since") {
 			continue
 		}
-		if !strings.Contains(text, filepath.Base(voided)+",") {
-			t.Fatalf("got %s, want it to name the voided request %s", text, voided)
-		}
 		var published struct{ Epoch, Index int }
 		check(t, json.Unmarshal([]byte(text[strings.Index(text, "{"):]), &published))
+		if named := strings.Contains(text, filepath.Base(voided)+","); named != (published.Epoch == 2) {
+			t.Fatalf("got %s, want only version 2 to name the voided request %s", text, voided)
+		}
 		event := d.creto(t, "event", "get", fmt.Sprint(published.Index), "--addenda", "-o", "json")
 		if want := fmt.Sprintf(`{\"replaces\":%d}`, published.Epoch-1); !strings.Contains(event, want) {
 			t.Errorf("got %s, want the addendum %s", event, want)
