@@ -1,0 +1,246 @@
+// Package setup takes one YAML file to a running cluster with a tenant, for `creto setup`.
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/meter/money"
+)
+
+// File describes a cluster. docs/reference/setup.md lists its keys.
+type File struct {
+	URL       string                       `yaml:"url"` // an origin, without a trailing slash
+	Hosts     []string                     `yaml:"hosts"`
+	TLS       *TLS                         `yaml:"tls"`
+	SignIn    *SignIn                      `yaml:"sign_in"`
+	Admins    []string                     `yaml:"admins"`
+	Prices    string                       `yaml:"prices"`    // a file or a URL
+	Providers []inference.DeploymentConfig `yaml:"providers"` // as written, without defaults
+	Teams     []Team                       `yaml:"teams"`
+	Node      datadir.Config               `yaml:"node"`
+
+	Path     string   `yaml:"-"` // of the file itself
+	Warnings []string `yaml:"-"`
+
+	text []byte
+	doc  *yamlfile.Document
+}
+
+// TLS is the certificate for the URL.
+type TLS struct {
+	CertFile string `yaml:"cert_file"`
+	KeyFile  string `yaml:"key_file"`
+}
+
+// SignIn is an OpenID Connect provider.
+type SignIn struct {
+	Issuer           string `yaml:"issuer"`
+	ClientID         string `yaml:"client_id"`
+	ClientSecretFile string `yaml:"client_secret_file"`
+}
+
+// Team is an account with a budget, and the provider's group whose members use it.
+type Team struct {
+	Name         string `yaml:"name"`
+	Group        string `yaml:"group"`
+	Budget       string `yaml:"budget"`
+	MemberBudget string `yaml:"member_budget"`
+	Supervision  string `yaml:"supervision"` // Load sets the default
+}
+
+// Values of Team.Supervision.
+const (
+	SupervisionOff     = "off"
+	SupervisionRecord  = "record"
+	SupervisionEnforce = "enforce"
+)
+
+// Load reads a description and reports all its problems. It resolves the paths in it, except those
+// under node, against the file's directory.
+func Load(path string) (*File, error) {
+	text, err := yamlfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	f := &File{Path: path, text: text}
+	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
+	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance")); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateNode()); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// ErrorAt returns an error with the file, the line and the value of a key such as "teams[0].budget".
+func (f *File) ErrorAt(key, format string, args ...any) error {
+	return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAt(key, fmt.Sprintf(format, args...)))
+}
+
+// require returns nil if ok, and otherwise the error for a key.
+func (f *File) require(ok bool, key, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return f.ErrorAt(key, format, args...)
+}
+
+// PricesURL reports whether Prices is a URL.
+func (f *File) PricesURL() bool { return strings.Contains(f.Prices, "://") }
+
+// OIDC returns the nodes' settings for sign_in, without the tenant. The first entry of
+// node.console.oidc supplies the others, such as scopes.
+func (f *File) OIDC() (c datadir.OIDCConfig) {
+	if len(f.Node.Console.OIDC) > 0 {
+		c = f.Node.Console.OIDC[0]
+	}
+	if c.Scopes == nil {
+		c.Scopes = []string{"profile", "email"}
+	}
+	c.Issuer, c.ClientID, c.ClientSecretFile = f.SignIn.Issuer, f.SignIn.ClientID, f.SignIn.ClientSecretFile
+	return c
+}
+
+// ParseHost returns the addresses of HOST or HOST:PORT. A node uses five ports from PORT, or from 7400.
+func ParseHost(text string) (datadir.InitNode, error) {
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port = text, "7400"
+	}
+	base, err := strconv.Atoi(port)
+	if _, bad := datadir.ParseInitNode(host); bad != nil || strings.Contains(host, ",") || err != nil || base < 1 || base > 65531 {
+		return datadir.InitNode{}, errors.New("write the address at which the other nodes reach this host, such as 10.0.0.11 or 127.0.0.1:17400")
+	}
+	at := func(n int) string { return net.JoinHostPort(host, strconv.Itoa(base+n)) }
+	return datadir.InitNode{Peer: at(0), GRPC: at(1), Read: at(2), Metrics: at(3), API: at(4)}, nil
+}
+
+// nodes returns each host's addresses.
+func (f *File) nodes() []datadir.InitNode {
+	nodes := make([]datadir.InitNode, len(f.Hosts))
+	for i, host := range f.Hosts {
+		nodes[i], _ = ParseHost(host) // Load has checked it
+	}
+	return nodes
+}
+
+func (f *File) plainHTTP() bool { return strings.HasPrefix(f.URL, "http://") }
+
+func (f *File) validateURL() error {
+	if f.URL = (&datadir.ConsoleConfig{URL: f.URL}).Origin(); f.URL == "" {
+		return f.ErrorAt("url", "write https://NAME or http://localhost:PORT, without a path; passkeys do not work with an IP address")
+	}
+	return f.require(f.TLS == nil || !f.plainHTTP(), "tls", "url does not use TLS; remove tls, or use an https:// URL")
+}
+
+func (f *File) validateHosts() error {
+	errs := []error{f.require(slices.Contains([]int{1, 3, 5}, len(f.Hosts)), "hosts", "list one, three or five hosts, not %d", len(f.Hosts))}
+	var used []string
+	for i, host := range f.Hosts {
+		key := fmt.Sprintf("hosts[%d]", i)
+		n, err := ParseHost(host)
+		errs = append(errs, f.require(err == nil, key, "%v", err), f.require(err != nil || !slices.Contains(used, n.Peer) && !slices.Contains(used, n.API),
+			key, "an earlier entry uses the same ports; give each node its own host, or base ports at least 5 apart"))
+		used = append(used, n.Peer, n.GRPC, n.Read, n.Metrics, n.API)
+	}
+	return errors.Join(errs...)
+}
+
+// validateFiles resolves the paths and checks that the files can be read.
+func (f *File) validateFiles() error {
+	var errs []error
+	file := func(key string, path *string, required bool) {
+		if *path == "" {
+			errs = append(errs, f.require(!required, key, "name a file"))
+			return
+		}
+		if !filepath.IsAbs(*path) {
+			*path = filepath.Join(filepath.Dir(f.Path), *path)
+		}
+		text, err := os.ReadFile(*path)
+		errs = append(errs, f.require(err == nil, key, "%v; paths start at this file's directory", err),
+			f.require(err != nil || len(text) > 0, key, "the file is empty"))
+	}
+	if f.TLS != nil {
+		file("tls.cert_file", &f.TLS.CertFile, true)
+		file("tls.key_file", &f.TLS.KeyFile, true)
+	}
+	if f.SignIn != nil {
+		file("sign_in.client_secret_file", &f.SignIn.ClientSecretFile, false)
+	}
+	if !f.PricesURL() {
+		file("prices", &f.Prices, true)
+	}
+	for i := range f.Providers {
+		p, key := &f.Providers[i], fmt.Sprintf("providers[%d].", i)
+		file(key+"key_file", &p.KeyFile, false)
+		file(key+"model_limits", &p.ModelLimits, false)
+		file(key+"google.credentials_file", &p.Google.CredentialsFile, false)
+	}
+	return errors.Join(errs...)
+}
+
+func (f *File) validatePeople() error {
+	errs := []error{f.require(len(f.Admins) > 0, "admins", "name at least one person, as in admins: [ada]")}
+	for i, name := range f.Admins {
+		errs = append(errs, f.require(name != "" && slices.Index(f.Admins, name) == i, fmt.Sprintf("admins[%d]", i), "give each admin a different name"))
+	}
+	if s := f.SignIn; s != nil {
+		u, err := url.Parse(s.Issuer)
+		errs = append(errs, f.require(err == nil && u.Host != "", "sign_in.issuer", "write the provider's issuer URL, such as https://login.example.org"),
+			f.require(s.ClientID != "", "sign_in.client_id", "write the ID of the client that you registered at the provider"))
+	}
+	for i := range f.Teams {
+		t, key := &f.Teams[i], fmt.Sprintf("teams[%d].", i)
+		t.Supervision = cmp.Or(t.Supervision, SupervisionOff)
+		_, budget := money.ParseBudget(t.Budget)
+		_, member := money.ParseBudget(t.MemberBudget)
+		errs = append(errs,
+			f.require(t.Name != "" && !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Name == t.Name }), key+"name", "give each team a different name"),
+			f.require(t.Group != "" || f.SignIn == nil, key+"group", "name the provider's group whose members belong to this team"),
+			f.require(t.Group == "" || !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Group == t.Group }), key+"group", "an earlier team has this group; use another"),
+			f.require(budget == nil, key+"budget", "write an amount, a currency and a period, such as 5000USD/month"),
+			f.require(member == nil || t.MemberBudget == "", key+"member_budget", "write an amount, a currency and a period, such as 50USD/month"),
+			f.require(slices.Contains([]string{SupervisionOff, SupervisionRecord, SupervisionEnforce}, t.Supervision), key+"supervision", "write off, record or enforce"))
+	}
+	return errors.Join(errs...)
+}
+
+func (f *File) validateProviders() error {
+	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file")}
+	for i, p := range f.Providers {
+		key := fmt.Sprintf("providers[%d]", i)
+		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)
+		err := p.Complete()
+		errs = append(errs, f.require(err == nil, key, "%v", err),
+			f.require(!slices.ContainsFunc(f.Providers[:i], func(o inference.DeploymentConfig) bool { return o.Name == p.Name }), key+".name", "give each provider a different name"))
+	}
+	return errors.Join(errs...)
+}
+
+// validateNode refuses the node.yaml settings that setup chooses itself.
+func (f *File) validateNode() error {
+	n := &f.Node
+	const derived = "setup sets this from url, hosts and tls; remove it"
+	return errors.Join(
+		f.require(n.DataDir == "", "node.data_dir", derived),
+		f.require(n.Listen.Peer+n.Listen.GRPC == "", "node.listen", "setup sets peer and grpc from hosts; remove them"),
+		f.require(n.Advertise == datadir.AdvertiseConfig{}, "node.advertise", derived),
+		f.require(n.Peers == nil, "node.peers", derived),
+		f.require(n.Console.URL == "", "node.console.url", derived),
+		f.require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
+	)
+}

@@ -1,0 +1,131 @@
+package setup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"filippo.io/age"
+	"filippo.io/age/armor"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+)
+
+const (
+	recoveryVersion  = 1
+	maxRecoveryBytes = 1 << 20
+	maxWorkFactor    = 20
+)
+
+// workFactor is scrypt's cost, the same as for key files. Tests lower it.
+var workFactor = 18
+
+// Recovery is the content of the recovery file: every secret that exists outside the nodes.
+type Recovery struct {
+	Version   int                  `json:"version"`
+	Tenant    nhi.ID               `json:"tenant"`
+	Authority keyfile.Key          `json:"authority"` // its ID is the tenant's
+	Admins    []keyfile.Key        `json:"admins"`    // two cluster admins
+	Gateway   keyfile.Key          `json:"gateway"`   // the gateway's service identity
+	CACert    []byte               `json:"ca_cert"`   // PEM
+	CAKey     []byte               `json:"ca_key"`    // PEM
+	KEK       []byte               `json:"kek"`
+	Trust     string               `json:"trust"`             // a trust file for the first nodes
+	Founders  []datadir.PeerConfig `json:"founders"`          // the first nodes, or those of the last restore
+	OldCAs    [][]byte             `json:"old_cas,omitempty"` // certificates and keys from before a restore
+}
+
+// NewRecovery chooses the tenant's ID, and makes the authority's and the gateway's keys.
+func NewRecovery(random io.Reader) (*Recovery, error) {
+	tenant, err1 := nhi.NewID(random)
+	gateway, err2 := nhi.NewID(random)
+	authorityKey, err3 := nhi.SuiteMLDSA65Ed25519.GenerateKey(random)
+	gatewayKey, err4 := nhi.SuiteMLDSA65Ed25519.GenerateKey(random)
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return nil, err
+	}
+	return &Recovery{
+		Version: recoveryVersion, Tenant: tenant,
+		Authority: keyfile.Key{Role: "authority", Tenant: tenant, ID: tenant, Suite: nhi.SuiteMLDSA65Ed25519, Seed: authorityKey.Seed()},
+		Gateway:   keyfile.Key{Role: "service", Tenant: tenant, ID: gateway, Suite: nhi.SuiteMLDSA65Ed25519, Seed: gatewayKey.Seed()},
+	}, nil
+}
+
+// RecoveryPath returns the name of a description's recovery file: creto.recovery for creto.yaml.
+func RecoveryPath(description string) string {
+	return strings.TrimSuffix(description, filepath.Ext(description)) + ".recovery"
+}
+
+// Encrypt returns the recovery file: JSON in an armored age file with a passphrase, like a key file.
+func (r *Recovery) Encrypt(passphrase string) ([]byte, error) {
+	recipient, err := age.NewScryptRecipient(passphrase)
+	if err != nil {
+		return nil, keyfile.ErrNoPass
+	}
+	recipient.SetWorkFactor(workFactor)
+	var out bytes.Buffer
+	armored := armor.NewWriter(&out)
+	w, err := age.Encrypt(armored, recipient)
+	if err != nil {
+		return nil, err
+	}
+	err = errors.Join(json.NewEncoder(w).Encode(r), w.Close(), armored.Close())
+	return out.Bytes(), err
+}
+
+// Create writes a new recovery file, whole or not at all. It never replaces one.
+func (r *Recovery) Create(path, passphrase string) error {
+	data, err := r.Encrypt(passphrase)
+	if err != nil {
+		return err
+	}
+	temp := path + ".new"
+	if err := durable.Replace(temp, data, 0o600); err != nil {
+		return err
+	}
+	if err = os.Link(temp, path); err != nil && !exists(path) { // a file system without hard links
+		return durable.Rename(temp, path)
+	}
+	return errors.Join(err, os.Remove(temp), durable.SyncDir(filepath.Dir(path)))
+}
+
+// ReadRecovery decrypts a recovery file.
+func ReadRecovery(path, passphrase string) (*Recovery, error) {
+	data, err := datadir.ReadFile(path, maxRecoveryBytes)
+	if err != nil {
+		return nil, err
+	}
+	id, err := age.NewScryptIdentity(passphrase)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, keyfile.ErrNoPass)
+	}
+	id.SetMaxWorkFactor(maxWorkFactor)
+	plain, err := age.Decrypt(armor.NewReader(bytes.NewReader(data)), id)
+	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong || errors.Is(err, age.ErrIncorrectIdentity) {
+		return nil, fmt.Errorf("%s: %w", path, keyfile.ErrPassphrase)
+	}
+	r := new(Recovery)
+	if err == nil {
+		err = json.NewDecoder(plain).Decode(r)
+	}
+	switch {
+	case r.Version > recoveryVersion:
+		return nil, fmt.Errorf("%s needs a newer version of Creto", path)
+	case err != nil || len(r.Admins) == 0:
+		return nil, fmt.Errorf("%s is damaged or is not a recovery file; replace it with your stored copy", path)
+	}
+	return r, nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
