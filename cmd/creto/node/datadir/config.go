@@ -98,6 +98,9 @@ type Config struct {
 	// The web console, which `listen.api` serves under `/console/`. Use the same settings on every
 	// node.
 	Console ConsoleConfig `yaml:"console,omitempty"`
+	// Run the inference gateway in this node. `listen.api` serves it under `/inference/`. Use the
+	// same settings on every node.
+	Inference InferenceConfig `yaml:"inference,omitempty"`
 	// JWT issuers whose workloads can exchange tokens, as `creto workload bind` allows. Use the same
 	// list on every node.
 	WorkloadIssuers []WorkloadIssuerConfig `yaml:"workload_issuers,omitempty"`
@@ -349,10 +352,27 @@ type ConsoleConfig struct {
 	// a host name and HTTPS, except for `http://localhost`. Passkeys are bound to it. Without it,
 	// nobody can sign in, except on a test ledger with `plain_api`.
 	URL string `yaml:"url,omitempty"`
+	// Set this if `url` forwards every path to `listen.api`. Logins then tell clients to use only
+	// that URL, so they need neither the gRPC port nor the cluster's CA.
+	SinglePort bool `yaml:"single_port,omitempty"`
 	// OpenID Connect providers, at most one per tenant. The redirect URI is
 	// `URL/console/oidc/TENANT/callback`. In a tenant without one, people sign in with passkeys.
 	OIDC []OIDCConfig `yaml:"oidc,omitempty"`
 }
+
+// InferenceConfig configures the inference gateway that runs in a node.
+type InferenceConfig struct {
+	// The ID of the tenant that the gateway serves. Required.
+	Tenant nhi.ID `yaml:"tenant"`
+	// The gateway's configuration file, without `cluster`, `listen`, `metrics_listen`, `tls` and
+	// `data_dir`. SIGHUP reloads it. Default: `gateway.yaml`.
+	Config string `yaml:"config,omitempty"`
+	// The unencrypted key file of the gateway's service identity. Default: `keys/gateway.key`.
+	KeyFile string `yaml:"key_file,omitempty"`
+}
+
+// Enabled reports whether the node runs a gateway.
+func (c InferenceConfig) Enabled() bool { return c != InferenceConfig{} }
 
 // OIDCConfig is a tenant's OpenID Connect provider.
 type OIDCConfig struct {
@@ -595,6 +615,10 @@ func (c *Config) EnsureDefaults() {
 	}
 	for i := range c.Console.OIDC {
 		def(&c.Console.OIDC[i].GroupsClaim, "groups")
+	}
+	if c.Inference.Enabled() {
+		def(&c.Inference.Config, GatewayConfigFile)
+		def(&c.Inference.KeyFile, GatewayKeyFile)
 	}
 	dur(&c.Raft.Heartbeat, time.Second)
 	dur(&c.Raft.Election, c.Raft.Heartbeat)

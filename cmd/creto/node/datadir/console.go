@@ -51,6 +51,9 @@ func (c *ConsoleConfig) check() (errs []error) {
 	if c.URL == "" && len(c.OIDC) > 0 {
 		errs = append(errs, errors.New("console.oidc needs console.url for its redirect URI"))
 	}
+	if c.URL == "" && c.SinglePort {
+		errs = append(errs, errors.New("console.single_port needs console.url, the address that clients use"))
+	}
 	seen := make(map[nhi.ID]bool)
 	for i, p := range c.OIDC {
 		bad := func(problem string) { errs = append(errs, fmt.Errorf("console.oidc[%d].%s", i, problem)) }

@@ -29,6 +29,10 @@ const (
 	LocalDir       = "local"
 	RollupsDir     = "local/rollups"
 	BookFile       = "local/addresses.json"
+
+	GatewayConfigFile = "gateway.yaml"
+	GatewayKeyFile    = "keys/gateway.key"
+	GatewayDir        = "inference" // the gateway's spool
 )
 
 // What a first-start file says. It is there until the node has a Raft log: a node that has lost its log must not begin anew,

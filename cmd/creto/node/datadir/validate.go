@@ -143,6 +143,12 @@ func (c *Config) Validate() error {
 		billed[s.Tenant] = true
 	}
 	errs = append(errs, c.Console.check()...)
+	if c.Inference.Enabled() && c.Inference.Tenant.IsZero() {
+		bad("inference.tenant is missing; set it to the ID of the tenant that the gateway serves")
+	}
+	if c.Inference.Enabled() && c.Listen.API == "" {
+		bad("inference needs listen.api, which serves the gateway")
+	}
 	errs = append(errs, checkWorkloadIssuers(c.WorkloadIssuers)...)
 	errs = append(errs, c.checkBackup())
 	if c.Disk.MinFreePercent < -1 || c.Disk.MinFreePercent > 90 || c.Disk.BallastBytes < -1 {
