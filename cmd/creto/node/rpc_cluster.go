@@ -7,6 +7,10 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -22,11 +26,13 @@ const maxPromoteLag = 1024
 
 type clusterService struct {
 	cretov1.UnsafeClusterServiceServer
-	s *Server
+	s         *Server
+	configSum string // of node.yaml when the node started
 }
 
 // Status says what this node knows of the cluster.
 func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (*cretov1.StatusResponse, error) {
+	_ = grpc.SetHeader(ctx, metadata.Pairs(datadir.ConfigSumHeader, c.configSum)) // fails for callers in this process
 	s := c.s
 	st := s.raft.State()
 	resp := &cretov1.StatusResponse{
