@@ -64,8 +64,12 @@ var confirmable = []string{
 	"quota.share", "workload.bind", "workload.unbind",
 }
 
-// Confirmable reports whether a [Confirmation] can authorize events of a kind.
-func Confirmable(kind string) bool { return slices.Contains(confirmable, kind) }
+// Confirmable reports whether a [Confirmation] can authorize events of a kind at the highest level.
+func Confirmable(kind string) bool { return confirmableAt(level.Supported, kind) }
+
+func confirmableAt(active uint32, kind string) bool {
+	return slices.Contains(confirmable, kind) || kind == "book.activate" && active >= level.PriceApproval
+}
 
 // confirmedBy returns the index of the confirming event that an event names.
 func confirmedBy(v View, ev *nhi.Event) (uint64, bool) {
@@ -83,7 +87,7 @@ func (a *Authority) throughConfirmation(v View, k *Kind, ev *nhi.Event, index ui
 		return ErrWrongSigner
 	}
 	c, ok := getRow[Confirmation](v, TableConfirmation, confirmationKey(ev.Agent, index))
-	if !ok || !Confirmable(ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
+	if !ok || !confirmableAt(v.Active(), ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
 		return ErrNotConfirmed
 	}
 	if i := slices.Index(c.Events, ev.Gateway.Intent); i < 0 || i > c.Done {

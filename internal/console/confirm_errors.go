@@ -26,7 +26,7 @@ var stepNames = map[string]string{
 	"oversight.stop": "change the kill switch", "policy.publish": "publish the policy", "inference.resolve": "resolve the call",
 	"quota.account": "create the account", "quota.account.close": "close or reopen the account", "quota.account.move": "move the account",
 	"quota.grant": "grant the credit", "quota.raise": "raise the limit", "quota.set": "set the limit", "quota.share": "share the limit",
-	"workload.bind": "bind the workload", "workload.unbind": "unbind the workload",
+	"workload.bind": "bind the workload", "workload.unbind": "unbind the workload", "book.activate": "approve the price book",
 }
 
 func stepName(kind string) string { return cmp.Or(stepNames[kind], kind) }

@@ -113,6 +113,7 @@ func New(cfg Config) (*Console, error) {
 	c.peopleRoutes()
 	c.policyRoutes()
 	c.callRoutes()
+	c.priceRoutes()
 	c.reportRoutes()
 
 	return c, nil

@@ -44,10 +44,13 @@ func FetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 
 // CheckLevel refuses a book that some of the cluster's nodes may be unable to read.
 func CheckLevel(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, book *price.Book) error {
-	if book == nil || !book.HasFamilies() {
+	if book == nil || !book.HasFamilies() && book.Approval == "" {
 		return nil
 	}
 	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
+	if err == nil && book.Approval != "" && t.GetActiveLevel() < level.PriceApproval {
+		return fmt.Errorf("price book %q has one-person pricing, which needs feature level %d; upgrade the gateways and nodes and run `creto cluster finalize`, or remove approval", book.ID, level.PriceApproval)
+	}
 	if err == nil && t.GetActiveLevel() < level.FallbackPrices {
 		return fmt.Errorf("price book %q has fallback prices, which need feature level %d; upgrade the gateways and nodes and run `creto cluster finalize`, or remove model_table.families", book.ID, level.FallbackPrices)
 	}

@@ -88,6 +88,7 @@ const (
 	CallLeases     = V5 // gateways renew their running calls, so a dead replica's calls become unresolved
 	ItemizedCalls  = V5 // a model call can be settled at the prices of several models
 	FallbackPrices = V5 // a price book can price the unlisted models of a family
+	PriceApproval  = V5 // the authority can activate a one-person price book, and a passkey can activate any
 
 	JoinedPeople       = V5 // two identities can be one person, and a first sign-in that matches a person is held
 	Leavers            = V5 // a provider's refusal ends a person's access, and a logout ends its credential

@@ -1,10 +1,12 @@
 package billing
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/internal/rows"
@@ -42,7 +44,8 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 	if err != nil {
 		return meter.RefuseBody(err)
 	}
-	if !byPerson(v, ev) {
+	alone := byAuthority(ev) && needsOnePerson(v, b.SHA256)
+	if !alone && !byPerson(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "a human with the role billing activates price books, under no link")
 	}
 	row, _, ok := books.At(v, b.SHA256[:], versions.Latest)
@@ -51,7 +54,7 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 		return meter.Refuse(verify.OutcomeNotFound, "nobody has proposed this price book")
 	case row.Activated != 0:
 		return meter.Refuse(verify.OutcomeExists, "the price book is in force already")
-	case registry.SamePerson(ledger.RegistryView(v), ev.Agent, row.ProposedBy):
+	case !alone && registry.SamePerson(ledger.RegistryView(v), ev.Agent, row.ProposedBy):
 		return meter.Refuse(verify.OutcomeSelfApproval, "whoever proposed a price book cannot activate it: somebody else does")
 	case row.ID != b.ID || row.Currency != b.Currency || row.Effective != b.Effective:
 		return meter.Refuse(verify.OutcomeConflict, "the price book was proposed with another id, currency or beginning: propose it anew")
@@ -61,6 +64,18 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 	return ledger.Decision{Writes: []ledger.Write{
 		books.Put(b.SHA256[:], index, &next), rows.Put(TableForce, forceKey(b.ID, b.Effective, index), &b.SHA256),
 	}}
+}
+
+// onePersonPrefix starts the canonical text of a book whose approval is price.OnePerson.
+const onePersonPrefix = `{"approval":"one-person",`
+
+// needsOnePerson reports whether a book's stored text says that it needs no second person.
+func needsOnePerson(v ledger.View, hash nhi.Digest) bool {
+	if v.Active() < level.PriceApproval || !bookStored(v, hash) {
+		return false
+	}
+	first, _ := v.Get(tableBookText, partKey(hash, 0))
+	return bytes.HasPrefix(first, []byte(onePersonPrefix))
 }
 
 // LookupBook returns what the ledger knew of a price book at an index, and until when it holds: Forever, if no other book of its id is

@@ -380,7 +380,7 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 	sum := b.Hash()
 	inv := &Invoice{
 		Version: Version, Tenant: p.Tenant, From: p.From.UTC().Format(time.RFC3339Nano), To: p.To.UTC().Format(time.RFC3339Nano), Log: p.Log,
-		Book: BookRef{b.ID, hex.EncodeToString(sum[:])}, Currency: b.Currency, Meters: d.defined, Items: []Item{},
+		Book: BookRef{b.ID, hex.EncodeToString(sum[:]), b.Approval}, Currency: b.Currency, Meters: d.defined, Items: []Item{},
 	}
 	by, err := d.sort(inv, p)
 	if err != nil {

@@ -168,7 +168,7 @@ func NewFigure(p Period, b *price.Book, meter string) (*Figure, error) {
 	sum := b.Hash()
 	return &Figure{
 		Version: FigureVersion, Tenant: p.Tenant, From: p.From.UTC().Format(time.RFC3339Nano), To: p.To.UTC().Format(time.RFC3339Nano), Meter: meter,
-		Book: BookRef{b.ID, hex.EncodeToString(sum[:])}, Currency: b.Currency,
+		Book: BookRef{b.ID, hex.EncodeToString(sum[:]), b.Approval}, Currency: b.Currency,
 	}, nil
 }
 

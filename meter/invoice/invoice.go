@@ -49,6 +49,16 @@ type Interval struct {
 type BookRef struct {
 	ID     string `json:"id"`
 	SHA256 string `json:"sha256"`
+	// Approval is that of the book. Older verifiers report it as a newer format.
+	Approval string `json:"approval,omitempty"`
+}
+
+// Note returns a remark to print after the book's name, or "".
+func (r BookRef) Note() string {
+	if r.Approval == price.OnePerson {
+		return " (one-person pricing: it needed no second approval)"
+	}
+	return ""
 }
 
 // Item is what one charge comes to.

@@ -87,8 +87,8 @@ func ReadProof(file io.Reader) (*Figure, *price.Book, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if sum := book.Hash(); hex.EncodeToString(sum[:]) != f.Book.SHA256 || book.ID != f.Book.ID || book.Currency != f.Currency || !bytes.Equal(book.Canonical(), bookText) {
-		return nil, nil, &OtherBookError{Named: f.Book, Given: BookRef{book.ID, hex.EncodeToString(sum[:])}}
+	if sum := book.Hash(); hex.EncodeToString(sum[:]) != f.Book.SHA256 || book.ID != f.Book.ID || book.Approval != f.Book.Approval || book.Currency != f.Currency || !bytes.Equal(book.Canonical(), bookText) {
+		return nil, nil, &OtherBookError{Named: f.Book, Given: BookRef{book.ID, hex.EncodeToString(sum[:]), book.Approval}}
 	}
 	return f, book, nil
 }
@@ -184,7 +184,7 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 	rep, err := verify.VerifyCompleteness(r, trust, o)
 	if rep != nil {
 		rep.Kind = KindCost
-		rep.Steps = append([]verify.Step{{Name: StepBook, OK: true, Detail: fmt.Sprintf("the file holds price book %s, SHA-256 %s, as the figure says", f.Book.ID, f.Book.SHA256)}}, rep.Steps...)
+		rep.Steps = append([]verify.Step{{Name: StepBook, OK: true, Detail: fmt.Sprintf("the file holds price book %s, SHA-256 %s, as the figure says", f.Book.ID+f.Book.Note(), f.Book.SHA256)}}, rep.Steps...)
 	}
 	if err != nil {
 		if rep.Failure.Class == verify.ClassStopped && rep.FromNewerCluster() {

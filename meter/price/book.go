@@ -18,6 +18,8 @@ type Book struct {
 	Currency string `json:"currency"`
 	// Effective is the instant from which the book holds, until the next one does.
 	Effective time.Time `json:"effective"`
+	// Approval is OnePerson if the tenant's authority can activate the book alone. It is otherwise empty.
+	Approval string `json:"approval,omitempty"`
 	// Places is how many digits after the point an amount has; without it, what the currency has.
 	Places *int `json:"places,omitempty"`
 	// Rounding is how amounts are rounded, once and at the end: half_up without it.
@@ -28,6 +30,10 @@ type Book struct {
 	// ModelTable lists the unit prices of models. Set it with SetModels.
 	ModelTable *ModelTable `json:"model_table,omitempty"`
 }
+
+// OnePerson is the Approval of a book that needs no second person. It is part of the book's hash, so
+// all evidence that rests on the book shows it.
+const OnePerson = "one-person"
 
 // MarshalJSON encodes the book without the charges that are derived from its model table.
 func (b Book) MarshalJSON() ([]byte, error) {

@@ -23,6 +23,7 @@ func (b *Book) Check() error {
 	c.that(currency(b.Currency), "currency", "not three capital letters")
 	c.that(b.Effective.Location() == time.UTC && b.Effective.Nanosecond() == 0 && b.Effective.Year() > 0 && b.Effective.Year() < 10_000,
 		"effective", "not whole seconds in UTC")
+	c.that(b.Approval == "" || b.Approval == OnePerson, "approval", "not one-person")
 	c.that(b.Places == nil || *b.Places >= 0 && *b.Places <= maxPlaces, "places", "not between 0 and 12")
 	c.that(b.Rounding == "" || b.Rounding.known(), "rounding", "unknown")
 	for i, r := range b.Compatibility {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -85,6 +86,9 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 		r.State, r.BookStatus = WasIssued, InForce
 	}
 	r.Unverified = append(done.unverified(inv), adjustments...)
+	if src.Book.Approval == price.OnePerson {
+		r.Unverified = append(r.Unverified, "that a second person approved the prices: the book has one-person pricing")
+	}
 	return r, nil
 }
 

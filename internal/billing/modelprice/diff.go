@@ -72,6 +72,7 @@ func itemsByModel(book *price.Book) map[string]map[string]string {
 		items[model][item] = value
 	}
 	add("", "currency", book.Currency)
+	add("", "approval", book.Approval)
 	add("", "rounding", compactJSON(map[string]any{"places": book.Places, "rounding": book.Rounding, "compatibility": book.Compatibility}))
 	for _, c := range book.Charges {
 		if c.FromTable {

@@ -52,7 +52,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id
 	if err != nil {
 		return nil, "", err
 	}
-	e.Book, e.HasFamilies = pricebook.PackBook(book), book.HasFamilies()
+	e.Book, e.HasFamilies, e.OnePerson = pricebook.PackBook(book), book.HasFamilies(), book.Approval == price.OnePerson
 	if o.Names {
 		e.Names = fetchNames(ctx, conn, proof)
 	}

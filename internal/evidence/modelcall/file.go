@@ -42,6 +42,8 @@ type Evidence struct {
 	// HasFamilies is set if Book has fallback prices. A verifier that predates them then reports a
 	// newer format instead of a damaged book.
 	HasFamilies bool `cbor:"7,keyasint,omitempty"`
+	// OnePerson does the same for a Book with one-person pricing.
+	OnePerson bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Name is the name of an identity.

@@ -381,6 +381,9 @@ func (v *verifier) conclude(s *Summary) {
 			proves("%s of that amount is the price of model %q", money.Format(item.Cost, s.Currency), item.Dims[kind.DimModel])
 		}
 	}
+	if v.book.Approval == price.OnePerson {
+		doesNotProve("that a second person approved the prices: the book has one-person pricing")
+	}
 	if s.Session != "" || s.Subagent != "" {
 		doesNotProve("the session or sub-agent: the caller chose these IDs")
 	}

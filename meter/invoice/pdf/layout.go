@@ -231,5 +231,5 @@ func (l *layout) notes(inv *invoice.Invoice) {
 	l.y += 4
 	l.paragraph(fmt.Sprintf("Computed from %d leaves of the log of tenant %s (indexes %d to before %d) and the price book %s, SHA-256 %s. "+
 		"To check this invoice, run creto invoice verify.",
-		inv.Log.Leaves, inv.Tenant, inv.Log.First, inv.Log.End, inv.Book.ID, inv.Book.SHA256), plain(7, 3.5, muted), margin, width)
+		inv.Log.Leaves, inv.Tenant, inv.Log.First, inv.Log.End, inv.Book.ID+inv.Book.Note(), inv.Book.SHA256), plain(7, 3.5, muted), margin, width)
 }

@@ -256,7 +256,7 @@ func TestConfirmableKindsAreAdministrative(t *testing.T) {
 			t.Errorf("%s is not an administrative request of a tenant", k.Name)
 		}
 	}
-	if n != 28 {
-		t.Errorf("got %d confirmable kinds, want 28; is a name misspelled?", n)
+	if n != 29 {
+		t.Errorf("got %d confirmable kinds, want 29; is a name misspelled?", n)
 	}
 }

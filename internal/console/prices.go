@@ -1,0 +1,98 @@
+package console
+
+import (
+	"encoding/hex"
+	"net/http"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/billing/modelprice"
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/pricebook"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const maxPriceChanges = 500
+
+func (c *Console) priceRoutes() {
+	c.private("GET /prices", approvesPrices(c.pricesPage))
+	c.private("POST /prices/{hash}/approve", approvesPrices(c.approvePrices))
+}
+
+func approvesPrices(h handler) handler {
+	return func(r *request) error {
+		if !r.Roles.Has(roles.TenantAdmin) && !r.Roles.Has(roles.Billing) {
+			return failure(http.StatusForbidden, "Approving prices requires the billing or tenant-admin role.")
+		}
+		return h(r)
+	}
+}
+
+// pendingBooks returns the newest proposal of each book. It omits one that is older than an approval
+// of that book, because it could undo what was approved.
+func (c *Console) pendingBooks(r *request) ([]*cretov1.PriceBook, error) {
+	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
+	all, err := paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+	return slices.DeleteFunc(slices.Clone(all), func(b *cretov1.PriceBook) bool {
+		return b.ActivatedIndex != nil || !b.GetStored() || slices.ContainsFunc(all, func(other *cretov1.PriceBook) bool {
+			return other.GetId() == b.GetId() && max(other.GetProposedIndex(), other.GetActivatedIndex()) > b.GetProposedIndex()
+		})
+	}), err
+}
+
+// proposedBook is a proposal, and its difference from the version that it would replace.
+type proposedBook struct {
+	*cretov1.PriceBook
+	Changes []modelprice.Change
+	Total   int // of changes
+}
+
+func (c *Console) pricesPage(r *request) error {
+	pending, err := c.pendingBooks(r)
+	if err != nil {
+		return err
+	}
+	var books []proposedBook
+	for _, b := range pending {
+		versions, err := invoicing.ListBookVersions(r.Context(), c.cfg.Conn, r.Tenant, b.GetId())
+		if err != nil {
+			return err
+		}
+		var compared [2]*price.Book
+		for i, version := range []*cretov1.PriceBook{versions.At(b.GetEffectiveNs()), b} {
+			if !version.GetStored() {
+				compared[i] = new(price.Book)
+			} else if compared[i], err = pricebook.FetchBook(r.Context(), c.cfg.Conn, r.Tenant, nhi.Digest(version.GetSha256())); err != nil {
+				return err
+			}
+		}
+		changes := modelprice.Diff(compared[0], compared[1])
+		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes)})
+	}
+	return c.render(r, "prices", page{Title: "Prices", Section: "spend", Data: books})
+}
+
+func (c *Console) approvePrices(r *request) error {
+	_, err := c.confirm(r, func(p *proposal) error {
+		pending, err := c.pendingBooks(r)
+		if err != nil {
+			return err
+		}
+		for _, b := range pending {
+			if hex.EncodeToString(b.GetSha256()) == r.PathValue("hash") {
+				body := kind.BookBody{SHA256: nhi.Digest(b.GetSha256()), ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}
+				return change.Submit(r.Context(), p, kind.BookActivate, r.Tenant, body)
+			}
+		}
+		return failure(http.StatusConflict, "This proposal was approved or replaced in the meantime. Reload the page.")
+	})
+	if err != nil {
+		return err
+	}
+	return c.done(r, r.Path("/prices"), "Prices approved.")
+}
