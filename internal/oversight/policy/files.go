@@ -159,20 +159,18 @@ func WriteStarter(name, dir string) error {
 	if err := os.CopyFS(dir, files); err != nil || name != "engineering" {
 		return err
 	}
-	return addSharedRules(dir)
+	hard, soft := engineeringRules()
+	return errors.Join(os.WriteFile(filepath.Join(dir, HardFile), []byte(hard), 0o666), os.WriteFile(filepath.Join(dir, SoftFile), []byte(soft), 0o666))
 }
 
-// addSharedRules completes the engineering starter with the hard rules of coding-agents, and with its
-// rules for files and tools, which then ask the owner.
-func addSharedRules(dir string) error {
+// engineeringRules completes the engineering starter with the hard rules of coding-agents, and with
+// its rules for files and tools, which then ask the owner.
+func engineeringRules() (hard, soft string) {
 	read := func(name string) string {
 		text, _ := starters.ReadFile("starters/" + name) // embedded, so it exists
 		return string(text)
 	}
 	strict := read("coding-agents/" + SoftFile)
 	shared := strings.ReplaceAll(strict[strings.Index(strict, "// Names are"):], `@oversight("tools")`, `@oversight("owner")`)
-	return errors.Join(
-		os.WriteFile(filepath.Join(dir, HardFile), []byte(read("coding-agents/"+HardFile)), 0o666),
-		os.WriteFile(filepath.Join(dir, SoftFile), []byte(read("engineering/"+SoftFile)+"\n"+shared), 0o666),
-	)
+	return read("coding-agents/" + HardFile), read("engineering/"+SoftFile) + "\n" + shared
 }
