@@ -1,0 +1,239 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	argumentDays     = 90
+	sessionTokenLife = time.Hour
+	tenantStepLimit  = 2 * time.Minute
+)
+
+// TenantConfig holds the inputs of ApplyTenant. All fields are required.
+type TenantConfig struct {
+	File     *File
+	Recovery *Recovery
+	Prices   []byte        // the content of File.Prices
+	Cluster  creto.Options // with a cluster admin's certificate
+
+	// Confirm receives the planned changes before the first is made. Its error ends the run.
+	Confirm func(changes []string) error
+	// Print receives one line for the operator, such as an invitation link.
+	Print func(line string)
+}
+
+// tenantRun is one run of ApplyTenant.
+type tenantRun struct {
+	TenantConfig
+	id        nhi.ID
+	conn      *creto.Client // with a read token, because cluster admins cannot read a tenant's people
+	authority *creto.Agent
+	info      *cretov1.GetTenantResponse
+	state     tenantState
+}
+
+// ApplyTenant creates the tenant, or applies what has changed in the file since the last run. It is
+// safe to repeat after an interruption.
+func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
+	t := &tenantRun{TenantConfig: cfg, id: cfg.Recovery.Tenant}
+	if err := t.loadState(); err != nil {
+		return err
+	}
+	admin, err := creto.Dial(ctx, cfg.Cluster)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	_, err = t.getTenant(ctx, admin)
+	isNew := creto.NotFound(err)
+	if isNew {
+		if err := cfg.Confirm([]string{"create the tenant, with its prices, gateway, teams and admins"}); err != nil {
+			return err
+		}
+		t.state.Applied = map[string]lastApplied{}
+		err = t.create(ctx, admin)
+	}
+	if err != nil {
+		return fmt.Errorf("set up tenant %s: %w", t.id, err)
+	}
+	if err := t.connect(ctx, admin); err != nil {
+		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
+	}
+	defer t.conn.Close()
+
+	var items []*tenantItem
+	for _, plan := range []func(context.Context) ([]*tenantItem, error){t.planSettings, t.planGateway, t.planPrices, t.planTeams, t.planAdmins} {
+		more, err := plan(ctx)
+		if err != nil {
+			return err
+		}
+		items = append(items, more...)
+	}
+	items, changes, err := t.reconcile(items)
+	if err == nil && len(changes) > 0 && !isNew {
+		err = cfg.Confirm(changes)
+	}
+	if err == nil {
+		err = t.apply(ctx, items)
+	}
+	if err != nil {
+		return err
+	}
+	return t.reportWaitingPrices(ctx)
+}
+
+func (t *tenantRun) printf(format string, args ...any) { t.Print(fmt.Sprintf(format, args...)) }
+
+func (t *tenantRun) getTenant(ctx context.Context, conn *creto.Client) (*cretov1.GetTenantResponse, error) {
+	return cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: t.id[:]})
+}
+
+// identity returns nil if the ID is not registered.
+func (t *tenantRun) identity(ctx context.Context, conn *creto.Client, id nhi.ID) (*cretov1.Identity, error) {
+	r, err := cretov1.NewIdentityServiceClient(conn).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: t.id[:], Id: id[:]})
+	if creto.NotFound(err) {
+		return nil, nil
+	}
+	return r.GetIdentity(), err
+}
+
+// submit signs an event as the tenant's authority.
+func (t *tenantRun) submit(ctx context.Context, kind string, body interface{ Encode() ([]byte, error) }) error {
+	return change.Submit(ctx, change.SignedBy(t.authority), kind, nhi.ID{}, body)
+}
+
+// foundingToken is the digest of the read token that a new tenant must have. No known token has it.
+func (t *tenantRun) foundingToken() nhi.Digest { return nhi.Digest(slices.Concat(t.id[:], t.id[:])) }
+
+func (t *tenantRun) registration(ledgerID nhi.Digest, file keyfile.Key, typ registry.Type) (*registry.RegisterBody, error) {
+	key, err := file.Private()
+	if err != nil {
+		return nil, err
+	}
+	return registry.NewRegistration(key, ledgerID, t.id, file.ID, typ)
+}
+
+func (t *tenantRun) register(ctx context.Context, file keyfile.Key, typ registry.Type, name string) error {
+	body, err := t.registration(t.authority.LedgerID(), file, typ)
+	if err != nil {
+		return err
+	}
+	raw, err := body.Encode()
+	if err == nil {
+		_, err = t.authority.Do(ctx, registry.KindRegister, raw, (&names.Personal{Name: name}).Addendum()...)
+	}
+	return err
+}
+
+func (t *tenantRun) create(ctx context.Context, client *creto.Client) error {
+	key, err := t.Recovery.Admins[0].Private()
+	if err != nil {
+		return err
+	}
+	admin, err := creto.Connect(ctx, creto.AgentConfig{Client: client, ID: t.Recovery.Admins[0].ID, Signer: key})
+	if err != nil {
+		return err
+	}
+	r, err := t.registration(admin.LedgerID(), t.Recovery.Authority, registry.Authority)
+	if err != nil {
+		return err
+	}
+	return change.Submit(ctx, change.SignedBy(admin), ledger.KindTenantCreate, nhi.ID{}, &ledger.TenantCreateBody{
+		Tenant: t.id, Authority: r.ID, Suite: r.Suite, Public: r.Public, Possession: r.Possession, Zone: "UTC", Strict: true, ReadToken: t.foundingToken(),
+	})
+}
+
+// connect registers the authority if necessary, and dials with a token that exists only in memory.
+func (t *tenantRun) connect(ctx context.Context, admin *creto.Client) (err error) {
+	file := t.Recovery.Authority
+	key, err := file.Private()
+	if err != nil {
+		return err
+	}
+	if t.info, err = t.getTenant(ctx, admin); err != nil {
+		return err
+	}
+	if t.authority, err = creto.NewAgent(creto.AgentConfig{Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId())}); err != nil {
+		return err
+	}
+	registered, err := t.identity(ctx, admin, file.ID)
+	if err == nil && registered == nil {
+		err = t.register(ctx, file, registry.Authority, "setup")
+	}
+	if err != nil {
+		return err
+	}
+	token := "creto-read-" + rand.Text()
+	if err := t.submit(ctx, ledger.KindReadTokenAdd, &ledger.ReadTokenBody{
+		Token: sha256.Sum256([]byte(token)), Expires: t.now().Add(sessionTokenLife).UnixNano(), Roles: []roles.Role{roles.Auditor},
+	}); err != nil {
+		return err
+	}
+	options := creto.Options{Addrs: t.Cluster.Addrs, CA: t.Cluster.CA, CAPEM: t.Cluster.CAPEM, Now: t.Cluster.Now, Token: token}
+	t.conn, err = creto.Dial(ctx, options)
+	return err
+}
+
+// now returns the ledger's time at the start of the run.
+func (t *tenantRun) now() time.Time { return time.Unix(0, t.info.GetRead().GetTimeNs()).UTC() }
+
+// planSettings finishes a new tenant. Delegated administration comes last, and marks it as finished.
+func (t *tenantRun) planSettings(context.Context) ([]*tenantItem, error) {
+	item := &tenantItem{name: "tenant settings"}
+	if !t.info.GetDelegatedAdmin() {
+		item.add(func(ctx context.Context) error {
+			err := t.submit(ctx, ledger.KindReadTokenRemove, &ledger.ReadTokenBody{Token: t.foundingToken()})
+			if outcome, _ := creto.Outcome(err); err != nil && outcome != verify.OutcomeNotFound {
+				return err
+			}
+			for _, e := range []struct {
+				kind string
+				body interface{ Encode() ([]byte, error) }
+			}{
+				{ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainArguments, Days: argumentDays}}}},
+				{ledger.KindTenantMemberDefault, &ledger.TenantMemberDefaultBody{Enabled: true}},
+				{ledger.KindTenantStrict, &ledger.TenantStrictBody{Strict: true}},
+				{ledger.KindTenantDelegate, &ledger.TenantDelegateBody{Delegated: true}},
+			} {
+				if err := t.submit(ctx, e.kind, e.body); err != nil {
+					return err
+				}
+			}
+			return nil
+		}, "make the tenant strict, let its admins manage it, and keep tool arguments for %d days", argumentDays)
+	}
+	return []*tenantItem{item}, nil
+}
+
+func (t *tenantRun) planGateway(ctx context.Context) ([]*tenantItem, error) {
+	file, item := t.Recovery.Gateway, &tenantItem{name: "gateway"}
+	who, err := t.identity(ctx, t.conn, file.ID)
+	if !slices.Contains(who.GetRoles(), roles.Inference.String()) {
+		item.add(func(ctx context.Context) error {
+			if who == nil {
+				if err := t.register(ctx, file, registry.Service, "gateway"); err != nil {
+					return err
+				}
+			}
+			return t.submit(ctx, ledger.KindRoleSet, &ledger.RoleSetBody{ID: file.ID, Roles: []roles.Role{roles.Inference}})
+		}, "register the gateway")
+	}
+	return []*tenantItem{item}, err
+}

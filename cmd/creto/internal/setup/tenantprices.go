@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/billing/modelprice"
+	"github.com/creto-systems/creto/internal/pricebook"
+	"github.com/creto-systems/creto/internal/pricebook/litellm"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// PriceBookID is the ID under which setup publishes the file's prices. It never changes, so each
+// version replaces the last.
+const PriceBookID = "models"
+
+// pricesKey names the line of prices in errors. For a URL, which can hold a secret, it omits the value.
+func pricesKey(f *File) string {
+	if f.PricesURL() {
+		return "prices.url"
+	}
+	return "prices"
+}
+
+// readBook returns the prices as the version that follows current, which may be nil.
+func readBook(f *File, text []byte, now time.Time, current *price.Book) (book *price.Book, err error) {
+	now = now.UTC().Truncate(time.Second)
+	isList := litellm.IsList(text)
+	if isList {
+		book, _, err = litellm.Convert(text, PriceBookID, now)
+	} else {
+		book, err = invoicing.ParseBook(text)
+	}
+	if err == nil && current != nil {
+		if book.Effective.Before(now) { // earlier calls keep their prices
+			book.Effective = now
+		}
+		book, err = modelprice.Keep(book, current)
+	}
+	if err == nil && isList {
+		err = litellm.AddFallbackPrices(book)
+	}
+	if err != nil {
+		return nil, f.ErrorAt(pricesKey(f), "%v; use a price book, or LiteLLM's model_prices_and_context_window.json", err)
+	}
+	if book.ID, book.Approval = PriceBookID, ""; len(f.Admins) == 1 {
+		book.Approval = price.OnePerson
+	}
+	return book, nil
+}
+
+// bookVersions returns the newest approved version, and a proposal that is newer. Either can be nil.
+func (t *tenantRun) bookVersions(ctx context.Context) (approved, pending *cretov1.PriceBook, _ error) {
+	versions, err := invoicing.ListBookVersions(ctx, t.conn, t.id, PriceBookID)
+	if err != nil {
+		return nil, nil, err
+	}
+	approved = versions.At(1<<63 - 1)
+	return approved, versions.PendingAfter(&cretov1.PriceBook{ProposedIndex: approved.GetActivatedIndex()}), nil
+}
+
+// fetchBook returns nil if the cluster lacks the version's text.
+func (t *tenantRun) fetchBook(ctx context.Context, version *cretov1.PriceBook) (*price.Book, error) {
+	if !version.GetStored() {
+		return nil, nil
+	}
+	return pricebook.FetchBook(ctx, t.conn, t.id, nhi.Digest(version.GetSha256()))
+}
+
+func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
+	alone := len(t.File.Admins) == 1
+	item := &tenantItem{name: "price book", key: pricesKey(t.File), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
+	approved, pending, err := t.bookVersions(ctx)
+	last := t.state.Applied[item.name]
+	if err != nil {
+		return nil, err
+	}
+	lastHash, _ := hex.DecodeString(last.Cluster)
+	lastVersion, _ := cretov1.NewBillingServiceClient(t.conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: t.id[:], Sha256: lastHash})
+	if lastVersion != nil && item.file == last.File && !last.Started {
+		return nil, nil
+	}
+	var current, proposed, applied *price.Book
+	for book, version := range map[**price.Book]*cretov1.PriceBook{&current: approved, &proposed: pending, &applied: lastVersion.GetBook()} {
+		if *book, err = t.fetchBook(ctx, version); err != nil {
+			return nil, err
+		}
+	}
+	book, err := readBook(t.File, t.Prices, t.now(), current)
+	if err != nil {
+		return nil, err
+	}
+	item.cluster = hex.EncodeToString(approved.GetSha256())
+	summary := "publish the prices"
+	if current != nil {
+		changes := modelprice.Diff(current, book)
+		if len(changes) == 0 {
+			return []*tenantItem{item}, nil
+		}
+		changed := modelprice.Models(changes, modelprice.Changed)
+		summary = fmt.Sprintf("update the prices: %d models added, %d changed", len(modelprice.Models(changes, modelprice.Added)), len(changed))
+		// Somebody else's version is a conflict only if this one would undo a price of theirs.
+		if applied != nil && (approved.GetProposedIndex() <= lastVersion.GetBook().GetProposedIndex() ||
+			!slices.ContainsFunc(modelprice.Diff(applied, current), func(c modelprice.Change) bool { return slices.Contains(changed, c.Model) })) {
+			item.cluster = last.Cluster
+		}
+	}
+	if proposed != nil && len(modelprice.Diff(proposed, book)) == 0 {
+		book = proposed // from an interrupted run
+	}
+	if lastVersion == nil && approved == nil {
+		delete(t.state.Applied, item.name) // a restored backup has no prices yet
+	}
+	if alone {
+		summary += ", with one-person pricing"
+	}
+	item.add(func(ctx context.Context) error {
+		body, err := invoicing.BookBody(book)
+		if err != nil {
+			return err
+		}
+		item.cluster = hex.EncodeToString(body.SHA256[:])
+		if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil {
+			err = invoicing.StoreBook(ctx, t.authority, book)
+		}
+		if err == nil && alone {
+			_, err = invoicing.SignBook(ctx, t.authority, kind.BookActivate, body)
+		}
+		return err
+	}, "%s", summary)
+	return []*tenantItem{item}, nil
+}
+
+func (t *tenantRun) reportWaitingPrices(ctx context.Context) error {
+	approved, pending, err := t.bookVersions(ctx)
+	if pending == nil {
+		return err
+	}
+	effect := "The earlier prices apply until then."
+	if approved == nil {
+		effect = "Model calls fail until then."
+	}
+	t.printf("The prices are waiting for an admin to approve them at %s/console/t/%s/prices. %s", t.File.URL, t.id, effect)
+	return nil
+}

@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// TenantStatePath returns the file that records what was last applied: creto.state for creto.yaml.
+// It holds no secret.
+func TenantStatePath(description string) string {
+	return strings.TrimSuffix(description, filepath.Ext(description)) + ".state"
+}
+
+type tenantState struct {
+	Tenant  nhi.ID                 `json:"tenant"`
+	Applied map[string]lastApplied `json:"applied"` // by tenantItem.name
+}
+
+// lastApplied is an item as it was when the file and the cluster last agreed.
+type lastApplied struct {
+	File    string `json:"file,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	// Started means that a run was interrupted, so the cluster's value may be setup's own.
+	Started bool `json:"started,omitempty"`
+}
+
+// tenantItem is a thing that both the file and other people can change.
+type tenantItem struct {
+	name    string
+	key     string // its place in the file
+	file    string // what the file says
+	cluster string // what the cluster has; empty if nothing
+	// read, if set, returns a new value for cluster.
+	read   func(context.Context) (string, error)
+	always bool // the steps do not depend on what was last applied
+	steps  []tenantStep
+}
+
+type tenantStep struct {
+	text string
+	do   func(context.Context) error
+}
+
+func (i *tenantItem) add(do func(context.Context) error, format string, args ...any) {
+	i.steps = append(i.steps, tenantStep{fmt.Sprintf(format, args...), do})
+}
+
+func (i *tenantItem) refresh(ctx context.Context) (err error) {
+	if i.read != nil {
+		i.cluster, err = i.read(ctx)
+	}
+	return err
+}
+
+func (t *tenantRun) loadState() error {
+	path := TenantStatePath(t.File.Path)
+	text, err := textfile.Read(path, 1<<20)
+	if err == nil {
+		err = json.Unmarshal(text, &t.state)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w; restore the file, or delete it", path, err)
+	}
+	if t.state.Tenant != t.id || t.state.Applied == nil {
+		t.state = tenantState{t.id, map[string]lastApplied{}}
+	}
+	return nil
+}
+
+func (t *tenantRun) saveState(name string, a lastApplied) error {
+	if last, ok := t.state.Applied[name]; ok && last == a {
+		return nil
+	}
+	t.state.Applied[name] = a
+	text, err := json.MarshalIndent(t.state, "", "  ")
+	if err != nil {
+		return err
+	}
+	return durable.Replace(TenantStatePath(t.File.Path), append(text, '\n'), 0o644)
+}
+
+// reconcile drops the items that only the cluster has changed, and fails for those that both the
+// file and the cluster have. It returns the others, and their changes.
+func (t *tenantRun) reconcile(items []*tenantItem) (kept []*tenantItem, changes []string, _ error) {
+	var conflicts []error
+	for _, item := range items {
+		switch last, known := t.state.Applied[item.name]; {
+		case len(item.steps) == 0 || item.always || last.Started:
+		case known && item.file == last.File:
+			t.printf("%s: changed outside %s, and left as it is", item.name, t.File.Path)
+			continue
+		case item.cluster != last.Cluster:
+			conflicts = append(conflicts, t.File.ErrorAt(item.key,
+				"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
+				item.name, item.cluster, item.name, TenantStatePath(t.File.Path)))
+		}
+		kept = append(kept, item)
+		for _, step := range item.steps {
+			changes = append(changes, step.text)
+		}
+	}
+	return kept, changes, errors.Join(conflicts...)
+}
+
+func (t *tenantRun) apply(ctx context.Context, items []*tenantItem) error {
+	for _, item := range items {
+		if err := t.applyItem(ctx, item); err != nil {
+			return fmt.Errorf("%s: %w", item.name, err)
+		}
+	}
+	return nil
+}
+
+func (t *tenantRun) applyItem(ctx context.Context, item *tenantItem) error {
+	ctx, cancel := context.WithTimeout(ctx, tenantStepLimit)
+	defer cancel()
+	if len(item.steps) > 0 && !item.always {
+		planned, last := item.cluster, t.state.Applied[item.name]
+		if err := item.refresh(ctx); err != nil {
+			return err
+		}
+		if item.cluster != planned {
+			return errors.New("somebody changed it during this run; run setup again")
+		}
+		last.Started = true
+		if err := t.saveState(item.name, last); err != nil {
+			return err
+		}
+	}
+	for _, step := range item.steps {
+		if err := step.do(ctx); err != nil {
+			return err
+		}
+	}
+	if item.always {
+		return nil
+	}
+	if len(item.steps) > 0 {
+		if err := item.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	return t.saveState(item.name, lastApplied{File: item.file, Cluster: item.cluster})
+}

@@ -1,0 +1,165 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/manifest"
+	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// teamAccount derives a team's account from its name, so that no run can create it twice.
+func teamAccount(tenant nhi.ID, name string) nhi.ID {
+	sum := sha256.Sum256(slices.Concat([]byte("creto/setup/team/v1"), tenant[:], []byte(name)))
+	return nhi.ID(sum[:])
+}
+
+// teamManifest returns the teams as `creto apply` would read them, and a summary of those that enforce.
+func teamManifest(f *File, tenant nhi.ID) (spec *manifest.Manifest, enforced string, _ error) {
+	spec = &manifest.Manifest{
+		Accounts: map[string]*manifest.Account{}, IDs: map[string]nhi.ID{}, SignIn: &manifest.SignIn{InferenceURL: f.URL + "/inference/v1"},
+	}
+	var teams []policy.Team
+	for _, team := range f.Teams {
+		id := teamAccount(tenant, team.Name)
+		spec.Accounts[team.Name], spec.IDs[team.Name] = &manifest.Account{Type: "team"}, id
+		spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: []uint16{80, 100}})
+		rule := &manifest.SignInRule{Group: team.Group, Account: team.Name, Supervised: team.Supervision != SupervisionOff}
+		if team.MemberBudget != "" {
+			rule.Budgets = []string{team.MemberBudget}
+		}
+		if f.SignIn != nil {
+			spec.SignIn.Rules = append(spec.SignIn.Rules, rule)
+		}
+		if team.Supervision == SupervisionEnforce {
+			teams = append(teams, policy.Team{Name: team.Name, Account: id, Group: cmp.Or(team.Group, team.Name)})
+			enforced += fmt.Sprintf(" %s=%s", team.Name, team.Group)
+		}
+	}
+	if err := spec.Complete(policy.ForTeams(teams)); err != nil {
+		return nil, "", f.ErrorAt("teams", "%v", err)
+	}
+	return spec, strings.TrimSpace(enforced), nil
+}
+
+// planTeams plans with package manifest, and splits the result into items.
+func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
+	spec, enforced, err := teamManifest(t.File, t.id)
+	if err != nil {
+		return nil, err
+	}
+	if enforced == "" && t.state.Applied["policy"].File == "" {
+		spec.Policy = nil // no team needs one, so it belongs to the admins
+	}
+	plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: t.conn, Tenant: t.id, Reason: "creto setup"}, spec)
+	if err != nil {
+		return nil, err
+	}
+	var items []*tenantItem
+	newItem := func(item *tenantItem, selects func(manifest.Change) bool) *tenantItem {
+		for _, c := range plan.Changes {
+			if c.Action == manifest.Extra || !selects(c) {
+				continue
+			}
+			one := *plan
+			one.Changes = []manifest.Change{c}
+			item.add(func(ctx context.Context) error {
+				return one.Apply(ctx, manifest.ApplyConfig{Submitter: t.authority, SaveIDs: func(map[string]nhi.ID) error { return nil }, StepTimeout: tenantStepLimit})
+			}, "%s %s %s: %s", c.Action, c.Resource, c.Name, cmp.Or(c.ToText, c.To))
+		}
+		items = append(items, item)
+		return item
+	}
+	for i, team := range t.File.Teams {
+		key, id := fmt.Sprintf("teams[%d]", i), spec.IDs[team.Name]
+		account := newItem(&tenantItem{name: "team " + team.Name, always: true}, func(c manifest.Change) bool {
+			return c.Resource == "account" && c.Name == team.Name && c.Action == manifest.Create
+		})
+		if len(account.steps) > 0 {
+			taken, err := names.Lookup(ctx, t.conn, t.id, names.Account, team.Name)
+			if err != nil {
+				return nil, err
+			}
+			if len(taken.Matches(team.Name)) > 0 {
+				return nil, t.File.ErrorAt(key+".name", "somebody has created an account with this name in the console or CLI; choose another name")
+			}
+		}
+		q := spec.Quotas[i]
+		budget := newItem(&tenantItem{
+			name: "budget of " + team.Name, key: key + ".budget", file: team.Budget,
+			read: func(ctx context.Context) (string, error) { return t.readBudgets(ctx, id) },
+		}, func(c manifest.Change) bool {
+			return c.Resource == "quota" && c.Name == q.Account+":"+q.Meter+"/"+q.Period
+		})
+		// A budget with another period would not replace the old one.
+		old, err := money.ParseBudget(t.state.Applied[budget.name].File)
+		if now, _ := money.ParseBudget(team.Budget); err == nil && (old.Meter != now.Meter || old.Period != now.Period) {
+			currency, _ := kind.MoneyCurrency(old.Meter)
+			period := old.Period.Span(old.Last)
+			if slices.ContainsFunc(plan.Changes, func(c manifest.Change) bool { return c.Name == team.Name+":"+old.Meter+"/"+period }) {
+				budget.add(func(ctx context.Context) error {
+					return budgets.Remove(ctx, change.SignedBy(t.authority), id, currency, period, "creto setup")
+				}, "remove the budget of %s per %s", team.Name, period)
+			}
+		}
+	}
+	if spec.Policy != nil { // before the rules, so that no new member runs without it
+		newItem(&tenantItem{name: "policy", key: "teams", file: enforced, read: t.readPolicy}, func(c manifest.Change) bool { return c.Resource == "policy" })
+	}
+	rules := spec.SignIn.InferenceURL
+	for _, r := range spec.SignIn.Rules {
+		rules += fmt.Sprintf("; %s=%s %v supervised=%t", r.Account, r.Group, r.Budgets, r.Supervised)
+	}
+	newItem(&tenantItem{name: "sign-in rules", key: "teams", file: rules, read: t.readRules}, func(c manifest.Change) bool { return strings.HasPrefix(c.Resource, "sign-in") })
+	for _, item := range items {
+		if err := item.refresh(ctx); err != nil {
+			return nil, fmt.Errorf("read the %s: %w", item.name, err)
+		}
+	}
+	return items, nil
+}
+
+// readBudgets describes an account's own budgets, without temporary raises.
+func (t *tenantRun) readBudgets(ctx context.Context, account nhi.ID) (string, error) {
+	r, err := cretov1.NewMeterServiceClient(t.conn).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: t.id[:], Account: account[:]})
+	if creto.NotFound(err) {
+		return "", nil
+	}
+	var list []string
+	for _, c := range r.GetCounters() {
+		if currency, ok := kind.MoneyCurrency(c.GetMeter()); ok && bytes.Equal(c.GetAccount(), account[:]) && !c.GetFromAbove() {
+			list = append(list, money.Format(c.GetLimitSet(), currency)+"/"+c.GetPeriod())
+		}
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", "), err
+}
+
+func (t *tenantRun) readPolicy(ctx context.Context) (string, error) {
+	_, epoch, err := policy.Cluster{Conn: t.conn, Tenant: t.id}.Published(ctx)
+	if epoch == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("version %d", epoch), err
+}
+
+func (t *tenantRun) readRules(ctx context.Context) (string, error) {
+	r, err := cretov1.NewSignInServiceClient(t.conn).GetSignInRules(ctx, &cretov1.GetSignInRulesRequest{Tenant: t.id[:]})
+	if len(r.GetBody()) <= 1 { // none, or an empty CBOR map
+		return "", err
+	}
+	return fmt.Sprintf("sha256 %.6x", sha256.Sum256(r.GetBody())), err
+}
