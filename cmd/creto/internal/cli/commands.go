@@ -60,7 +60,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		ledger.NewMonitorCmd(env), ledger.NewRetentionCmd(env), ledger.NewEraseCmd(env))
 	add("Declarative configuration", apply.NewDiffCmd(env), apply.NewApplyCmd(env), apply.NewExportCmd(env))
 	add("Cluster operations",
-		server.NewInitCmd(env), server.NewServerCmd(env), cluster.NewClusterCmd(env),
+		server.NewSetupCmd(env), server.NewInitCmd(env), server.NewServerCmd(env), cluster.NewClusterCmd(env),
 		identity.NewAdminCmd(env), update.NewUpdateCmd(env),
 		cluster.NewRecoverCmd(env), cluster.NewRestoreCmd(env), cluster.NewKekCmd(env),
 		cluster.NewDoctorCmd(env), cluster.NewDebugCmd(env), demo.NewLoadCmd(env), server.NewBootstrapCmd(env))

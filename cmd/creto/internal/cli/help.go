@@ -12,7 +12,7 @@ import (
 )
 
 // commonCommands are the commands that the overview lists.
-var commonCommands = []string{"demo", "dev", "login", "agent", "run", "budget", "usage", "policy", "approval", "verify"}
+var commonCommands = []string{"demo", "dev", "setup", "login", "agent", "run", "budget", "usage", "policy", "approval", "verify"}
 
 // overview is the short help of the root command. It must fit a terminal of 24 by 80 characters.
 const overview = `Creto puts AI agents on hard budgets, holds their risky actions for approval,

@@ -30,7 +30,7 @@ func TestOverviewFitsOneScreen(t *testing.T) {
 		t.Errorf("the overview does not fit 24 lines of 80 characters:\n%s", text)
 	}
 	listed := strings.Fields(strings.Join(regexp.MustCompile(`(?m)^  \w+`).FindAllString(text, -1), ""))
-	if got, want := strings.Join(listed, " "), "demo dev login agent run budget usage policy approval verify"; got != want {
+	if got, want := strings.Join(listed, " "), "demo dev setup login agent run budget usage policy approval verify"; got != want {
 		t.Errorf("got commands %q, want %q", got, want)
 	}
 }

@@ -32,13 +32,13 @@ var workFactor = 18
 type Recovery struct {
 	Version   int                  `json:"version"`
 	Tenant    nhi.ID               `json:"tenant"`
-	Authority keyfile.Key          `json:"authority"` // its ID is the tenant's
+	Authority keyfile.Key          `json:"authority"`
 	Admins    []keyfile.Key        `json:"admins"`    // two cluster admins
 	Gateway   keyfile.Key          `json:"gateway"`   // the gateway's service identity
 	CACert    []byte               `json:"ca_cert"`   // PEM
 	CAKey     []byte               `json:"ca_key"`    // PEM
 	KEK       []byte               `json:"kek"`
-	Trust     string               `json:"trust"`             // a trust file for the first nodes
+	Trust     string               `json:"trust"`             // verifies backups
 	Founders  []datadir.PeerConfig `json:"founders"`          // the first nodes, or those of the last restore
 	OldCAs    [][]byte             `json:"old_cas,omitempty"` // certificates and keys from before a restore
 }
@@ -46,17 +46,18 @@ type Recovery struct {
 // NewRecovery chooses the tenant's ID, and makes the authority's and the gateway's keys.
 func NewRecovery(random io.Reader) (*Recovery, error) {
 	tenant, err1 := nhi.NewID(random)
-	gateway, err2 := nhi.NewID(random)
-	authorityKey, err3 := nhi.SuiteMLDSA65Ed25519.GenerateKey(random)
-	gatewayKey, err4 := nhi.SuiteMLDSA65Ed25519.GenerateKey(random)
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return nil, err
+	authority, err2 := newKey(random, "authority", tenant)
+	gateway, err3 := newKey(random, "service", tenant)
+	return &Recovery{Version: recoveryVersion, Tenant: tenant, Authority: authority, Gateway: gateway}, errors.Join(err1, err2, err3)
+}
+
+func newKey(random io.Reader, role string, tenant nhi.ID) (keyfile.Key, error) {
+	id, idErr := nhi.NewID(random)
+	key, err := nhi.SuiteMLDSA65Ed25519.GenerateKey(random)
+	if err != nil {
+		return keyfile.Key{}, err
 	}
-	return &Recovery{
-		Version: recoveryVersion, Tenant: tenant,
-		Authority: keyfile.Key{Role: "authority", Tenant: tenant, ID: tenant, Suite: nhi.SuiteMLDSA65Ed25519, Seed: authorityKey.Seed()},
-		Gateway:   keyfile.Key{Role: "service", Tenant: tenant, ID: gateway, Suite: nhi.SuiteMLDSA65Ed25519, Seed: gatewayKey.Seed()},
-	}, nil
+	return keyfile.Key{Role: role, Tenant: tenant, ID: id, Suite: key.Public().Suite(), Seed: key.Seed()}, idErr
 }
 
 // RecoveryPath returns the name of a description's recovery file: creto.recovery for creto.yaml.
@@ -119,7 +120,7 @@ func ReadRecovery(path, passphrase string) (*Recovery, error) {
 	switch {
 	case r.Version > recoveryVersion:
 		return nil, fmt.Errorf("%s needs a newer version of Creto", path)
-	case err != nil || len(r.Admins) == 0:
+	case err != nil || len(r.Admins) < 2:
 		return nil, fmt.Errorf("%s is damaged or is not a recovery file; replace it with your stored copy", path)
 	}
 	return r, nil

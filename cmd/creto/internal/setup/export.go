@@ -1,0 +1,52 @@
+package setup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/spiffe"
+)
+
+// Export creates dir with a directory for each admin and for the authority. Each has the key under
+// the recovery file's passphrase, a certificate for one day and a config.yaml for the CLI.
+func (s *Setup) Export(dir string) error {
+	if err := s.open(); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	r := s.recovery
+	return errors.Join(s.exportKey(dir, "admin", r.Admins[0]), s.exportKey(dir, "admin2", r.Admins[1]), s.exportKey(dir, "authority", r.Authority))
+}
+
+func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
+	dir, err1 := filepath.Abs(filepath.Join(parent, name))
+	svid, err2 := s.ca.NewSVID(spiffe.Order{Principal: s.principal(key), TTL: spiffe.DefaultTTL}, time.Now())
+	bundle, err3 := s.ca.Bundle()
+	if err := errors.Join(err1, err2, err3, os.Mkdir(dir, 0o700)); err != nil {
+		return err
+	}
+	var addrs []string
+	for _, n := range s.File.nodes() {
+		addrs = append(addrs, n.GRPC)
+	}
+	files, keyPath, trust := datadir.SVIDFiles(dir), filepath.Join(dir, key.Role+".key"), filepath.Join(dir, "trust.txt")
+	config := map[string]string{"addr": strings.Join(addrs, ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key, "trust": trust, key.Role: keyPath}
+	if !key.Tenant.IsZero() {
+		config["tenant"] = key.Tenant.String()
+	}
+	text, err := yamlfile.MarshalConfig(config)
+	err = errors.Join(err, keyfile.Write(keyPath, s.passphrase, key), datadir.SaveSVID(files, svid, bundle),
+		datadir.WriteSecret(trust, []byte(s.recovery.Trust)), datadir.WriteSecret(filepath.Join(dir, "config.yaml"), text))
+	if err == nil {
+		s.Print("export CRETO_CONFIG=%s", s.Quote(filepath.Join(dir, "config.yaml")))
+	}
+	return err
+}

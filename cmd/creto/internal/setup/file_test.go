@@ -1,0 +1,74 @@
+package setup
+
+import (
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/nhi/keyfile"
+)
+
+func init() { workFactor = 4 }
+
+func TestLoadReportsEveryProblem(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "creto.yaml")
+	if err := os.WriteFile(path, []byte(`url: https://10.0.0.1
+hosts: [a, "a:7402"]
+tls: {cert_file: missing.crt}
+sign_in: {issuer: login}
+admins: [ada, ada]
+providers: [{name: p, url: "ftp://p"}]
+teams:
+  - {name: t, budget: 5000, supervision: strict}
+node: {data_dir: /data}
+`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Load(path)
+	for _, want := range []string{
+		"line 1: url", "line 2: hosts: list one", "line 2: hosts[1]", "line 3: tls.cert_file", "line 3: tls.key_file", "line 4: sign_in.issuer",
+		"line 4: sign_in.client_id", "line 5: admins[1]", "prices is missing", "line 6: providers[0]", "line 8: teams[0].group",
+		"line 8: teams[0].budget", "line 8: teams[0].supervision", "line 9: node.data_dir",
+	} {
+		if err == nil || !strings.Contains(err.Error(), path+": "+want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestAPIAddress(t *testing.T) {
+	for _, c := range []struct {
+		file File
+		want string
+	}{
+		{File{URL: "https://c.example", TLS: &TLS{}, Hosts: []string{"10.0.0.1", "10.0.0.2"}}, ":443 :443"},
+		{File{URL: "https://c.example:8443", TLS: &TLS{}, Hosts: []string{"127.0.0.1", "127.0.0.1:17400"}}, "127.0.0.1:8443 127.0.0.1:17404"},
+		{File{URL: "https://c.example", Hosts: []string{"10.0.0.1", "fd00::2"}}, "10.0.0.1:7404 [fd00::2]:7404"},
+		{File{URL: "http://localhost:8000", Hosts: []string{"127.0.0.1", "127.0.0.1:17400"}}, "127.0.0.1:8000 127.0.0.1:17404"},
+	} {
+		if got := c.file.apiAddress(0) + " " + c.file.apiAddress(1); got != c.want {
+			t.Errorf("%s on %v: got %q, want %q", c.file.URL, c.file.Hosts, got, c.want)
+		}
+	}
+}
+
+func TestRecoveryFileIsNeverReplaced(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "creto.recovery")
+	first, err := NewRecovery(rand.Reader)
+	first.Admins = []keyfile.Key{first.Gateway, first.Gateway}
+	if err := errors.Join(err, first.Create(path, "secret")); err != nil {
+		t.Fatal(err)
+	}
+	if err := new(Recovery).Create(path, "secret"); !errors.Is(err, os.ErrExist) {
+		t.Errorf("got %v, want that the file exists", err)
+	}
+	if _, err := ReadRecovery(path, "wrong"); !errors.Is(err, keyfile.ErrPassphrase) {
+		t.Errorf("got %v, want a wrong passphrase", err)
+	}
+	if got, err := ReadRecovery(path, "secret"); err != nil || got.Tenant != first.Tenant {
+		t.Errorf("got %v, %v, want the first file", got, err)
+	}
+}

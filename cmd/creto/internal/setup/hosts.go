@@ -1,0 +1,88 @@
+package setup
+
+import (
+	"os"
+	"slices"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+)
+
+// RedirectURI returns the address to register at the identity provider.
+func RedirectURI(f *File, r *Recovery) string {
+	return f.URL + "/console/oidc/" + r.Tenant.String() + "/callback"
+}
+
+// explainStart says how to start a cluster in which no node runs.
+func (s *Setup) explainStart() {
+	if s.File.SignIn != nil {
+		s.Print("Register this redirect URI for the client %s:", s.File.SignIn.ClientID)
+		s.Print("  %s", RedirectURI(s.File, s.recovery))
+	}
+	var hosts []int
+	for i, n := range s.File.nodes() {
+		if exists(s.nodeDir(i)) || slices.ContainsFunc(s.recovery.Founders, func(p datadir.PeerConfig) bool { return p.Peer == n.Peer }) {
+			hosts = append(hosts, i)
+		} else {
+			s.Log("%s is not one of the first nodes. If it is new, setup adds it once they run.", s.File.Hosts[i])
+		}
+	}
+	s.printStart(hosts)
+}
+
+func (s *Setup) printStart(hosts []int) {
+	s.Print("Start the nodes, then run `creto setup %s` again:", s.Quote(s.File.Path))
+	for _, i := range hosts {
+		n, dir := s.File.nodes()[i], s.Quote(s.nodeDir(i))
+		switch {
+		case onThisMachine(n):
+			s.Print("  creto server --dir %s", dir)
+		case exists(s.nodeDir(i)): // -k never replaces the files of a node that has run
+			s.Print("  tar -c -C %s . | ssh %s 'sudo -u creto tar -xk -C /var/lib/creto && sudo systemctl enable --now creto'", dir, hostOf(n))
+		default:
+			s.Print("  ssh %s sudo systemctl start creto", hostOf(n))
+		}
+	}
+}
+
+// updateNodes writes an update for each running node that has other settings than the description.
+func (s *Setup) updateNodes(probes []probe) (found bool, err error) {
+	if _, err := s.refreshNodeDirs(); err != nil {
+		return false, err
+	}
+	var stale []int
+	for i, p := range probes {
+		files, err := s.settings(i)
+		if err == nil && p.answered() {
+			if err = os.RemoveAll(s.updateDir(i)); p.configSum != files.sum() {
+				stale = append(stale, i)
+			}
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return len(stale) > 0, s.writeUpdates(stale, "These nodes run with other settings. Update one at a time:")
+}
+
+// writeUpdates writes directories that are safe to copy over these hosts' nodes, and prints how.
+func (s *Setup) writeUpdates(hosts []int, heading string) error {
+	if len(hosts) > 0 {
+		s.Print("%s", heading)
+	}
+	for _, i := range hosts {
+		n := s.File.nodes()[i]
+		if onThisMachine(n) && exists(s.nodeDir(i)) && !exists(s.firstStart(i)) { // it runs from here
+			s.Print("  restart `creto server --dir %s`", s.Quote(s.nodeDir(i)))
+			continue
+		}
+		files, err := s.settings(i)
+		if err == nil {
+			err = files.write(s.updateDir(i))
+		}
+		if err != nil {
+			return err
+		}
+		s.Print("  tar -c -C %s . | ssh %s 'sudo -u creto tar -x -C /var/lib/creto && sudo systemctl restart creto'", s.Quote(s.updateDir(i)), hostOf(n))
+	}
+	return nil
+}

@@ -1,0 +1,181 @@
+package setup
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/yamlfile"
+)
+
+const (
+	limitsFile        = "model-limits.json"
+	defaultBackupDir  = "backups/state"
+	defaultKeyringDir = "backups/keyrings"
+)
+
+// settings are the files of a node that follow from the description, by relative path. They include
+// no identity and no state, so they can replace those of a running node.
+type settings map[string][]byte
+
+// nodeSettings returns the settings of host i. list is LiteLLM's price list, or nil.
+func nodeSettings(f *File, r *Recovery, i int, list []byte) (settings, error) {
+	s := settings{}
+	var errs []error
+	include := func(name, source string) string {
+		if source == "" {
+			return ""
+		}
+		data, err := os.ReadFile(source)
+		s[name], errs = data, append(errs, err)
+		return name
+	}
+	cfg := nodeConfig(f, r, i, include)
+	gateway, err := gatewayConfig(f, list != nil, include)
+	s[datadir.GatewayConfigFile] = gateway
+	text, yamlErr := cfg.YAML()
+	if err := errors.Join(append(errs, err, yamlErr)...); err != nil {
+		return nil, err
+	}
+	check, err := datadir.ParseConfig(text) // a copy, so that node.yaml does not freeze today's defaults
+	if err == nil {
+		check.DataDir = "."
+		check.EnsureDefaults()
+		err = check.Validate()
+	}
+	if err != nil {
+		return nil, f.ErrorAt("node", "%v", err)
+	}
+
+	// A node reports the hash of node.yaml, so node.yaml has that of the other files. A list from
+	// a URL changes daily, which is no reason to restart the nodes.
+	sum := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		fmt.Fprintf(sum, "%s %x\n", name, sha256.Sum256(s[name]))
+	}
+	if list != nil {
+		if s[limitsFile] = list; !f.PricesURL() {
+			sum.Write(list)
+		}
+	}
+	s[datadir.ConfigFile] = fmt.Appendf(nil, "# Written by creto setup; edit its file instead. Revision %.8x\n%s", sum.Sum(nil), text)
+	return s, nil
+}
+
+// nodeConfig returns the node.yaml of host i. include adds a file to the node, and returns its name there.
+func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) string) datadir.Config {
+	n, c := f.nodes()[i], f.Node
+	c.Listen.Peer, c.Listen.GRPC = n.Peer, n.GRPC
+	c.Listen.Read, c.Listen.Metrics, c.Listen.API = cmp.Or(c.Listen.Read, n.Read), cmp.Or(c.Listen.Metrics, n.Metrics), cmp.Or(c.Listen.API, f.apiAddress(i))
+	c.Peers = slices.DeleteFunc(slices.Clone(r.Founders), func(p datadir.PeerConfig) bool { return p.Peer == n.Peer })
+	c.CADir, c.Certificates.ShareCA, c.PlainAPI = datadir.CADir, true, c.PlainAPI || f.plainHTTP()
+	c.Console.URL, c.Console.SinglePort = f.URL, true
+	c.Inference = datadir.InferenceConfig{Tenant: r.Tenant, Config: datadir.GatewayConfigFile, KeyFile: datadir.GatewayKeyFile}
+	if c.Backup.Dir == "" {
+		c.Backup.Dir = defaultBackupDir
+	}
+	c.Backup.KeyringDir = cmp.Or(c.Backup.KeyringDir, defaultKeyringDir)
+	if f.TLS != nil {
+		c.APITLS = datadir.APITLSConfig{Cert: include("keys/tls.crt", f.TLS.CertFile), Key: include("keys/tls.key", f.TLS.KeyFile)}
+	}
+	if f.SignIn != nil {
+		oidc := f.OIDC()
+		oidc.Tenant, oidc.ClientSecretFile = r.Tenant, include("keys/oidc-secret", oidc.ClientSecretFile)
+		c.Console.OIDC = append([]datadir.OIDCConfig{oidc}, c.Console.OIDC[min(1, len(c.Console.OIDC)):]...)
+	}
+	// The file's author cannot know the tenant's ID before the first run.
+	c.WorkloadIssuers, c.Stripe = slices.Clone(c.WorkloadIssuers), slices.Clone(c.Stripe)
+	for j := range c.WorkloadIssuers {
+		c.WorkloadIssuers[j].Tenant = cmp.Or(c.WorkloadIssuers[j].Tenant, r.Tenant)
+	}
+	for j := range c.Stripe {
+		c.Stripe[j].Tenant = cmp.Or(c.Stripe[j].Tenant, r.Tenant)
+	}
+	return c
+}
+
+// apiAddress returns the API listener of host i. Of the nodes on one machine, only the first has the URL's port.
+func (f *File) apiAddress(i int) string {
+	nodes := f.nodes()
+	host, ownPort, _ := net.SplitHostPort(nodes[i].API)
+	first := slices.IndexFunc(nodes, func(n datadir.InitNode) bool { return hostOf(n) == host }) == i
+	u, _ := url.Parse(f.URL) // Load has checked it
+	switch {
+	case f.plainHTTP() && first:
+		return net.JoinHostPort("127.0.0.1", cmp.Or(u.Port(), "80"))
+	case f.plainHTTP():
+		return net.JoinHostPort("127.0.0.1", ownPort)
+	case f.TLS == nil || !first:
+		return nodes[i].API
+	case !onThisMachine(nodes[i]):
+		host = "" // the URL can lead to another interface than the one between the nodes
+	}
+	return net.JoinHostPort(host, cmp.Or(u.Port(), "443"))
+}
+
+func hostOf(n datadir.InitNode) string {
+	host, _, _ := net.SplitHostPort(n.Peer)
+	return host
+}
+
+func onThisMachine(n datadir.InitNode) bool {
+	return hostOf(n) == "localhost" || net.ParseIP(hostOf(n)).IsLoopback()
+}
+
+// gatewayConfig returns gateway.yaml. It copies only the keys that the description has, because
+// even a false or a 0 would override a recommended default.
+func gatewayConfig(f *File, haveLimits bool, include func(name, source string) string) ([]byte, error) {
+	var written struct{ Providers []map[string]any }
+	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
+		return nil, err
+	}
+	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
+	for i, p := range f.Providers {
+		d, prefix := deployments[i], "keys/provider-"+url.QueryEscape(p.Name)
+		if p.KeyFile != "" {
+			d["key_file"] = include(prefix+".key", p.KeyFile)
+		}
+		if google, ok := d["google"].(map[string]any); ok && p.Google.CredentialsFile != "" {
+			google["credentials_file"] = include(prefix+".json", p.Google.CredentialsFile)
+		}
+		if p.ModelLimits != "" {
+			d["model_limits"] = include(prefix+".limits", p.ModelLimits)
+		} else if haveLimits {
+			d["model_limits"] = limitsFile
+		}
+	}
+	return yamlfile.MarshalConfig(map[string]any{"defaults": inference.RecommendedDeployment().Defaults, "deployments": deployments})
+}
+
+// sum is what a node that runs with these settings reports.
+func (s settings) sum() string { return fmt.Sprintf("%x", sha256.Sum256(s[datadir.ConfigFile])) }
+
+// write replaces the settings in dir. node.yaml comes last, so that it vouches for the others.
+func (s settings) write(dir string) error {
+	for _, sub := range []string{datadir.KeysDir, defaultBackupDir, defaultKeyringDir} {
+		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
+			return err
+		}
+	}
+	for name, data := range s {
+		if name != datadir.ConfigFile {
+			if err := durable.ReplaceAndSync(filepath.Join(dir, name), data, 0o600); err != nil {
+				return err
+			}
+		}
+	}
+	return durable.ReplaceAndSync(filepath.Join(dir, datadir.ConfigFile), s[datadir.ConfigFile], 0o600)
+}
