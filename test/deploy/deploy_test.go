@@ -6,24 +6,54 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/docs"
 	"github.com/creto-systems/creto/test/hosts"
+	"github.com/creto-systems/creto/test/internal/idp"
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// TestDeployGuide runs the guide's "sh workstation" fences on a workstation next to three empty
-// hosts, and its "sh auditor" fences on a fifth host that has no network. Scripts in testdata then
-// check the results.
+const (
+	deployGuide = "docs/guides/deploy.md"
+	setupPage   = "docs/reference/setup.md"
+)
+
+// TestDeployGuide runs the guide on a workstation next to three empty hosts, with a real OpenID Connect
+// provider. The model provider and Claude Code are stand-ins; test/clients runs the real client.
 func TestDeployGuide(t *testing.T) {
 	lane.System(t)
+	lane.Program(t, "openssl")
+	provider := filepath.Dir(idp.Script(t))
 	s := newSite(t)
-	const guide = "docs/guides/deploy.md"
+	// The provider's scripts find their packages by their place in the repository.
+	tools := filepath.Join(t.TempDir(), "tools")
+	s.run("mkdir", "-p", tools+"/bin", tools+"/test/internal/idp")
+	s.run("cp", "-rL", "../../bin/idp", tools+"/bin")
+	s.run("cp", "-r", provider, tools+"/test/internal/idp")
+	file := filepath.Join(t.TempDir(), "creto.yaml")
+	write(t, file, commands(t, deployGuide, "yaml"))
+
+	guide := commands(t, deployGuide, "sh workstation")
+	const first = "creto setup creto.yaml\n"
+	guide = strings.Replace(guide, first, "creto setup creto.yaml | tee first-run.txt\n"+`"$BROWSER" redirect "$(grep -o 'https://.*/callback' first-run.txt)"`+"\n", 1)
 	s.startServers()
-	result := s.follow(s.workstation(), commands(t, guide, "sh workstation")+read(t, "testdata/check-cluster.sh"))
-	s.follow(hosts.Config{Name: "auditor"}, commands(t, guide, "sh auditor")+read(t, "testdata/check-pack.sh"),
+	s.follow(s.workstation(), read(t, "testdata/providers.sh")+guide+commands(t, deployGuide, "sh laptop")+
+		commands(t, setupPage, "sh keys")+read(t, "testdata/check-setup.sh"), file, tools)
+}
+
+// TestManualDeployment runs the reference's "sh workstation" fences on a workstation next to three
+// empty hosts, and its "sh auditor" fences on a fifth host that has no network. Scripts in testdata
+// then check the results.
+func TestManualDeployment(t *testing.T) {
+	lane.Long(t)
+	s := newSite(t)
+	install, _, _ := strings.Cut(commands(t, deployGuide, "sh workstation"), "creto setup")
+	s.startServers()
+	result := s.follow(s.workstation(), install+commands(t, setupPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
+	s.follow(hosts.Config{Name: "auditor"}, commands(t, setupPage, "sh auditor")+read(t, "testdata/check-pack.sh"),
 		filepath.Join(result, "evidence"), filepath.Join(result, "trust.txt"))
 }
 

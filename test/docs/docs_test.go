@@ -181,11 +181,11 @@ func TestFences(t *testing.T) {
 			switch {
 			case language != "":
 				language = ""
-			case info == "sh", info == "sh start", info == "sh approve", info == "sh verify", info == "text", info == "mermaid":
+			case info == "sh", info == "sh start", info == "sh approve", info == "sh verify", info == "text", info == "yaml", info == "mermaid":
 				language = info
 				seen++
 			default:
-				t.Errorf("line %d: got a fence marked %q, want an sh fence that a test runs, text or mermaid", n+1, info)
+				t.Errorf("line %d: got a fence marked %q, want an sh fence that a test runs, text, yaml or mermaid", n+1, info)
 				language = "?"
 			}
 			continue
@@ -196,6 +196,13 @@ func TestFences(t *testing.T) {
 	}
 	if language != "" || seen == 0 {
 		t.Errorf("got %d fences and an open one: %v, want some and none", seen, language != "")
+	}
+}
+
+// test/deploy runs the guide's file.
+func TestReadmeShowsTheGuidesFile(t *testing.T) {
+	if got, want := FencedScript(read(t, "README.md"), "yaml"), FencedScript(read(t, "docs/guides/deploy.md"), "yaml"); got != want || got == "" {
+		t.Errorf("got the file\n%s\nwant that of the deployment guide:\n%s", got, want)
 	}
 }
 

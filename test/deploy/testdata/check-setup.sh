@@ -1,0 +1,25 @@
+
+# The guide ends here. Check what it has built.
+creto budget get | tee budget.txt
+grep -F 1.05 budget.txt
+for n in 1 2 3; do
+	grep -F "cluster/node$n . | ssh ${HOSTS[n - 1]} 'sudo -u creto tar -xk -C /var/lib/creto && sudo systemctl enable --now creto'" first-run.txt
+done
+
+# The printed commands apply an edit, without the first run's directories.
+rm -r cluster
+echo '  log: {level: warn}' >>creto.yaml
+creto setup creto.yaml --yes | grep '^  tar' >update.sh
+test "$(wc -l <update.sh)" = 3
+bash -e update.sh
+creto setup creto.yaml --yes >last-run.txt
+grep restart last-run.txt && exit 1
+test ! -e cluster/update/node1
+creto run -- claude -p 'Say hello.'
+for host in "${HOSTS[@]}"; do
+	ssh "$host" systemctl is-enabled creto
+	ssh "$host" sudo -u creto creto doctor --dir /var/lib/creto
+	mkdir "scheduled-$host"
+	ssh "$host" sudo tar -c -C /var/lib/creto/backups . | tar -x -C "scheduled-$host"
+	creto verify "scheduled-$host"/state/*.creto-backup "scheduled-$host"/keyrings/*.creto-keyring --trust cluster/trust.txt
+done
