@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -26,6 +27,7 @@ import (
 const (
 	probeTimeout = 5 * time.Second
 	waitTimeout  = time.Minute
+	fixClocks    = "synchronize the hosts' clocks, or state their error with node: {time: {max_error: 100ms}}"
 )
 
 // ErrNotRunning means that no node answers.
@@ -39,6 +41,10 @@ type probe struct {
 }
 
 func (p probe) answered() bool { return p.err == nil }
+
+func (p probe) clockUnsure() bool {
+	return p.status.GetTime().GetOwnMaxErrorNs() > int64(timecert.MaxClockError)
+}
 
 func (s *Setup) clientOptions(addr string) creto.Options {
 	return creto.Options{Addrs: []string{addr}, Source: s.source, CAPEM: s.recovery.CACert}
@@ -103,7 +109,9 @@ func (s *Setup) awaitLeader(ctx context.Context, probes []probe) (leader int, er
 		case st.GetActiveLevel() < level.V5:
 			return fmt.Errorf("the cluster is at feature level %d; install this version of Creto on every host", st.GetActiveLevel())
 		case st.GetTimeQuality() != "GOOD" && st.GetTimeQuality() != "SINGLE":
-			return fmt.Errorf("time quality is %s; synchronize the hosts' clocks, or state their error with node: {time: {max_error: 100ms}}", st.GetTimeQuality())
+			return fmt.Errorf("time quality is %s; %s", st.GetTimeQuality(), fixClocks)
+		case st.GetTimeQuality() == "SINGLE" && len(probes) > 1 && slices.ContainsFunc(probes, probe.clockUnsure):
+			return errors.New("a host's clock is too uncertain, so more voters could not certify time; " + fixClocks)
 		}
 		return nil
 	})

@@ -33,10 +33,10 @@ type Recovery struct {
 	Version   int                  `json:"version"`
 	Tenant    nhi.ID               `json:"tenant"`
 	Authority keyfile.Key          `json:"authority"`
-	Admins    []keyfile.Key        `json:"admins"`    // two cluster admins
-	Gateway   keyfile.Key          `json:"gateway"`   // the gateway's service identity
-	CACert    []byte               `json:"ca_cert"`   // PEM
-	CAKey     []byte               `json:"ca_key"`    // PEM
+	Admins    []keyfile.Key        `json:"admins"`  // two cluster admins
+	Gateway   keyfile.Key          `json:"gateway"` // the gateway's service identity
+	CACert    []byte               `json:"ca_cert"` // PEM
+	CAKey     []byte               `json:"ca_key"`  // PEM
 	KEK       []byte               `json:"kek"`
 	Trust     string               `json:"trust"`             // verifies backups
 	Founders  []datadir.PeerConfig `json:"founders"`          // the first nodes, or those of the last restore

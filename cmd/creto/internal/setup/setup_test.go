@@ -4,6 +4,7 @@ package setup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -237,8 +238,9 @@ func TestGrowAndRestore(t *testing.T) {
 	stops := []func(){s.start("node1", 0)}
 	s.run(succeeds)
 	export("keys")
-	s.cli("keys/authority", "agent", "create", "bot", "--as", "ada", "--account", "engineering", "--budget", "5USD/day", "--plain")
-	token := strings.TrimSpace(s.read(".config/creto/keys/bot/token"))
+	var bot struct{ Token string }
+	s.must(json.Unmarshal([]byte(s.cli("keys/authority", "agent", "create", "bot", "--as", "ada", "--account", "engineering", "-o", "json")), &bot))
+	token := bot.Token
 	callAndCount("keys/authority", s.port, token)
 
 	one, three := s.host(0), s.host(0)+", "+s.host(1)+", "+s.host(2)
