@@ -34,6 +34,8 @@ type Config struct {
 	Defaults        string             `yaml:"defaults"` // for every deployment
 	Deployments     []DeploymentConfig `yaml:"deployments"`
 	Aliases         []AliasConfig      `yaml:"aliases"`
+
+	Node *Node `yaml:"-"` // nil for a separate gateway
 }
 
 // TLSConfig has the listener's certificate.
@@ -137,6 +139,10 @@ var (
 
 // LoadConfig reads and checks a configuration file. Relative paths in it start at its directory.
 func LoadConfig(path string, options ...yamlfile.Option) (*Config, error) {
+	return loadFile(path, nil, options)
+}
+
+func loadFile(path string, node *Node, options []yamlfile.Option) (*Config, error) {
 	text, err := yamlfile.Read(path)
 	if err != nil {
 		return nil, err
@@ -144,6 +150,9 @@ func LoadConfig(path string, options ...yamlfile.Option) (*Config, error) {
 	c := new(Config)
 	if err = yamlfile.DecodeConfig(text, c, append(options, yamlfile.Amount("allowance"))...); err == nil {
 		err = c.applyDefaults(text)
+	}
+	if c.Node = node; err == nil && node != nil {
+		err = c.checkNodeSettings()
 	}
 	if err == nil {
 		err = c.complete()
@@ -180,7 +189,7 @@ func (c *Config) complete() error {
 		return errors.New("tls needs both cert_file and key_file, or only disabled")
 	case c.TLS.CertFile == "" && !c.TLS.Disabled && host != "localhost" && !net.ParseIP(host).IsLoopback():
 		return fmt.Errorf("listen %q would receive tokens and prompts in clear text; set tls.cert_file and tls.key_file, or tls.disabled behind a proxy", c.Listen)
-	case len(c.Cluster.Addresses) == 0 || c.Cluster.CAFile == "" || c.Cluster.KeyFile == "" || c.Cluster.TokenFile == "":
+	case c.Node == nil && (len(c.Cluster.Addresses) == 0 || c.Cluster.CAFile == "" || c.Cluster.KeyFile == "" || c.Cluster.TokenFile == ""):
 		return errors.New("cluster needs addresses, ca_file, key_file and token_file; `creto inference register` writes them")
 	case c.MaxRequestBytes < 1 || c.MaxRequestBytes > maxMaxRequest:
 		return fmt.Errorf("max_request_bytes %d is not between 1 and %d", c.MaxRequestBytes, maxMaxRequest)

@@ -34,7 +34,7 @@ type Gateway struct {
 	token      atomic.Pointer[gatewayToken]
 	admission  *membudget.Pool
 	health     health
-	client     *creto.Client
+	client     Conn
 	accounting *accounting.Client
 	books      *books
 	spool      *accounting.Spool
@@ -62,6 +62,7 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 		return nil, err
 	}
 	g := &Gateway{config: c, log: log, admission: newAdmission(c.MaxRequestBytes)}
+	g.health.inNode = c.Node != nil
 	routes, err := newRouter(c)
 	if err != nil {
 		return nil, err
@@ -71,6 +72,9 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 	g.stop = stop
 	g.upstream, g.cancelUpstream = context.WithCancel(running)
 	defer func() {
+		if err != nil && g.telemetry != nil {
+			_ = g.telemetry.Close(ctx) // it has no spans yet
+		}
 		if err != nil {
 			_ = g.release()
 		}
@@ -100,28 +104,37 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 
 // dial reads the gateway's credentials and prepares its connections to the cluster.
 func (g *Gateway) dial(ctx context.Context) error {
-	c := &g.config.Cluster
-	file, _, err := keyfile.Read(c.KeyFile, nil)
-	if err != nil {
-		return fmt.Errorf("read cluster.key_file: %w", err)
+	c, setting := &g.config.Cluster, "cluster.key_file"
+	if g.config.Node != nil {
+		setting = "inference.key_file"
 	}
-	if g.key, err = file.Private(); err != nil {
-		return fmt.Errorf("read cluster.key_file: %w", err)
+	file, _, err := keyfile.Read(c.KeyFile, nil)
+	if err == nil {
+		g.key, err = file.Private()
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", setting, err)
 	}
 	g.id = file.ID
 	// Replicas share the signing key, so each opens the IDs that another has sealed.
 	if g.idKey, err = hkdf.Key(sha256.New, g.key.Seed(), nil, "creto/inference/ids/v1", sha256.Size); err != nil {
 		return err
 	}
-	token, err := readToken(c.TokenFile)
+	token, err := g.config.token()
 	if err != nil {
 		return err
 	}
 	g.token.Store(token)
-	if g.client, err = c.dial(ctx, func() string { return g.token.Load().text }); err != nil {
+	var client Conn
+	if node := g.config.Node; node != nil {
+		client, err = node.Dial(g.id)
+	} else {
+		client, err = c.dial(ctx, func() string { return g.token.Load().text })
+	}
+	if err != nil {
 		return err
 	}
-	g.tenant = token.tenant
+	g.client, g.tenant = client, token.tenant
 	g.books = &books{conn: g.client, tenant: g.tenant, id: g.config.PriceBook}
 	return nil
 }
@@ -135,7 +148,7 @@ func (c *ClusterConfig) dial(ctx context.Context, token func() string) (*creto.C
 // load reads what the gateway needs from the cluster.
 func (g *Gateway) load(ctx context.Context) (err error) {
 	defer func() {
-		if creto.Unavailable(err) {
+		if creto.Unavailable(err) && g.config.Node == nil { // a node logs its own state
 			g.warnLedger(err)
 		}
 	}()
@@ -171,7 +184,11 @@ func (g *Gateway) warnUnpriced() {
 func (g *Gateway) checkCredentials(ctx context.Context) (nhi.Digest, error) {
 	rpc, tenant := cretov1.NewIdentityServiceClient(g.client), g.tenant[:]
 	t, err := rpc.GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
-	if err != nil && !creto.Unavailable(err) {
+	switch {
+	case err == nil || creto.Unavailable(err):
+	case g.config.Node != nil:
+		err = fmt.Errorf("%w: tenant %s does not exist, or has no active service %s with the inference role; run `creto setup`", errNoIdentity, g.tenant, g.id)
+	default:
 		err = fmt.Errorf("the cluster does not accept %s as a gateway's token; renew it with `creto inference register`", g.config.Cluster.TokenFile)
 	}
 	if err != nil {
@@ -186,7 +203,7 @@ func (g *Gateway) checkCredentials(ctx context.Context) (nhi.Digest, error) {
 	return id, err
 }
 
-// URL returns the base URL for OpenAI clients. It ends in /v1.
+// URL returns a separate gateway's base URL for OpenAI clients. It ends in /v1.
 func (g *Gateway) URL() string { return g.listeners.apiURL() }
 
 // MetricsURL returns the URL of the Prometheus metrics, or "" if they are not served.
@@ -196,9 +213,15 @@ func (g *Gateway) MetricsURL() string { return g.listeners.metricsURL() }
 // running then become unresolved. Settlements that the ledger does not confirm stay in the spool.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.health.draining.Store(true)
-	g.listeners.shutdown(ctx)
+	flush := g.config.Wait
+	if g.config.Node == nil {
+		g.listeners.shutdown(ctx)
+	} else {
+		g.awaitRequests(ctx)
+		flush = min(flush, maxNodeFlush)
+	}
 	g.cancelUpstream()
-	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.config.Wait)
+	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), flush)
 	defer cancel()
 	for g.requests.Load()+g.accounting.Unsettled() > 0 && sleep(drain, drainInterval) {
 		g.accounting.Flush()

@@ -62,6 +62,10 @@ func (f *failure) isTemporary() bool {
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.requests.Add(1)
 	defer g.requests.Add(-1)
+	if g.health.inNode && g.health.draining.Load() { // the node's listener is still open
+		draining.refuse(w, r)
+		return
+	}
 	x := &exchange{w: w, r: r, api: wire.Chat, start: time.Now()}
 	if r.Header.Get("Anthropic-Version") != "" {
 		x.api = wire.Messages // for the format of errors and the model list

@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 const (
@@ -37,6 +36,8 @@ var (
 	tokenExpired  = &unready{"gateway_token_expired", "The gateway's own token has expired. " + renewToken}
 	tokenRefused  = &unready{"gateway_token_invalid", "The gateway's own token has expired or is revoked. " + renewToken}
 	noPriceBook   = &unready{"no_price_book", "The gateway has no price book in force. Its operator must check `creto price books` and the price_book setting."}
+	noIdentity    = &unready{"gateway_identity_invalid", "The gateway's tenant or identity does not exist or is not active. Its operator must run `creto setup`."}
+	cannotStart   = &unready{"gateway_not_started", "The gateway cannot start. Its operator finds the cause in the node's log."}
 	draining      = &unready{"draining", "The gateway is shutting down."}
 )
 
@@ -44,6 +45,7 @@ const renewToken = "Its operator must run `creto inference register`, then reloa
 
 // health is the result of the last background check, so that probes cost the ledger nothing.
 type health struct {
+	inNode       bool // the gateway has no token
 	problem      atomic.Pointer[unready]
 	draining     atomic.Bool
 	tokenExpires atomic.Int64 // Unix seconds
@@ -78,6 +80,7 @@ func (h *health) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 }
 
 var (
+	errNoIdentity    = errors.New("the gateway is not registered")
 	errTokenEnded    = errors.New("the gateway's token is not live")
 	errWritesStalled = errors.New("the ledger answers reads but decides no event; run `creto doctor`")
 )
@@ -94,6 +97,8 @@ func (h *health) diagnose(err error) *unready {
 		return noPriceBook
 	case code != codes.NotFound && code != codes.Unauthenticated && code != codes.PermissionDenied && !errors.Is(err, errTokenEnded):
 		return ledgerDown
+	case h.inNode:
+		return noIdentity
 	case h.tokenExpires.Load() != 0 && time.Now().Unix() >= h.tokenExpires.Load():
 		return tokenExpired
 	}
@@ -133,6 +138,9 @@ func (g *Gateway) checkToken(ctx context.Context) error {
 		return err
 	}
 	g.featureLevel.Store(r.GetFeatureLevel())
+	if g.health.inNode {
+		return nil
+	}
 	expires, now := time.Unix(0, r.GetToken().GetEffectiveUntilNs()), time.Unix(0, r.GetRead().GetTimeNs())
 	g.health.tokenExpires.Store(expires.Unix())
 	if expires.Sub(now) < tokenWarning && now.Sub(g.health.warned) >= 24*time.Hour {
@@ -143,10 +151,10 @@ func (g *Gateway) checkToken(ctx context.Context) error {
 	return nil
 }
 
-// lookUpOwnToken fails unless the token is live.
-func lookUpOwnToken(ctx context.Context, client *creto.Client, t *gatewayToken) (*cretov1.GetTokenResponse, error) {
+// lookUpOwnToken fails if the gateway has a token that is not live.
+func lookUpOwnToken(ctx context.Context, client Conn, t *gatewayToken) (*cretov1.GetTokenResponse, error) {
 	r, err := cretov1.NewInferenceServiceClient(client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: t.tenant[:], Id: t.id[:]})
-	if err == nil && r.GetToken().GetStatus() != authn.Live {
+	if err == nil && t.text != "" && r.GetToken().GetStatus() != authn.Live {
 		err = fmt.Errorf("%w: %s", errTokenEnded, r.GetToken().GetStatus())
 	}
 	return r, err
@@ -181,7 +189,7 @@ func (g *Gateway) monitor(ctx context.Context) {
 	}
 	every(healthInterval, g.checkCloudCredentials)
 	every(healthInterval, g.checkHealth)
-	if g.config.MetricsListen != "" {
+	if g.config.MetricsListen != "" || g.health.inNode {
 		every(metricInterval, g.checkUnresolved)
 	} else {
 		every(unresolvedInterval, g.checkUnresolved)

@@ -20,6 +20,9 @@ type listeners struct {
 }
 
 func (l *listeners) listen(c *Config) (err error) {
+	if c.Node != nil {
+		return nil
+	}
 	if l.api, err = net.Listen("tcp", c.Listen); err != nil {
 		return err
 	}
@@ -50,7 +53,9 @@ func (l *listeners) serve(api, metrics, ready http.Handler, log *slog.Logger) {
 			}
 		}()
 	}
-	start(l.api, api)
+	if l.api != nil {
+		start(l.api, api)
+	}
 	if l.metrics != nil {
 		mux := http.NewServeMux()
 		mux.Handle("GET /metrics", metrics)

@@ -40,7 +40,7 @@ func (g *Gateway) apply(ctx context.Context, c *Config) error {
 	if err != nil {
 		return err
 	}
-	token, err := readToken(c.Cluster.TokenFile)
+	token, err := c.token()
 	if err != nil {
 		return err
 	}
@@ -112,6 +112,14 @@ type gatewayToken struct {
 	text   string
 	tenant nhi.ID
 	id     nhi.Digest
+}
+
+// token reads the gateway's token. In a node, the result names only the tenant.
+func (c *Config) token() (*gatewayToken, error) {
+	if c.Node != nil {
+		return &gatewayToken{tenant: c.Node.Tenant}, nil
+	}
+	return readToken(c.Cluster.TokenFile)
 }
 
 func readToken(path string) (*gatewayToken, error) {

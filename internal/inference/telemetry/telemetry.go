@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
@@ -117,9 +118,14 @@ func (t *Telemetry) Gauge(name, help string, value func() float64) {
 	t.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricName(name), Help: help}, value))
 }
 
-// Handler serves the metrics to Prometheus.
+// Collect sends the metrics to another registry.
+func (t *Telemetry) Collect(ch chan<- prometheus.Metric) { t.metrics.registry.Collect(ch) }
+
+// Handler serves the metrics to Prometheus, with those of the process.
 func (t *Telemetry) Handler() http.Handler {
-	return promhttp.HandlerFor(t.metrics.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
+	process := prometheus.NewRegistry()
+	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return promhttp.HandlerFor(prometheus.Gatherers{t.metrics.registry, process}, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
 }
 
 // Close exports the remaining spans, until ctx ends.

@@ -1,0 +1,121 @@
+// Package embedded runs the inference gateway in a node's process. The gateway connects to the
+// node in memory, so it needs neither a token nor a certificate.
+package embedded
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	startInterval = 2 * time.Second
+	// drainTime must leave room for the node's own shutdown in the stop timeout of creto.service.
+	drainTime = 30 * time.Second
+)
+
+var readyMetric = prometheus.NewDesc("creto_inference_ready", "1 if the gateway is ready to serve calls.", nil, nil)
+
+// Gateway implements node.Gateway. It outlives the node's restarts within the process.
+type Gateway struct {
+	config string
+	node   inference.Node
+	log    *slog.Logger
+
+	running  atomic.Pointer[inference.Gateway]
+	cause    atomic.Pointer[error] // of the last failed start
+	id       atomic.Pointer[nhi.ID]
+	listener atomic.Pointer[bufconn.Listener]
+	done     chan struct{}
+}
+
+// New returns a gateway with the given configuration file. It sets node.Dial itself.
+func New(config string, node inference.Node, log *slog.Logger) *Gateway {
+	g := &Gateway{config: config, node: node, log: log.With("component", "inference"), done: make(chan struct{})}
+	g.node.Dial = g.dial
+	g.cause.Store(new(error))
+	return g
+}
+
+// Run starts the gateway as soon as it can, and reloads its configuration on each signal. When ctx
+// ends, running calls get time to finish and are settled.
+func (g *Gateway) Run(ctx context.Context, reload <-chan os.Signal) {
+	defer close(g.done)
+	running := g.start(ctx, reload)
+	if running == nil {
+		return
+	}
+	g.running.Store(running)
+	g.log.Info("the inference gateway is serving", "path", "/inference/v1")
+	for ctx.Err() == nil {
+		select {
+		case <-reload:
+			running.Reload(ctx, g.load)
+		case <-ctx.Done():
+		}
+	}
+	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
+	defer cancel()
+	if err := running.Close(drain); err != nil {
+		g.log.Error("cannot close the inference gateway", "err", err)
+	}
+}
+
+// Done is closed when Run returns.
+func (g *Gateway) Done() <-chan struct{} { return g.done }
+
+func (g *Gateway) load() (*inference.Config, error) {
+	return inference.LoadNodeConfig(g.config, g.node)
+}
+
+// start returns nil if ctx ends first. It logs a cause only when it changes.
+func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.Gateway {
+	for ctx.Err() == nil {
+		c, err := g.load()
+		if err == nil {
+			var running *inference.Gateway
+			if running, err = inference.Start(ctx, c, g.log); err == nil {
+				return running
+			}
+		}
+		if last := *g.cause.Swap(&err); ctx.Err() == nil && (last == nil || last.Error() != err.Error()) {
+			g.log.Warn("the inference gateway cannot start yet; retrying", "err", err)
+		}
+		select {
+		case <-time.After(startInterval):
+		case <-retry:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// ServeHTTP serves the gateway's routes, or 503 until it has started.
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if running := g.running.Load(); running != nil {
+		running.ServeHTTP(w, r)
+	} else {
+		inference.ServeNotStarted(w, r, *g.cause.Load())
+	}
+}
+
+// Describe sends nothing, because the set of metrics changes when the gateway starts.
+func (g *Gateway) Describe(chan<- *prometheus.Desc) {}
+
+// Collect sends the gateway's metrics.
+func (g *Gateway) Collect(ch chan<- prometheus.Metric) {
+	if running := g.running.Load(); running != nil {
+		running.Collect(ch)
+	} else {
+		ch <- prometheus.MustNewConstMetric(readyMetric, prometheus.GaugeValue, 0)
+	}
+}
