@@ -97,6 +97,7 @@ var serialCases = []testCase{
 	{"LeaderKillInMidStream", leaderKillInMidStream, 0},
 	{"NoQuorumSendsNothing", noQuorumSendsNothing, 0},
 	{"SpooledSettlementSurvivesRestart", spooledSettlementSurvivesRestart, 0},
+	{"NodeRunsTheGateway", nodeRunsTheGateway, 0},
 	{"TimeoutAndCrashKeepTheHold", timeoutAndCrashKeepTheHold, 2},
 	{"MidnightCallChargesGrantPeriod", midnightCallChargesGrantPeriod, 0},
 }

@@ -293,6 +293,7 @@ type caller struct {
 	principal spiffe.Principal // zero without SVID
 	local     bool             // on the admin socket, which only its owner can open
 	token     []byte           // bearer token; nil without
+	inference bool             // the node's own inference gateway
 }
 
 func (c caller) system(role spiffe.Role) bool {
@@ -374,6 +375,9 @@ type guard struct {
 func (g *guard) caller(ctx context.Context) (caller, error) {
 	c := caller{local: g.local}
 	if conn := connOf(ctx); conn != nil {
+		if own, ok := conn.admitted.Conn.(*inferenceConn); ok {
+			return caller{principal: own.principal, inference: true}, nil
+		}
 		var err error
 		if c.principal, err = conn.state.principal(g.source, conn.State); err != nil {
 			return caller{}, err

@@ -29,7 +29,8 @@ type denials struct {
 // of counts a refusal, and records it as long as there are few.
 func (d *denials) of(ctx context.Context, c caller, method string, req any, err error) {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || e.Kind != KindDenied && e.Kind != KindNotFound {
+	// The node's gateway polls until its tenant exists, and logs that itself.
+	if !ok || e.Kind != KindDenied && e.Kind != KindNotFound || c.inference {
 		return
 	}
 	d.total.WithLabelValues(string(methods[method].action)).Inc()

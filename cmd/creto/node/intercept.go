@@ -132,7 +132,7 @@ func (w *wrapper) serve(ctx context.Context, srv any, ss grpc.ServerStream, info
 		w.denials.of(ctx, c, info.FullMethod, nil, err)
 		return err
 	}
-	if !drained(info.FullMethod) {
+	if !drained(info.FullMethod) && !c.inference { // the gateway must settle its running calls
 		end, err := w.drains.Enter()
 		if err != nil {
 			return err

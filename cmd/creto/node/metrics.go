@@ -186,6 +186,9 @@ func newMetrics(s *Server) *metrics {
 	m.all = append(m.all, s.channelMetrics()...)
 	m.all = append(m.all, s.backupMetrics()...)
 	m.all = append(m.all, vaultMetrics(s.identity.KEKs)...)
+	if s.opt.Inference != nil {
+		m.all = append(m.all, s.opt.Inference)
+	}
 	m.expiry = newExpiryMetrics()
 	m.all = append(m.all, m.expiry.expiring, m.expiry.surveyed)
 	return m

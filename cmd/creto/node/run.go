@@ -18,10 +18,11 @@ import (
 
 // Run serves until ctx ends and then stops in order, or returns the first error of any part, or ErrRestart. The order of stopping:
 //
-//  1. health says not serving, streams end, listeners stop accepting; calls under way have drainTimeout;
-//  2. a leader hands the leadership over, so that writes go on elsewhere at once;
-//  3. the edge, the publisher and the leader's duties end;
-//  4. Close closes consensus, the local store, then the state store.
+//  1. an inference gateway finishes and settles its calls, while the node is drained;
+//  2. health says not serving, streams end, listeners stop accepting; calls under way have drainTimeout;
+//  3. a leader hands the leadership over, so that writes go on elsewhere at once;
+//  4. the edge, the publisher and the leader's duties end;
+//  5. Close closes consensus, the local store, then the state store.
 func (s *Server) Run(ctx context.Context) error {
 	// Records are written to the end; after it nobody waits for a sink that hangs.
 	logging, stopLogging := context.WithCancel(context.WithoutCancel(ctx))
@@ -86,6 +87,10 @@ func (s *Server) Run(ctx context.Context) error {
 		var err error
 		select {
 		case <-ctx.Done():
+			if s.opt.Inference != nil {
+				s.drains.Begin() // load balancers and clients move to other nodes meanwhile
+				<-s.opt.Inference.Done()
+			}
 			s.drain()
 			s.handOver(gctx)
 		case <-gctx.Done():

@@ -128,6 +128,9 @@ func (s *Server) register() error {
 			return err
 		}
 		s.api.http.Handler = limitBodies(s.api.http.Handler, s.tokens.LastTenant)
+		if s.opt.Inference != nil {
+			s.api.http.Handler = mountInference(s.opt.Inference, s.api.http.Handler)
+		}
 	}
 	if s.listeners.Metrics != nil {
 		s.metricsS = s.httpServer(s.metricsHandler())
@@ -212,6 +215,10 @@ func (s *Server) serve(task func(string, func(context.Context) error)) {
 	if s.api != nil {
 		inner := admission.NewListener(s.api.inner, s.cfg.Limits.Connections, false)
 		task("services of the api listener", func(context.Context) error { return s.stopped(s.api.grpc.Serve(inner)) })
+		if s.opt.Inference != nil {
+			l := admission.NewListener(inferenceListener{s.opt.Inference.Listen(), s}, s.cfg.Limits.Connections, false)
+			task("services of the inference gateway", func(context.Context) error { return s.stopped(s.api.grpc.Serve(l)) })
+		}
 		l := limit(s.listeners.API)
 		if !s.cfg.PlainAPI {
 			l = tls.NewListener(l, s.apiTLS())

@@ -68,6 +68,8 @@ type Options struct {
 	Exit func(code int)
 	// Listeners that are open already, used instead of the configured addresses; they belong to the server.
 	Listeners Listeners
+	// Inference is the gateway that Config.Inference describes. The caller runs it.
+	Inference InferenceGateway
 
 	// dev is the development cluster that the node belongs to, if any.
 	dev *Dev

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/inference"
 )
 
 // valueView is one setting and where its value came from.
@@ -25,14 +26,20 @@ func newConfigCmd(env *cmdenv.Env) *cobra.Command {
 configuration directory). FILE is a node.yaml. Environment variables and flags also apply.`
 	check := &cobra.Command{
 		Use: "check [FILE]", Short: "Validate a client or node configuration",
-		Long:        "Validate a configuration and report all errors, including unknown keys.\n\n" + which,
+		Long:        "Validate a configuration and report all errors, including unknown keys. For a node\nthat runs the inference gateway, it also checks the gateway's file.\n\n" + which,
 		Example:     "  creto config check\n  creto config check /var/lib/creto/node.yaml",
 		Args:        cmdenv.OptionalArg,
 		Annotations: map[string]string{},
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				if _, _, err := cmdenv.NodeConfig(env, c, args[0]); err != nil {
+				cfg, _, err := cmdenv.NodeConfig(env, c, args[0])
+				if err != nil {
 					return err
+				}
+				if path := cfg.Path(cfg.Inference.Config); cfg.Inference.Enabled() {
+					if _, err := inference.LoadNodeConfig(path, inference.Node{}, cmdenv.FileWarnings(env, path)); err != nil {
+						return cmdenv.LocalError(fmt.Errorf("inference.config: %w", err))
+					}
 				}
 				env.Infof("%s is valid", args[0])
 				return nil

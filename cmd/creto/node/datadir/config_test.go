@@ -46,6 +46,7 @@ func TestConfig(t *testing.T) {
 		Listen: ListenConfig{Peer: "x", Read: "0.0.0.0:1", Admin: "tcp:1"}, PlainRead: true,
 		Log: LogConfig{Level: "loud", Format: "xml"}, Raft: RaftConfig{Heartbeat: 1, Election: 1, LeaderLease: 1},
 		Peers: []PeerConfig{{}}, SPIFFE: SPIFFEConfig{EndpointSocket: "/run/x"}, CADir: "ca",
+		Inference: InferenceConfig{Config: "gateway.yaml"},
 	}
 	bad.Limits.Tenant.Calls = -2
 	bad.EnsureDefaults()
@@ -53,7 +54,7 @@ func TestConfig(t *testing.T) {
 	if err == nil {
 		t.Fatal("bad configuration accepted")
 	}
-	for _, want := range []string{"data_dir", "listen.peer", "listen.grpc", "listen.admin", "plain_read", "log.level", "log.format", "raft timers", "peers[0]", "spiffe.endpoint_socket", "ca_dir", "limits.tenant"} {
+	for _, want := range []string{"data_dir", "listen.peer", "listen.grpc", "listen.admin", "plain_read", "log.level", "log.format", "raft timers", "peers[0]", "spiffe.endpoint_socket", "ca_dir", "inference.tenant", "inference needs listen.api", "limits.tenant"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to name %s too", err, want)
 		}

@@ -26,6 +26,7 @@ func TestConsoleConfigErrors(t *testing.T) {
 		`url: "https://10.0.0.1"`:                                       "host name",
 		`url: "https://a.example/creto"`:                                "only a scheme, host and port",
 		`url: "https://a.example:70000"`:                                "invalid port",
+		`single_port: true`:                                             "single_port needs console.url",
 		`oidc: [{` + tenant + `}]`:                                      "needs console.url",
 		url + `oidc: [{` + tenant + `}]`:                                "oidc[0].client_id is missing",
 		url + `oidc: [{issuer: "http://id.example"}]`:                   "must be an https:// URL",

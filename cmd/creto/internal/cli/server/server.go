@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"syscall"
 
@@ -12,6 +13,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/inference/embedded"
 )
 
 func nodeFlags(c *cobra.Command) {
@@ -28,6 +31,9 @@ func NewServerCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Run a node from a directory created by "creto init" or "creto cluster join". Settings come from
 node.yaml in that directory, or from --config. Environment variables override the file, and
 flags override both. SIGTERM or the first interrupt shuts the node down gracefully.
+
+With "inference" in node.yaml, the node also runs the inference gateway. SIGHUP then reloads the
+gateway's deployments and aliases, and a shutdown gives running model calls 30 seconds to finish.
 
 Exit codes of 70 and above mean that storage or the state machine failed, that the node was
 removed, or that its state diverged from the quorum. A supervisor must not restart the node
@@ -86,9 +92,26 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 		return stopped(err)
 	}
 	log := cfg.NewLogger(env.Err)
-	s, err := node.New(*cfg, node.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit})
+	// `systemctl reload` must not stop a node that has no gateway.
+	hangup := make(chan os.Signal, 1)
+	if cfg.Inference.Enabled() || env.Getenv("NOTIFY_SOCKET") != "" {
+		signal.Ignore(syscall.SIGHUP) // removes the handler that ends the command
+		signal.Notify(hangup, syscall.SIGHUP)
+	}
+	opt := node.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit}
+	var gateway *embedded.Gateway
+	if c := cfg.Inference; c.Enabled() {
+		gateway = embedded.New(cfg.Path(c.Config), inference.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}, log)
+		opt.Inference = gateway
+	}
+	s, err := node.New(*cfg, opt)
 	if err != nil {
 		return stopped(err)
+	}
+	if gateway != nil {
+		running, stop := context.WithCancel(ctx)
+		go gateway.Run(running, hangup)
+		defer func() { stop(); <-gateway.Done() }() // if the node fails, settlements go to the spool
 	}
 	for {
 		err = runNode(ctx, s, sup)
