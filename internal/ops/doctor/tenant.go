@@ -128,6 +128,8 @@ func (r *Report) checkGateway(t *Tenant, gateway expiry.Member) {
 		}
 	}
 	switch left := time.Duration(ends - t.Now); {
+	case gateway.Ends == expiry.Never:
+		c.ok("gateway %s has no token, and needs none if it runs in the nodes", label)
 	case gateway.Ends == 0:
 		c.fail(fix, "gateway %s has no valid token", label)
 	case left <= 0:

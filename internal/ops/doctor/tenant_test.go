@@ -52,6 +52,7 @@ func TestCheckTenant(t *testing.T) {
 		{Tenant{Listing: listing(expiry.Gateway, expiry.WithinDay, 3*time.Hour)}, false, "expiry:ok gateway:failure calls:ok ", "expires in 3 hours"},
 		{Tenant{Listing: listing(expiry.Gateway, "", -10*day)}, false, "expiry:ok gateway:failure calls:ok ", "expired on 2027-01-05"},
 		{Tenant{Listing: expiry.Listing{Gateways: []expiry.Member{{ID: id[:]}}}}, false, "expiry:ok gateway:failure calls:ok ", "no valid token"},
+		{Tenant{Listing: expiry.Listing{Gateways: []expiry.Member{{ID: id[:], Ends: expiry.Never}}}}, false, "expiry:ok gateway:ok calls:ok ", "needs none"},
 		{
 			Tenant{Listing: valid, Unresolved: []*cretov1.OpenCall{call("1.25", "USD", 3*day), call("2", "EUR", day), call("0.5", "USD", day)}},
 			false, "expiry:ok gateway:ok calls:warning ", "3, holding 2.00 EUR and 1.75 USD; the oldest began 3 days ago",

@@ -264,6 +264,19 @@ func TestSurvey(t *testing.T) {
 	}
 }
 
+func TestGatewayWithoutToken(t *testing.T) {
+	w := newWorld(t, level.Access)
+	gateway := w.identity(registry.Service)
+	w.do(ledger.KindRoleSet, &ledger.RoleSetBody{ID: gateway.ID, Roles: []roles.Role{roles.Inference}})
+	if r, due := w.survey(400); len(r.Gateways) != 1 || r.Gateways[0].Ends != Never || due != nil {
+		t.Errorf("never had a token: got %+v and digest %v, want one gateway that never ends", r.Gateways, due)
+	}
+	w.do(registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: w.token(gateway, nil, 90)})
+	if r, _ := w.survey(1); r.Gateways[0].Ends != 0 {
+		t.Errorf("revoked token: got end %d, want 0", r.Gateways[0].Ends)
+	}
+}
+
 func (w *world) addChannel(name string) {
 	e := w.Event(w.Authority, outbox.KindSet, &outbox.SetBody{Name: name, Type: "test", Config: nhi.Digest{1}})
 	e.Event.Addenda = []nhi.Digest{{1}}

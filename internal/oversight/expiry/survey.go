@@ -19,10 +19,14 @@ const (
 	maxLinks = 256  // newest delegations of one identity that are considered
 )
 
+// Never is the end of a gateway that never had a token, because it runs in the nodes.
+const Never = math.MaxInt64
+
 // Report is the result of a survey of one tenant.
 type Report struct {
 	Now int64 // ns
-	// Gateways has every active gateway and the end of its last unrevoked token, or 0 without one.
+	// Gateways has every active gateway and the end of its last unrevoked token: 0 if all are
+	// revoked, and [Never] if it had none.
 	Gateways []Member
 
 	items []item // by their end
@@ -100,7 +104,7 @@ type survey struct {
 
 	links     map[nhi.LinkID]*link
 	tokens    map[nhi.ID][]*registry.Token // by holder: unrevoked, and not expired for longer than Retention
-	lastToken map[nhi.ID]int64             // by holder: the last end of an unrevoked token
+	lastToken map[nhi.ID]int64             // by holder: the last end of an unrevoked token, or 0
 	err       error
 }
 
@@ -151,6 +155,7 @@ func (s *survey) readTokens(ctx context.Context) error {
 		page := registry.ListTokens(s.registry, after, pageSize, s.asOf)
 		for _, t := range page {
 			if after = t.ID; t.EndedBy != 0 {
+				s.lastToken[t.Agent] = max(s.lastToken[t.Agent], 0)
 				continue
 			}
 			s.lastToken[t.Agent] = max(s.lastToken[t.Agent], t.Until)
@@ -186,7 +191,11 @@ func (s *survey) addIdentity(r *Report, who *registry.Identity) {
 		kind = Service
 		if ledger.RolesOf(s.view, who).Has(roles.Inference) {
 			kind = Gateway
-			r.Gateways = append(r.Gateways, Member{who.ID[:], s.lastToken[who.ID], who.Registered})
+			ends, hadToken := s.lastToken[who.ID]
+			if !hadToken {
+				ends = Never
+			}
+			r.Gateways = append(r.Gateways, Member{who.ID[:], ends, who.Registered})
 		}
 	}
 	r.add(kind, who, append(s.tokenTerms(others), s.delegationTerms(who.ID)...))
