@@ -51,8 +51,8 @@ show grep -E '^(Uid|Gid|CapEff|CapBnd|NoNewPrivs|Seccomp):' "/proc/$pid/status"
 show grep 'Max open files' "/proc/$pid/limits"
 show stat -c '%A %U %G %n' /var/lib/creto /var/lib/creto/node.yaml
 hold "it runs as creto" test "$(stat -c %U "/proc/$pid")" = creto
-hold "it has no capability" grep -q '^CapEff:.0000000000000000$' "/proc/$pid/status"
-hold "it can get none" grep -q '^CapBnd:.0000000000000000$' "/proc/$pid/status"
+hold "its only capability is CAP_NET_BIND_SERVICE" grep -q '^CapEff:.0000000000000400$' "/proc/$pid/status"
+hold "it can get no other" grep -q '^CapBnd:.0000000000000400$' "/proc/$pid/status"
 hold "no new privileges" grep -q '^NoNewPrivs:.1$' "/proc/$pid/status"
 hold "system calls are filtered" grep -q '^Seccomp:.2$' "/proc/$pid/status"
 hold "65536 open files are asked for" is creto LimitNOFILE 65536
@@ -74,6 +74,7 @@ hold "it has a /tmp of its own" bash -c "touch /tmp/outside; ! nsenter -t $pid -
 hold "it has no devices but the usual ones" bash -c "! nsenter -t $pid -m -- test -e /dev/tty0 -o -e /dev/kmsg -o -e /dev/mem"
 show bash -c "systemd-analyze security --no-pager creto | grep -E '✗|Overall'"
 hold "systemd-analyze security finds an exposure of at most 2.0" systemd-analyze security --no-pager --threshold=20 creto
+hold "a reload leaves it running" bash -c "systemctl reload creto && sleep 1 && test \$(systemctl show -p MainPID --value creto) = $pid"
 
 step "kill -9 of the node that leads: it is started again"
 l=$(leader) || l=creto
