@@ -22,7 +22,7 @@ func (f fakeAnswers) Recv() (*cretov1.QueryCostResponse, error) { return f.recv(
 // A node that is silent, or goes away, is left for the next; one that reports progress may take its time.
 func TestAnswerFailsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Client{creds: funcCredentials(func() string { return "" }), conns: make([]*grpc.ClientConn, 3), attempts: 3, timeout: time.Second}
+		c := &Client{creds: funcCredentials(func() string { return "" }), conns: make([]nodeConn, 3), attempts: 3, timeout: time.Second}
 		ask := func(ctx context.Context, _ *cretov1.QueryCostRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[cretov1.QueryCostResponse], error) {
 			node, calls := c.current.Load(), 0
 			return fakeAnswers{recv: func() (*cretov1.QueryCostResponse, error) {

@@ -38,10 +38,11 @@ const (
 	maxBackoff            = 2 * time.Second
 )
 
-// Options say how to reach a cluster and as whom. Addrs and CA (or Source) are required.
+// Options say how to reach a cluster and as whom. Addrs is required, and gRPC addresses also need CA or Source.
 type Options struct {
 	// Addrs are gRPC addresses, host:port, of any of the nodes. Calls go to one of them and move on to the next when it does
-	// not answer.
+	// not answer. They can instead be URLs of the HTTP API, such as https://creto.example.org. A URL accepts only tokens,
+	// and is verified with the system's roots, SSL_CERT_FILE and CA.
 	Addrs []string
 	// CA is the file with the cluster's trust bundle, PEM. CAPEM is its content, for callers that have it already.
 	CA    string
@@ -74,7 +75,7 @@ type Options struct {
 // Client is a connection to a cluster. It is a grpc.ClientConnInterface, so the generated clients work over it, with
 // failover and retries: cretov1.NewMeterServiceClient(client). It is safe for concurrent use.
 type Client struct {
-	conns    []*grpc.ClientConn
+	conns    []nodeConn
 	current  atomic.Uint32
 	creds    *Credentials
 	attempts int
@@ -84,6 +85,13 @@ type Client struct {
 
 	closing sync.Once
 	closed  error
+}
+
+// nodeConn is a gRPC connection, or a gRPC-Web connection to a URL.
+type nodeConn interface {
+	Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error
+	Target() string
+	Close() error
 }
 
 var _ grpc.ClientConnInterface = (*Client)(nil)
@@ -125,15 +133,18 @@ func Dial(_ context.Context, o Options) (*Client, error) {
 	if strings.ContainsFunc(o.Token, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return nil, fmt.Errorf("dial: %w", ErrTokenText)
 	}
+	if slices.ContainsFunc(o.Addrs, IsURL) {
+		return dialURLs(&o)
+	}
 	tlsConfig, err := o.credentials()
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
-	c, err := newClient(&o, tlsConfig)
+	c, err := dialGRPC(&o, tlsConfig)
 	if err != nil {
 		return nil, err
 	}
-	if c.recalls, err = newClient(&o, tlsConfig); err != nil {
+	if c.recalls, err = dialGRPC(&o, tlsConfig); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
@@ -146,7 +157,7 @@ var reconnect = grpc.ConnectParams{
 	MinConnectTimeout: 20 * time.Second,
 }
 
-func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client, error) {
+func newClient(o *Options) *Client {
 	c := &Client{creds: o.Credentials, attempts: o.Attempts, timeout: o.AttemptTimeout}
 	switch token := o.Token; {
 	case c.creds != nil:
@@ -161,6 +172,11 @@ func newClient(o *Options, tlsConfig credentials.TransportCredentials) (*Client,
 	if c.timeout <= 0 {
 		c.timeout = DefaultAttemptTimeout
 	}
+	return c
+}
+
+func dialGRPC(o *Options, tlsConfig credentials.TransportCredentials) (*Client, error) {
+	c := newClient(o)
 	var window []grpc.DialOption
 	if o.Window > 0 {
 		window = []grpc.DialOption{grpc.WithStaticStreamWindowSize(o.Window), grpc.WithStaticConnWindowSize(o.Window)}
@@ -304,7 +320,7 @@ func (c *Client) Target() string {
 	return conn.Target()
 }
 
-func (c *Client) pick() (uint32, *grpc.ClientConn) {
+func (c *Client) pick() (uint32, nodeConn) {
 	i := c.current.Load()
 	return i, c.conns[int(i)%len(c.conns)]
 }
@@ -389,7 +405,7 @@ func telling(err error) int {
 	return 2
 }
 
-func (c *Client) attempt(ctx context.Context, conn *grpc.ClientConn, method string, args, reply any, opts []grpc.CallOption) error {
+func (c *Client) attempt(ctx context.Context, conn nodeConn, method string, args, reply any, opts []grpc.CallOption) error {
 	if patient[method] {
 		return conn.Invoke(ctx, method, args, reply, opts...)
 	}
@@ -420,7 +436,13 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 	ctx = withToken(ctx, token)
 	for n := 1; ; n++ {
 		i, conn := c.pick()
-		s, err := conn.NewStream(ctx, desc, method, opts...)
+		direct, ok := conn.(*grpc.ClientConn)
+		if !ok && desc.ClientStreams {
+			return nil, status.Errorf(codes.Unimplemented, "%s needs a gRPC address instead of a URL", method)
+		} else if !ok {
+			return &urlStream{client: c, ctx: ctx, method: method}, nil
+		}
+		s, err := direct.NewStream(ctx, desc, method, opts...)
 		if err == nil {
 			return s, nil
 		}

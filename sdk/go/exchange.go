@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/grpcweb"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -59,9 +60,10 @@ type TokenDetails struct {
 	Account      string   `json:"account"`
 	Link         string   `json:"link"`
 	InferenceURL string   `json:"inference_url"`
-	Addrs        []string `json:"addrs"` // for [Options.Addrs]
-	CA           string   `json:"ca"`    // for [Options.CAPEM]
-	Trust        string   `json:"trust"` // the text of the trust file
+	URL          string   `json:"url,omitempty"` // if set, use it for [Options.Addrs] instead of Addrs and CA
+	Addrs        []string `json:"addrs"`         // for [Options.Addrs]
+	CA           string   `json:"ca"`            // for [Options.CAPEM]
+	Trust        string   `json:"trust"`         // the text of the trust file
 }
 
 // ExchangeError is a refusal of a token exchange. Repeating the request does not help. Any other
@@ -224,23 +226,38 @@ func fetchJSON(client *http.Client, req *http.Request, reply any) (int, error) {
 	return resp.StatusCode, nil
 }
 
-// exchangeClient follows no redirects, which would send the JWT to another server.
-func exchangeClient(caFile string) (*http.Client, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if caFile != "" {
-		ca, err := textfile.Read(caFile, maxExchangeReply)
+// clientTLS trusts the system's roots, and the certificates in pem and in the named files.
+func clientTLS(pem []byte, files ...string) (*tls.Config, error) {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	if len(pem) > 0 && !roots.AppendCertsFromPEM(pem) {
+		return nil, errors.New("CAPEM contains no PEM certificate")
+	}
+	for _, file := range files {
+		if file == "" {
+			continue
+		}
+		ca, err := textfile.Read(file, 16<<20)
 		if err != nil {
 			return nil, fmt.Errorf("read the CA file: %w", err)
 		}
-		if config.RootCAs, err = x509.SystemCertPool(); err != nil {
-			config.RootCAs = x509.NewCertPool()
-		}
-		if !config.RootCAs.AppendCertsFromPEM(ca) {
-			return nil, fmt.Errorf("CA file %s contains no PEM certificate", caFile)
+		if !roots.AppendCertsFromPEM(ca) {
+			return nil, fmt.Errorf("CA file %s contains no PEM certificate", file)
 		}
 	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
+}
+
+// exchangeClient follows no redirects, which would send the JWT to another server.
+func exchangeClient(caFile string) (*http.Client, error) {
+	config, err := clientTLS(nil, caFile)
+	if err != nil {
+		return nil, err
+	}
 	return &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true},
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       exchangeTimeout,
 	}, nil

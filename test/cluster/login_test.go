@@ -58,6 +58,7 @@ type loginResponse struct {
 		Person, Agent nhi.ID
 		PersonName    string `json:"person_name"`
 		Addrs         []string
+		URL           string
 		CA, Trust     string
 	}
 }
@@ -112,7 +113,7 @@ func (l *loginTest) restartWithProvider() {
 		cfg.Listen.API, err = l.ports.Take()
 		l.ok(err)
 		l.apis, cfg.PlainAPI = append(l.apis, cfg.Listen.API), true
-		cfg.Console = datadir.ConsoleConfig{URL: loginOrigin, OIDC: []datadir.OIDCConfig{{
+		cfg.Console = datadir.ConsoleConfig{URL: loginOrigin, SinglePort: true, OIDC: []datadir.OIDCConfig{{
 			Tenant: l.acme.ID, Issuer: l.provider.Issuer, ClientID: idp.ClientID, ClientSecretFile: l.provider.SecretFile,
 			Scopes: []string{idp.GroupsScope, "profile"},
 		}}}
@@ -213,8 +214,8 @@ func (l *loginTest) wantCluster(r *loginResponse) {
 	defer client.Close()
 	trust, err := cretov1.NewLedgerServiceClient(client).GetTrust(l.t.Context(), new(cretov1.GetTrustRequest))
 	l.ok(err)
-	if r.Creto.Trust != trust.GetTrust() || len(r.Creto.Addrs) != len(l.Nodes) {
-		l.t.Errorf("got %+v, want every node's address and the trust file\n%s", r.Creto, trust.GetTrust())
+	if r.Creto.Trust != trust.GetTrust() || len(r.Creto.Addrs) != len(l.Nodes) || r.Creto.URL != loginOrigin {
+		l.t.Errorf("got %+v, want the URL, every node's address and the trust file\n%s", r.Creto, trust.GetTrust())
 	}
 }
 

@@ -28,6 +28,9 @@ func describeCluster(s *Server) (oauth.Cluster, error) {
 		return oauth.Cluster{}, err
 	}
 	cluster := oauth.Cluster{CA: string(s.source.Bundle().PEM()), Trust: string(trust.Format())}
+	if s.cfg.Console.SinglePort {
+		cluster.URL = s.consoleOrigin()
+	}
 	for _, peer := range s.peerAddresses() {
 		if peer.GetGrpcAddr() != "" {
 			cluster.Addrs = append(cluster.Addrs, peer.GetGrpcAddr())

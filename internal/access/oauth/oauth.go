@@ -39,9 +39,10 @@ type Ledger interface {
 
 // Cluster tells a client how to reach and verify the cluster.
 type Cluster struct {
-	Addrs []string `json:"addrs"` // gRPC, as host:port
-	CA    string   `json:"ca"`    // PEM
-	Trust string   `json:"trust"` // the text of the trust file
+	URL   string   `json:"url,omitempty"` // serves the whole API; newer clients then ignore Addrs and CA
+	Addrs []string `json:"addrs"`         // gRPC, as host:port
+	CA    string   `json:"ca"`            // PEM
+	Trust string   `json:"trust"`         // the text of the trust file
 }
 
 // Config names the endpoints' dependencies.
