@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/creto-systems/creto/internal/grpcweb"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -36,6 +37,7 @@ const (
 // SSL_CERT_FILE, which Go by itself ignores on macOS and Windows.
 func NewTransport(getenv func(string) string) (*http.Transport, error) {
 	t := http.DefaultTransport.(*http.Transport).Clone()
+	t.DialContext = grpcweb.NewDialer()
 	path := getenv("SSL_CERT_FILE")
 	if path == "" {
 		return t, nil

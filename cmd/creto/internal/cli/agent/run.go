@@ -198,7 +198,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		delete(command.Env, "ACTIONS_ID_TOKEN_REQUEST_TOKEN")
 	}
 	maps.Copy(command.Env, clusterVariables(env))
-	if env.Settings.CAFromSession() {
+	if env.Settings.CAFromSession() || env.Settings.CA == "" {
 		if command.Env["CRETO_API_URL"], err = launch.RelayAPI(ctx, env.Settings.Values["api_url"], transport); err != nil {
 			return cmdenv.LocalError(err)
 		}

@@ -36,16 +36,18 @@ const (
 
 // installHook makes a supervised agent's program check its tool calls.
 func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) error {
-	if len(env.Settings.Addrs) == 0 || env.Settings.CA == "" {
+	if !env.Settings.HasCluster() {
 		return cmdenv.LocalError(errors.New("the agent is supervised, and its hook needs a connection to the cluster"),
-			"pass --addr HOST:PORT and --ca FILE, or set CRETO_ADDR and CRETO_CA")
+			"pass --addr URL, or --addr HOST:PORT and --ca FILE, or set CRETO_ADDR and CRETO_CA")
 	}
 	// The client runs hooks in other directories.
-	ca, err := filepath.Abs(env.Settings.CA)
-	if err != nil {
-		return cmdenv.LocalError(err)
+	for name, file := range map[string]string{"CRETO_CA": env.Settings.CA, "SSL_CERT_FILE": command.Env["SSL_CERT_FILE"]} {
+		if path, err := filepath.Abs(file); err != nil {
+			return cmdenv.LocalError(err)
+		} else if file != "" {
+			command.Env[name] = path
+		}
 	}
-	command.Env["CRETO_CA"] = ca
 	program, err := os.Executable()
 	if err == nil {
 		err = command.InstallHook(ctx, o.client, launch.Hook{Program: cmdenv.ShellQuote(program), Wait: o.wait})

@@ -60,7 +60,7 @@ reached.`,
 			}}
 			code := cmdenv.ExitLocal
 			switch s := env.Settings; {
-			case tenantOnly && (dir != "" || len(s.Addrs) == 0 || s.CA == "" || s.Tenant.IsZero()):
+			case tenantOnly && (dir != "" || !s.HasCluster() || s.Tenant.IsZero()):
 				return cmdenv.UsageError(errors.New("--tenant-only needs a cluster and a tenant"), "pass --addr, --ca and --tenant, and omit --dir")
 			case tenantOnly:
 				switch status.Code(checkTenant(c.Context(), env, report, s.Addrs, true)) {

@@ -38,7 +38,7 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 		}
 		return nil, UsageError(missing, "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR")
 	}
-	if s.CA == "" {
+	if s.CA == "" && !creto.IsURL(addrs[0]) {
 		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
 	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts}

@@ -267,7 +267,7 @@ func hintOfCode(c codes.Code) string {
 	case codes.NotFound:
 		return "check the tenant, token and id; objects that you may not read are also reported as not found"
 	case codes.Unavailable, codes.DeadlineExceeded:
-		return "is a node listening at --addr, and is that its gRPC port (7401 by default)? `creto dev` starts a cluster on this machine"
+		return "is a node listening at --addr, and is that its URL or gRPC port (7401 by default)? `creto dev` starts a cluster on this machine"
 	case codes.Unauthenticated, codes.PermissionDenied:
 		return "pass a token (--token-file, CRETO_TOKEN) or a client certificate (--cert, --key)"
 	}

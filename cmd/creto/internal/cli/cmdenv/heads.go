@@ -123,10 +123,12 @@ func (p *pinned) resetHint() string {
 		"keep a copy of these files and run: rm -f " + ShellQuote(p.headPath()) + " " + ShellQuote(p.path)
 }
 
-// pinLog reads the pin of the cluster that the trust bundle stands for, or makes it. nil: there is none, and none can be made now.
+// pinLog reads the pin of the cluster that the trust bundle or URL stands for, or makes it. nil: there is none, and none can be made now.
 func (s *Settings) pinLog(ctx context.Context, c *creto.Client, dir string) (*pinned, error) {
 	ca, err := ReadBounded(s.CA, 1<<20)
-	if err != nil {
+	if s.UsesURL() { // many clusters share a URL's CA
+		ca = fmt.Append(nil, s.Addrs, s.Tenant)
+	} else if err != nil {
 		return nil, LocalError(fmt.Errorf("read trust bundle: %w", err))
 	}
 	sum := sha256.Sum256(ca)

@@ -151,7 +151,7 @@ func (s *Settings) loginConflict(getenv func(string) string, r *session.Record) 
 	d := r.Grant.Details
 	base, _ := session.ParseURL(s.Values["api_url"])
 	matches := map[string]bool{
-		"addr":          !slices.ContainsFunc(s.Addrs, func(addr string) bool { return !slices.Contains(d.Addrs, addr) }),
+		"addr":          !slices.ContainsFunc(s.Addrs, func(addr string) bool { return addr != r.Server.URL && !slices.Contains(d.Addrs, addr) }),
 		"api_url":       base == r.Server.URL,
 		"tenant":        s.Tenant.String() == d.Tenant,
 		"inference_url": launch.BaseURL(s.Values["inference_url"]) == launch.BaseURL(d.InferenceURL),
@@ -191,8 +191,9 @@ func (s *Settings) supply(name, value, source string) error {
 // supplyGrant fills in the settings of a grant whose files are in dir.
 func (s *Settings) supplyGrant(g *session.Grant, dir, source string) error {
 	d := g.Details
-	values := map[string]string{"addr": strings.Join(d.Addrs, ","), "tenant": d.Tenant, "inference_url": d.InferenceURL}
-	if d.CA != "" {
+	errs := []error{s.supply("addr", cmp.Or(d.URL, strings.Join(d.Addrs, ",")), source)}
+	values := map[string]string{"tenant": d.Tenant, "inference_url": d.InferenceURL}
+	if d.CA != "" && !s.UsesURL() {
 		values["ca"] = session.CAFile(dir)
 	}
 	if d.Trust != "" {
@@ -201,7 +202,6 @@ func (s *Settings) supplyGrant(g *session.Grant, dir, source string) error {
 	if !s.shortLived.otherAgent && cmp.Or(s.as, s.Authority, s.admin, s.owner) == "" {
 		values["account"] = d.Account
 	}
-	var errs []error
 	for name, value := range values {
 		errs = append(errs, s.supply(name, value, source))
 	}
@@ -244,7 +244,7 @@ func (s *Settings) Session(ctx context.Context) (*session.Source, *session.Grant
 			return nil, nil, LocalError(err)
 		}
 		// A configured CA is that of the HTTP API. The gRPC addresses come with their own.
-		if s.From["addr"] == fromExchange && g.Details.CA != "" {
+		if s.From["addr"] == fromExchange && g.Details.CA != "" && !s.UsesURL() {
 			s.CA = session.CAFile(l.dir)
 		}
 	}
@@ -305,7 +305,7 @@ func (s *Settings) explainLogin(f *Failure) {
 	switch {
 	case missing && l.problem != nil:
 		*f = *Explain(l.problem)
-	case l.unused != "" && (missing || f.Usage && s.CA == "" && len(s.Addrs) > 0):
+	case l.unused != "" && (missing || f.Usage && !s.HasCluster() && len(s.Addrs) > 0):
 		f.Hints = append(f.Hints, "your login is not used because "+l.unused)
 	case missing && l.source == nil && !s.DiscoveryOff() && s.Ready == nil:
 		f.Hints = append(f.Hints, "if your company runs Creto, sign in with `creto login URL`")

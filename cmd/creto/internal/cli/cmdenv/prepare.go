@@ -26,6 +26,7 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 	}
 	env.reportDiscovery()
 	s.chooseSession(env.Getenv, c)
+	s.supplyFromURL()
 	s.as, s.Authority = s.KeyFile(s.as), s.KeyFile(s.Authority)
 	if f := lookup(c, "agent"); f != nil && f.Changed {
 		if err := s.useAgent(f.Value.String()); err != nil {

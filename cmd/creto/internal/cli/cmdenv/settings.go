@@ -16,11 +16,13 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/devcluster"
+	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // Settings are what all client commands are told: by the configuration file, the environment and flags, the later one winning.
@@ -77,14 +79,19 @@ type Setting struct {
 
 // SettingTable is the one list of client settings: flags, environment, configuration file and `creto config print` follow it.
 var SettingTable = []Setting{
-	{Name: "addr", Env: "CRETO_ADDR", Usage: "gRPC addresses of the nodes, host:port, separated by commas", set: func(s *Settings, v string) error {
+	{Name: "addr", Env: "CRETO_ADDR", Usage: "URL of the cluster, or gRPC addresses of the nodes (host:port) separated by commas", set: func(s *Settings, v string) error {
 		s.Addrs = nil
 		for a := range strings.SplitSeq(v, ",") {
 			if a = strings.TrimSpace(a); a == "" {
 				continue
 			}
-			if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
-				return fmt.Errorf("%q is not HOST:PORT", a)
+			if creto.IsURL(a) {
+				var err error
+				if a, err = session.ParseURL(a); err != nil {
+					return err
+				}
+			} else if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
+				return fmt.Errorf("%q is not HOST:PORT or an https:// URL", a)
 			}
 			s.Addrs = append(s.Addrs, a)
 		}

@@ -65,6 +65,9 @@ func register(ctx context.Context, env *cmdenv.Env, o *registerOptions) error {
 	if err != nil {
 		return err
 	}
+	if env.Settings.UsesURL() && env.Settings.CA == "" {
+		return cmdenv.UsageError(errors.New("a separate gateway needs the cluster's CA"), "pass --addr HOST:PORT and --ca FILE")
+	}
 	return env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
 		m := agents.Manager{Client: client, Tenant: nhi.ID(tenant), Store: agents.Store{Dir: o.dir}, Authority: agents.Signer{ID: file.ID, Key: key}, Suite: o.suite}
 		g, err := m.RegisterGateway(ctx, o.name)

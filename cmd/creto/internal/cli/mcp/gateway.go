@@ -63,7 +63,7 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
-	if len(s.Addrs) == 0 || s.CA == "" || s.Tenant.IsZero() {
+	if !s.HasCluster() || s.Tenant.IsZero() {
 		return cmdenv.UsageError(errors.New("the gateway needs the cluster's address, its CA and a tenant"),
 			"pass --addr, --ca and --tenant, or set CRETO_ADDR, CRETO_CA and CRETO_TENANT")
 	}
