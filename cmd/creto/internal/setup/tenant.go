@@ -44,6 +44,7 @@ type tenantRun struct {
 	TenantConfig
 	id        nhi.ID
 	conn      *creto.Client // with a read token, because cluster admins cannot read a tenant's people
+	token     nhi.Digest
 	authority *creto.Agent
 	info      *cretov1.GetTenantResponse
 	state     tenantState
@@ -76,7 +77,7 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	if err := t.connect(ctx, admin); err != nil {
 		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
 	}
-	defer t.conn.Close()
+	defer t.disconnect(ctx)
 
 	var items []*tenantItem
 	for _, plan := range []func(context.Context) ([]*tenantItem, error){t.planSettings, t.planGateway, t.planPrices, t.planTeams, t.planAdmins} {
@@ -181,14 +182,23 @@ func (t *tenantRun) connect(ctx context.Context, admin *creto.Client) (err error
 		return err
 	}
 	token := "creto-read-" + rand.Text()
+	t.token = sha256.Sum256([]byte(token))
 	if err := t.submit(ctx, ledger.KindReadTokenAdd, &ledger.ReadTokenBody{
-		Token: sha256.Sum256([]byte(token)), Expires: t.now().Add(sessionTokenLife).UnixNano(), Roles: []roles.Role{roles.Auditor},
+		Token: t.token, Expires: t.now().Add(sessionTokenLife).UnixNano(), Roles: []roles.Role{roles.Auditor},
 	}); err != nil {
 		return err
 	}
 	options := creto.Options{Addrs: t.Cluster.Addrs, CA: t.Cluster.CA, CAPEM: t.Cluster.CAPEM, Now: t.Cluster.Now, Token: token}
 	t.conn, err = creto.Dial(ctx, options)
 	return err
+}
+
+// disconnect revokes the token. If that fails, the token expires by itself.
+func (t *tenantRun) disconnect(ctx context.Context) {
+	t.conn.Close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	_ = t.submit(ctx, ledger.KindReadTokenRemove, &ledger.ReadTokenBody{Token: t.token})
 }
 
 // now returns the ledger's time at the start of the run.

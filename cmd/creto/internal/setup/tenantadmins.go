@@ -112,11 +112,13 @@ func (t *tenantRun) planAdmin(ctx context.Context, editor approvers.Editor, key,
 		return nil, err
 	}
 	item.file = id.String()
-	granted := t.state.Applied[item.name].File == item.file
+	last := t.state.Applied[item.name]
+	granted := last.File == item.file
 	if !held.Has(roles.TenantAdmin) {
 		// People choose their own names at the identity provider, which must not make them admins.
-		if name != item.file && !granted && (person.GetSso() || len(person.GetPasskeys()) > 0) {
-			return nil, t.File.ErrorAt(key, "a person with this name has signed in, but a name proves nothing; check who they are, and write their ID instead: %s", id)
+		interrupted := last.Started && !person.GetSso() && len(person.GetPasskeys()) == 0
+		if name != item.file && !granted && !interrupted {
+			return nil, t.File.ErrorAt(key, "a person with this name exists, but a name proves nothing; check who they are, and write their ID instead: %s", id)
 		}
 		item.add(func(ctx context.Context) error {
 			return editor.SetRoles(ctx, id, (held | roles.SetOf(roles.TenantAdmin)).Roles())

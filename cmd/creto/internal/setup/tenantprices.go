@@ -102,7 +102,8 @@ func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	summary := "publish the prices"
 	if current != nil {
 		changes := modelprice.Diff(current, book)
-		if len(changes) == 0 {
+		// If the file went back, a new proposal must replace the one that still waits.
+		if len(changes) == 0 && (pending == nil || !slices.Equal(pending.GetSha256(), lastHash)) {
 			return []*tenantItem{item}, nil
 		}
 		changed := modelprice.Models(changes, modelprice.Changed)
@@ -116,8 +117,8 @@ func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	if proposed != nil && len(modelprice.Diff(proposed, book)) == 0 {
 		book = proposed // from an interrupted run
 	}
-	if lastVersion == nil && approved == nil {
-		delete(t.state.Applied, item.name) // a restored backup has no prices yet
+	if approved == nil {
+		delete(t.state.Applied, item.name) // there is nothing to overwrite
 	}
 	if alone {
 		summary += ", with one-person pricing"
