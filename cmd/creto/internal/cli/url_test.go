@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -48,13 +49,10 @@ func TestClusterURL(t *testing.T) {
 
 	// The proxy has its own CA, and takes the nodes in turn.
 	var turn atomic.Uint32
-	waiting := make(chan struct{}, 1)
 	proxy := httptest.NewTLSServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			target, _ := url.Parse(strings.TrimSuffix(ready.APIURLs[turn.Add(1)%3], "/v1"))
-			if r.SetURL(target); strings.HasSuffix(r.In.URL.Path, "/AwaitApproval") && len(waiting) == 0 {
-				waiting <- struct{}{}
-			}
+			r.SetURL(target)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 	})
@@ -92,7 +90,6 @@ func TestClusterURL(t *testing.T) {
 
 	check(d.StopNode(2))
 	agent = agent.with("CRETO_ADDR", proxy.URL).with("CRETO_CA", "proxy.pem")
-	run(agent, "bot", "agent list")
 	for name, want := range map[string]string{"api_url": "CRETO_ADDR", "inference_url": "CRETO_ADDR", "tenant": "the token"} {
 		if got := agent.sources(t)[name]; got != want {
 			t.Errorf("%s: got source %q, want %q", name, got, want)
@@ -100,13 +97,17 @@ func TestClusterURL(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- hook(agent, "fetch", "WebFetch") }()
-	select {
-	case err := <-done:
-		t.Fatalf("got %v, want the hook to wait", err)
-	case <-waiting:
-	}
 	approver := agent.with("CRETO_TOKEN", ready.ReadToken).with("CRETO_TENANT", ready.Tenant)
-	run(approver, "", "approval approve --yes --as ada.key "+run(approver, "", "approval list --state pending -q"))
+	var request string
+	for request == "" {
+		select {
+		case err := <-done:
+			t.Fatalf("got %v, want the hook to wait", err)
+		case <-time.After(50 * time.Millisecond):
+			request = run(approver, "", "approval list --state pending -q")
+		}
+	}
+	run(approver, "", "approval approve --yes --as ada.key "+request)
 	check(<-done)
 
 	client, err := creto.Dial(t.Context(), creto.Options{Addrs: []string{proxy.URL}, CA: "proxy.pem", Token: ready.ReadToken})
