@@ -48,6 +48,7 @@ var Rooms = []Room{
 	{Path: "internal/eventbody", Own: []string{"nhi"}},
 	{Path: "internal/rpcarg", Own: []string{"nhi"}},
 	{Path: "internal/ctxtime", Own: []string{}, External: []string{}},
+	{Path: "internal/grpcweb", Own: []string{"internal/ctxtime"}},
 
 	{Path: "nhi", Own: []string{}, External: identity},
 	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
@@ -105,7 +106,7 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"internal/cgroups", "internal/durable", "internal/eventbody", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/durable", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/durable", "internal/grpcweb", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
 	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
