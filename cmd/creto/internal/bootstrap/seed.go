@@ -66,7 +66,7 @@ func stage(archive []byte, dir, address string) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	if err := unpack(archive, tmp); err != nil {
+	if err := unpack(archive, tmp, datadir.GenesisFile, datadir.NodeKeyFile); err != nil {
 		return fmt.Errorf("%w; create it with `tar -czf %s -C NODE_DIRECTORY .`", err, archiveKey)
 	}
 	if address != "" {
@@ -78,7 +78,7 @@ func stage(archive []byte, dir, address string) error {
 }
 
 // unpack writes the files of an archive to dir, durably and for their owner only.
-func unpack(archive []byte, dir string) error {
+func unpack(archive []byte, dir string, required ...string) error {
 	unzipped, err := gzip.NewReader(bytes.NewReader(archive))
 	if err != nil {
 		return errors.New("missing, or not a gzip file")
@@ -114,7 +114,7 @@ func unpack(archive []byte, dir string) error {
 			return err
 		}
 	}
-	for _, name := range []string{datadir.GenesisFile, datadir.NodeKeyFile} {
+	for _, name := range required {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
 			return fmt.Errorf("the archive has no %s", name)
 		}

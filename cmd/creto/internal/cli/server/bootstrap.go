@@ -13,7 +13,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 )
 
-type bootstrapOptions struct{ dir, from, settings, address, copyFrom, copyTo string }
+type bootstrapOptions struct{ dir, from, settings, update, address, copyFrom, copyTo string }
 
 // NewBootstrapCmd returns the "creto bootstrap" command.
 func NewBootstrapCmd(env *cmdenv.Env) *cobra.Command {
@@ -36,6 +36,7 @@ node.yaml from the node's original configuration and --settings.`,
 	f.StringVar(&o.dir, "dir", "", "the node's directory, below the root of its volume")
 	f.StringVar(&o.from, "from", "", "name of the Secret with the node's directory, in the pod's namespace")
 	f.StringVar(&o.settings, "settings", "", "file with settings that override the node's original node.yaml")
+	f.StringVar(&o.update, "update", "", "archive of settings from creto setup that replace the node's original ones; needs --settings")
 	f.StringVar(&o.address, "peer-address", "", "refuse a node that was created for another Raft address")
 	f.StringVar(&o.copyFrom, "copy-from", "", "directory of mounted Secrets to copy")
 	f.StringVar(&o.copyTo, "copy-to", "", "directory for the copies, which only their owner can read")
@@ -45,6 +46,9 @@ node.yaml from the node's original configuration and --settings.`,
 func runBootstrap(ctx context.Context, env *cmdenv.Env, o *bootstrapOptions) error {
 	if (o.dir == "") != (o.from == "") || (o.copyFrom == "") != (o.copyTo == "") || o.dir == "" && (o.copyFrom == "" || o.settings != "") {
 		return cmdenv.UsageError(errors.New("missing flags"), "pass --dir with --from, --copy-from with --copy-to, or all four")
+	}
+	if o.update != "" && o.settings == "" {
+		return cmdenv.UsageError(errors.New("missing flags"), "pass --update with --settings")
 	}
 	var err error
 	if o.copyFrom != "" {
@@ -78,6 +82,11 @@ func prepareNode(ctx context.Context, env *cmdenv.Env, o *bootstrapOptions) erro
 			return err
 		}
 		env.Infof("created %s and deleted the Secret %s", dir, o.from)
+	}
+	if o.update != "" {
+		if err := bootstrap.Update(dir, o.update, o.address); err != nil {
+			return err
+		}
 	}
 	if err := bootstrap.RestrictKeys(dir); err != nil || o.settings == "" {
 		return err

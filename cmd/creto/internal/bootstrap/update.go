@@ -1,0 +1,49 @@
+package bootstrap
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/durable"
+)
+
+// Update copies an archive of settings from `creto setup` over a node's directory. Its node.yaml
+// becomes the original that [Configure] starts from.
+func Update(dir, archive, address string) error {
+	data, err := os.ReadFile(archive)
+	if err != nil {
+		return fmt.Errorf("%w; run `creto setup`, and apply the Secrets that it writes", err)
+	}
+	tmp := dir + ".update"
+	defer os.RemoveAll(tmp)
+	if err := errors.Join(os.RemoveAll(tmp), unpack(data, tmp, datadir.ConfigFile)); err != nil {
+		return fmt.Errorf("%s: %w", archive, err)
+	}
+	next, err := loadOriginal(filepath.Join(tmp, datadir.ConfigFile), address)
+	if err != nil {
+		return err
+	}
+	current, err := datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile))
+	if err != nil {
+		return err
+	}
+	if next.Inference.Tenant != current.Inference.Tenant {
+		return fmt.Errorf("%s is for another cluster than the node on this volume; apply this cluster's Secret, or delete the old volume", archive)
+	}
+	return filepath.WalkDir(tmp, func(from string, d fs.DirEntry, err error) error {
+		name := from[len(tmp):]
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir():
+			return os.MkdirAll(dir+name, 0o700)
+		case from == filepath.Join(tmp, datadir.ConfigFile):
+			return durable.Rename(from, filepath.Join(dir, originalConfig))
+		}
+		return durable.Rename(from, dir+name)
+	})
+}
