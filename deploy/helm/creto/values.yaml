@@ -1,5 +1,8 @@
 # See docs/guides/kubernetes.md. Values name Secrets; never put a key or a token in them, because
 # Helm stores values in the cluster.
+#
+# The chart also takes the file of `creto setup`. Its hosts then replace ledger.replicas, and its url
+# replaces ingress.host and ingress.paths. Without its tls, the Ingress is on.
 
 image:
   # Required, such as registry.example.org/creto.
@@ -198,7 +201,8 @@ networkPolicy:
   # Callers of the ledger's APIs and the gateway, besides the chart's own pods.
   clients:
     - podSelector: {}
-  # Callers of the HTTP API and the console. Required with ingress.enabled.
+  # Callers of the HTTP API and the console. Required with ingress.enabled, unless there is a url:
+  # an empty list then allows everybody.
   ingressController: []
   # Callers of the metrics ports. Required with serviceMonitor.enabled.
   monitoring: []

@@ -6,6 +6,20 @@
 {{- .Values.fullnameOverride | default $name | trunc 44 | trimSuffix "-" -}}
 {{- end -}}
 
+{{/* Sets the values that follow from the file of `creto setup`. Calling it again changes nothing. */}}
+{{- define "creto.applyDescription" -}}
+{{- $v := .Values -}}
+{{- if $v.url -}}
+  {{- $_ := set $v.ledger "replicas" (len $v.hosts) -}}
+  {{- $_ := set $v.ingress "enabled" (or $v.ingress.enabled (not $v.tls)) -}}
+  {{- $_ := set $v.ingress "host" (lower (urlParse $v.url).hostname) -}}
+  {{- $_ := set $v.ingress "paths" (list "/") -}}
+  {{- /* Model calls are large and slow. The node has its own limits. */ -}}
+  {{- $limits := dict "nginx.ingress.kubernetes.io/proxy-body-size" "0" "nginx.ingress.kubernetes.io/proxy-read-timeout" "3600" -}}
+  {{- $_ := set $v.ingress "annotations" (merge ($v.ingress.annotations | default dict) $limits) -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "creto.selector" -}}
 app.kubernetes.io/name: creto
 app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
@@ -30,6 +44,7 @@ labels:
 {{- end -}}
 
 {{- define "creto.addresses" -}}
+{{- include "creto.applyDescription" . -}}
 {{- range $i := until (int .Values.ledger.replicas) -}}
 {{ if $i }},{{ end }}{{ include "creto.name" $ }}-{{ $i }}.{{ include "creto.domain" $ }}:7401
 {{- end -}}

@@ -1,11 +1,19 @@
 {{- /* Rules that span several values. values.schema.json has the others. */ -}}
+{{- include "creto.applyDescription" . -}}
 {{- $v := .Values -}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "creto.name" .) -}}
 {{- if and $running (not $v.ledger.allowScaleDown) (lt (int $v.ledger.replicas) (int $running.spec.replicas)) -}}
   {{- fail "a lower ledger.replicas would stop voters; remove them with `creto cluster remove`, then set ledger.allowScaleDown=true" -}}
 {{- end -}}
 
-{{- if $v.ingress.enabled -}}
+{{- range $i, $host := $v.hosts -}}
+  {{- $want := printf "%s-%d.%s" (include "creto.name" $) $i (include "creto.domain" $) -}}
+  {{- if ne $host $want -}}
+    {{- fail (printf "hosts has %s, but this release's pod is %s; use the namespace and the release name (or fullnameOverride) that hosts has" $host $want) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if and $v.ingress.enabled (not $v.url) -}}
   {{- $_ := required "ingress.host is required: passkeys are bound to the console's host name" $v.ingress.host -}}
   {{- if and $v.networkPolicy.enabled (not $v.networkPolicy.ingressController) -}}
     {{- fail "the network policy would block the ingress; select its pods in networkPolicy.ingressController" -}}

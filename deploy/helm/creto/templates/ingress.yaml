@@ -1,3 +1,4 @@
+{{- include "creto.applyDescription" . -}}
 {{- if .Values.ingress.enabled -}}
 {{- $v := .Values.ingress -}}
 apiVersion: networking.k8s.io/v1

@@ -1,3 +1,4 @@
+{{- include "creto.applyDescription" . -}}
 {{- $name := include "creto.name" . -}}
 {{- $ledger := list . "" "ledger" -}}
 {{- $backups := ternary (pick .Values.backup "state" "keyrings") dict .Values.backup.enabled -}}
@@ -42,6 +43,20 @@ spec:
     - {name: grpc, port: 7401, appProtocol: tcp}
     - {name: read, port: 7402, appProtocol: https}
     - {name: https, port: 7404, appProtocol: https}
+{{- if and .Values.url (not .Values.ingress.enabled) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "creto.metadata" (list . "-public" "ledger") | nindent 2 }}
+  annotations: {{ .Values.ledger.service.annotations | default dict | toJson }}
+spec:
+  type: LoadBalancer
+  selector:
+    {{- include "creto.selector" $ledger | nindent 4 }}
+  ports:
+    - {name: https, port: {{ regexFind ":[0-9]+" .Values.url | trimPrefix ":" | default 443 }}, targetPort: https, appProtocol: tcp}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -73,6 +88,9 @@ spec:
             - --dir=/var/lib/creto/node
             - --from=$(POD_NAME)-seed
             - --settings=/etc/creto/config/node.yaml
+            {{- if .Values.url }}
+            - --update=/mnt/settings/$(POD_NAME).tar.gz
+            {{- end }}
             - {{ printf "--peer-address=$(POD_NAME).%s:7400" (include "creto.domain" .) | quote }}
             - --copy-from=/mnt/secrets
             - --copy-to=/run/creto
@@ -82,6 +100,9 @@ spec:
             - {name: mounted-secrets, mountPath: /mnt/secrets, readOnly: true}
             - {name: secrets, mountPath: /run/creto}
             - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- if .Values.url }}
+            - {name: settings, mountPath: /mnt/settings, readOnly: true}
+            {{- end }}
       containers:
         - name: ledger
           {{- include "creto.container" $ledger | nindent 10 }}
@@ -138,6 +159,10 @@ spec:
         - name: config
           configMap:
             name: {{ quote $name }}
+        {{- if .Values.url }}
+        - name: settings
+          secret: {secretName: {{ printf "%s-settings" $name | quote }}, defaultMode: 0440}
+        {{- end }}
         {{- with .Values.ledger.vaultTokenSecret }}
         - name: vault-token
           secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: token, path: token}]}

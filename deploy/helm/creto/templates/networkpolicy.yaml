@@ -1,3 +1,4 @@
+{{- include "creto.applyDescription" . -}}
 {{- if .Values.networkPolicy.enabled -}}
 {{- $v := .Values.networkPolicy -}}
 {{- $pods := dict -}}
@@ -30,6 +31,9 @@ spec:
     {{- with $v.ingressController }}
     - from: {{ toJson . }}
       ports: [{port: 7404}]
+    {{- end }}
+    {{- if and .Values.url (not $v.ingressController) }}
+    - ports: [{port: 7404}] # the public port
     {{- end }}
     {{- with $v.monitoring }}
     - from: {{ toJson . }}
