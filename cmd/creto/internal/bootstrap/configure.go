@@ -14,7 +14,7 @@ import (
 )
 
 // originalConfig keeps the node.yaml that a directory was created with.
-const originalConfig = "node.original.yaml"
+const originalConfig = datadir.OriginalConfigFile
 
 // Configure writes a node's node.yaml: its original configuration, overridden by the settings in a
 // file. The node keeps advertising its original addresses. If address is not empty, it must be the

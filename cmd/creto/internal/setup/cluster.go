@@ -47,7 +47,7 @@ func (p probe) clockUnsure() bool {
 }
 
 func (s *Setup) clientOptions(addr string) creto.Options {
-	return creto.Options{Addrs: []string{addr}, Source: s.source, CAPEM: s.recovery.CACert}
+	return creto.Options{Addrs: []string{s.release.reach(addr)}, Source: s.source, CAPEM: s.recovery.CACert}
 }
 
 // probe asks every host for its status.

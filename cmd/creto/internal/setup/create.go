@@ -125,6 +125,10 @@ func (s *Setup) publish() (bool, error) {
 // Restore writes the directories of a new cluster that has a backup's state, with all agents stopped.
 // A keyring with the backup's name must be beside it, or in ../keyrings.
 func (s *Setup) Restore(ctx context.Context, backup string) error {
+	return s.withRelease(func() error { return s.restore(ctx, backup) })
+}
+
+func (s *Setup) restore(ctx context.Context, backup string) error {
 	if err := s.open(); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ type growth struct {
 
 func (s *Setup) planGrowth(client *creto.Client, probes []probe, leader int) (*growth, error) {
 	nodes := s.File.nodes()
-	g := &growth{Setup: s, leader: nodes[leader].GRPC, client: client, members: make([]*cretov1.Member, len(nodes))}
+	g := &growth{Setup: s, leader: s.release.reach(nodes[leader].GRPC), client: client, members: make([]*cretov1.Member, len(nodes))}
 	for _, m := range probes[leader].status.GetMembers() {
 		i := slices.IndexFunc(nodes, func(n datadir.InitNode) bool { return n.Peer == m.GetRaftAddr() })
 		if i < 0 {

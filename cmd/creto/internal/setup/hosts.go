@@ -30,6 +30,10 @@ func (s *Setup) explainStart() {
 }
 
 func (s *Setup) printStart(hosts []int) {
+	if s.release.name != "" {
+		s.release.start = true
+		return
+	}
 	s.Print("Start the nodes, then run `creto setup %s` again:", s.Quote(s.File.Path))
 	for _, i := range hosts {
 		n, dir := s.File.nodes()[i], s.Quote(s.nodeDir(i))
@@ -66,6 +70,10 @@ func (s *Setup) updateNodes(probes []probe) (found bool, err error) {
 
 // writeUpdates writes directories that are safe to copy over these hosts' nodes, and prints how.
 func (s *Setup) writeUpdates(hosts []int, heading string) error {
+	if s.release.name != "" {
+		s.release.update = len(hosts) > 0
+		return nil
+	}
 	if len(hosts) > 0 {
 		s.Print("%s", heading)
 	}

@@ -40,6 +40,7 @@ type Config struct {
 type Setup struct {
 	Config
 	dir, recoveryPath string
+	release           release
 
 	passphrase string
 	recovery   *Recovery
@@ -114,6 +115,10 @@ func (s *Setup) principal(key keyfile.Key) spiffe.Principal {
 
 // Run takes the next step toward the description, and says what the user must do after it.
 func (s *Setup) Run(ctx context.Context) error {
+	return s.withRelease(func() error { return s.run(ctx) })
+}
+
+func (s *Setup) run(ctx context.Context) error {
 	if err := s.loadPrices(ctx); err != nil {
 		return err
 	}
@@ -147,7 +152,8 @@ func (s *Setup) Run(ctx context.Context) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	probes := s.probe(ctx)
+	probes, stop := s.probePods(ctx)
+	defer stop()
 	if slices.ContainsFunc(probes, probe.answered) {
 		return s.converge(ctx, probes)
 	}
