@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -71,7 +72,7 @@ func isolate(t *testing.T) string {
 	}
 	runtime.LockOSThread() // the death signal is sent when this thread exits
 	defer runtime.UnlockOSThread()
-	cmd := exec.Command(must(os.Executable()), "-test.v", "-test.timeout=15m", "-test.run=^"+t.Name()+"$")
+	cmd := exec.Command(must(os.Executable()), "-test.v", "-test.timeout=30m", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), isolatedEnv+"="+t.TempDir())
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	// Everything in a PID namespace ends with its first process.
@@ -124,7 +125,7 @@ func trusting(cert []byte, name string) *http.Client {
 	return &http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: name}}}
 }
 
-func startAPIServer(t *testing.T, dir string) *apiServer {
+func startAPIServer(t *testing.T, dir string, moreControllers ...string) *apiServer {
 	write := func(name, text string) string {
 		check(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 		return filepath.Join(dir, name)
@@ -156,7 +157,7 @@ users: [{name: admin, user: {token: %s}}]`, apiPort, cert, a.token))
 		return a.call("GET", "/api/v1/namespaces/default", nil, nil)
 	})
 	serve(t, "kube-controller-manager", "--kubeconfig="+a.kubeconfig, "--secure-port=0", "--leader-elect=false", "--root-ca-file="+cert,
-		"--controllers=statefulset,disruption,pvc-protection,root-ca-cert-publisher")
+		"--controllers="+strings.Join(append(moreControllers, "statefulset,disruption,pvc-protection,root-ca-cert-publisher"), ","))
 	return a
 }
 

@@ -25,7 +25,10 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-const gatewayHost = "creto-gateway.creto.svc"
+const (
+	guide       = "../../docs/guides/kubernetes.md"
+	gatewayHost = "creto-gateway.creto.svc"
+)
 
 // workstation runs an operator's commands. Exported variables last from one call to the next.
 type workstation struct {
@@ -36,7 +39,7 @@ type workstation struct {
 }
 
 func (w *workstation) try(script string) (string, error) {
-	ctx, cancel := context.WithTimeout(w.t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", "touch .env; . ./.env\n"+script+"\nexport -p >.env")
 	cmd.Dir, cmd.Env, cmd.WaitDelay = w.dir, w.env, time.Second
@@ -95,7 +98,7 @@ func (w *workstation) write(name string, data []byte) {
 
 func guideSections() map[string]string {
 	sections := make(map[string]string)
-	for section := range strings.SplitSeq(string(must(os.ReadFile("../../docs/guides/kubernetes.md"))), "\n## ") {
+	for section := range strings.SplitSeq(string(must(os.ReadFile(guide))), "\n## ") {
 		heading, text, _ := strings.Cut(section, "\n")
 		for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllStringSubmatch(text, -1) {
 			sections[heading] += m[1]
@@ -114,6 +117,51 @@ func (w *workstation) writeCertificate() *http.Client {
 	return trusting(cert, gatewayHost)
 }
 
+// newWorkstation returns a directory with the guide's creto.yaml and the files that it names.
+func newWorkstation(t *testing.T, api *apiServer, path, upstream string) *workstation {
+	w := &workstation{t: t, dir: t.TempDir(), sections: guideSections(), env: []string{
+		"PATH=" + path, "HOME=" + t.TempDir(), "KUBECONFIG=" + api.kubeconfig, "TESTDATA=" + must(filepath.Abs("testdata")),
+		"CHART=" + must(filepath.Abs(chart)), "IMAGE=registry.example.org/creto", "UPSTREAM_URL=" + upstream, "CRETO_PASSPHRASE_FILE=passphrase",
+	}}
+	file := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindSubmatch(must(os.ReadFile(guide)))[1]
+	w.write("creto.yaml", []byte(strings.Replace(string(file), "https://api.anthropic.com/v1", upstream, 1)+
+		"node:\n  time: {max_error: 50ms}\n  membership: {stabilization: 1s}\n"))
+	w.write("passphrase", []byte("correct horse battery staple"))
+	w.write("anthropic.key", []byte("provider-key"))
+	w.write("prices.json", provider.PriceList())
+	return w
+}
+
+// createAgent returns the token of a new agent with a budget.
+func (w *workstation) createAgent() string {
+	return w.run(`export CRETO_CONFIG=keys/authority/config.yaml
+{
+creto identity create --type human --name ben --plain
+creto role set ben admin developer billing
+creto agent create probe --as ben
+creto agent create bot --as ben --budget 5USD/day -o json >bot.json
+} >agent.log 2>&1 || cat agent.log
+jq -er .token bot.json`)
+}
+
+func callModel(t *testing.T, client *http.Client, token, base string) {
+	t.Helper()
+	body := fmt.Sprintf(`{"model": %q, "messages": [{"role": "user", "content": "Say hello."}]}`, provider.Small)
+	eventually(t, func() error { // a gateway may not have found the tenant, or the nodes' new addresses
+		req := must(http.NewRequest("POST", base+"/v1/chat/completions", strings.NewReader(body)))
+		req.Header.Set("Authorization", "Bearer "+token)
+		_, err := fetch(client, req)
+		return err
+	})
+}
+
+// forwarder answers `kubectl port-forward` with the address of kubelet.forward.
+const forwarder = `#!/bin/sh
+case $* in *port-forward*pod/creto-*) ;; *) exec %q "$@" ;; esac
+echo "Forwarding from 127.0.0.1:1740$(echo "$*" | sed 's|.*pod/creto-||; s| .*||') -> 7401"
+exec sleep 600
+`
+
 // TestKubernetesGuide follows docs/guides/kubernetes.md, and injects faults between its sections.
 func TestKubernetesGuide(t *testing.T) {
 	lane.System(t)
@@ -129,6 +177,7 @@ func TestKubernetesGuide(t *testing.T) {
 		return
 	}
 	check(os.Symlink(binary, dir+"/creto"))
+	check(os.WriteFile(dir+"/kubectl", fmt.Appendf(nil, forwarder, program(t, "kubectl")), 0o755))
 	api := startAPIServer(t, dir)
 	k := startKubelet(t, api, dir, binary)
 	for n := range 3 {
@@ -136,53 +185,39 @@ func TestKubernetesGuide(t *testing.T) {
 	}
 	upstream := must(provider.Start(provider.Options{Key: "provider-key"}))
 	defer upstream.Close()
-	w := &workstation{t: t, dir: t.TempDir(), sections: guideSections(), env: []string{
-		"PATH=" + dir + ":" + path, "HOME=" + t.TempDir(), "KUBECONFIG=" + api.kubeconfig, "TESTDATA=" + must(filepath.Abs("testdata")),
-		"CHART=" + must(filepath.Abs(chart)), "IMAGE=registry.example.org/creto", "UPSTREAM_URL=" + upstream.URL, "UPSTREAM_KEY=provider-key",
-	}}
+	w := newWorkstation(t, api, dir+":"+path, upstream.URL)
 	const upgrade = `helm upgrade creto "$CHART" --reset-then-reuse-values `
 
 	w.run(`kubectl create -f "$TESTDATA/servicemonitor.yaml"`)
-	w.follow("Create the nodes")
-	w.follow("Install the chart")
-	w.expect(`kubectl get secrets -o name`, "secret/sh.helm.release.v1.creto.v1")
+	w.follow("Create the cluster")
+	w.expect(`kubectl label namespace creto pod-security.kubernetes.io/enforce=restricted`, "namespace/creto labeled")
+	w.expect(`kubectl get secrets -o name | xargs`, "secret/creto-settings secret/sh.helm.release.v1.creto.v1")
+	w.expect(`find cluster -name 'node*' -o -name kubernetes`, "")
 	w.await(`kubectl get pdb creto -o jsonpath={.status.disruptionsAllowed}`, "1")
 	w.refused(`kubectl auth can-i get secret/sh.helm.release.v1.creto.v1 --as system:serviceaccount:creto:creto`, "no")
-	w.follow("Create a tenant")
+	w.follow("Use the admin keys")
+	token := w.createAgent()
+	w.run("creto usage add tokens=1 --agent probe")
 	const usage = `creto usage query --agent probe --meter tokens -o json 2>/dev/null | jq 'map(.sum) | add'`
 	w.expect(usage, "1")
+	first := k.get("creto-0")
+	callModel(t, prober, token, first.url("https", "https", "/inference"))
 
 	// All gateways would listen on one port, so the test runs one.
 	client := w.writeCertificate()
-	w.write("models.json", provider.PriceList())
-	w.run(`creto price import models.json --effective 2020-01-01 >prices.yaml
-` + upgrade + `--set gateway.replicas=1,ledger.minReadySeconds=0`)
+	w.run(upgrade + `--set gateway.replicas=1,ledger.minReadySeconds=0`)
 	w.follow("Add an inference gateway")
-	token := w.run(`creto agent create bot --as ada --budget 5USD/day -o json 2>/dev/null | jq -r .token`)
-	callModel := func() {
-		t.Helper()
-		gateway := k.get("creto-gateway-0")
-		body := fmt.Sprintf(`{"model": %q, "messages": [{"role": "user", "content": "Say hello."}]}`, provider.Small)
-		eventually(t, func() error { // the gateway may still have the old addresses of the nodes
-			req := must(http.NewRequest("POST", gateway.url("https", "api", "/v1/chat/completions"), strings.NewReader(body)))
-			req.Header.Set("Authorization", "Bearer "+token)
-			_, err := fetch(client, req)
-			return err
-		})
-	}
-	callModel()
 
 	// An update replaces every pod, one at a time, and every pod's address.
 	before := k.get("creto-0")
 	k.locked(func() { k.fewestReady = 3 })
-	w.run(`kubectl create secret generic kek --from-file cluster/kek
+	w.run(`kubectl create secret generic kek --from-file ` + k.podDir(&before) + `/ledger/var/lib/creto/node/keys/kek
 cat >more.yaml <<END
 ledger:
   apiTLSSecret: creto-gateway-tls
   secrets: [kek]
-  config: {keks: [{file: /run/creto/kek}], membership: {stabilization: 1s}, raft_log: {keep_bytes: 134217728}}
+  config: {keks: [{file: /run/creto/kek}], raft_log: {keep_bytes: 134217728}}
 backup: {enabled: true, state: {existingClaim: state}, keyrings: {existingClaim: keyrings}}
-ingress: {enabled: true, host: console.example.org}
 serviceMonitor: {enabled: true}
 networkPolicy: {monitoring: [{podSelector: {}}], ingressController: [{podSelector: {}}]}
 END
@@ -198,7 +233,9 @@ done`)
 		t.Error("the health port serves metrics without serviceMonitor.enabled")
 	}
 	w.run(upgrade + "-f more.yaml; kubectl rollout status statefulset/creto; kubectl rollout status statefulset/creto-gateway")
+	w.run(`echo '  log: {level: warn}' >>creto.yaml`)
 	w.follow("Change settings or upgrade")
+	w.expect(`creto setup creto.yaml 2>&1 | grep -c 'Nothing to do'`, "1")
 	k.locked(func() {
 		if k.fewestReady != 2 {
 			t.Errorf("the updates left %d nodes ready, want 2", k.fewestReady)
@@ -228,14 +265,14 @@ done`)
 	w.await(`ls `+k.podDir(&node)+`/ledger/var/backups/creto/*/* | sed 's/.*\.//' | sort -u | xargs`, "creto-backup creto-keyring")
 	w.run("creto usage add tokens=2 --agent probe")
 	w.expect(usage, "3")
-	callModel()
+	callModel(t, client, token, gateway.url("https", "api", ""))
 	if bill := upstream.Bill(); bill.Requests != 2 {
 		t.Errorf("the provider got %d requests, want 2", bill.Requests)
 	}
 	w.await(`creto usage cost --agent bot -o json 2>/dev/null | jq -r .amount`, strings.TrimRight(upstream.Bill().TotalUSD, "0"))
 
 	// An invalid setting stops at one pod, and a rollback repairs it.
-	w.refused(upgrade+"--set ledger.replicas=2", "would stop voters")
+	w.refused(upgrade+"--set 'hosts={creto-0.creto-peers.creto.svc}'", "would stop voters")
 	w.run(upgrade + "--set ledger.config.log.level=loud")
 	awaitInitError(t, k, "creto-2", `log.level "loud"`)
 	w.run("helm rollback creto; kubectl rollout status statefulset/creto")
@@ -246,13 +283,12 @@ done`)
 	// A node does not start again on an empty volume, and a new one can take its place.
 	w.run(`kubectl delete pvc data-creto-2; kubectl delete pod creto-2`)
 	awaitInitError(t, k, "creto-2", "exit status 3", "must not vote again")
+	w.run("export CRETO_CONFIG=keys/admin/config.yaml")
 	w.follow("Remove a node")
 	w.follow("Add a node")
 	w.expect(`creto cluster status -o json | jq '[.members[] | select(.voter)] | length'`, "3")
-	for _, name := range []string{"creto-0", "creto-2"} { // a node renews its certificate with its copy of the CA
-		p := k.get(name)
-		w.run("diff -r cluster/ca " + k.podDir(&p) + "/ledger/var/lib/creto/node/ca")
-	}
+	added := k.get("creto-2") // it renews its certificate with its copy of the CA
+	w.run("diff -r " + k.podDir(&node) + "/ledger/var/lib/creto/node/ca " + k.podDir(&added) + "/ledger/var/lib/creto/node/ca")
 
 	// A node without a quorum is alive but not ready.
 	before = k.get("creto-2")
@@ -267,6 +303,10 @@ done`)
 	if err := node.probe(node.Spec.Containers[0].ReadinessProbe); err == nil || !strings.Contains(err.Error(), "503") {
 		t.Errorf("readiness without a quorum: got %v, want status 503", err)
 	}
+
+	w.run(`helm uninstall creto; kubectl delete pods,pvc --all; unset CRETO_CONFIG`)
+	k.locked(func() { k.only = "creto-0" })
+	w.follow("Install without creto setup")
 
 	checkOptionalObjects(w)
 	for heading := range w.sections {

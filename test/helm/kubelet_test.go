@@ -401,17 +401,23 @@ func get(client *http.Client, url string) ([]byte, error) {
 
 // forward replaces "kubectl port-forward", which needs a real kubelet, with a proxy.
 func (k *kubelet) forward(name, address string) {
+	proxy(k.t, address, func() string {
+		if ip := k.get(name).ip; ip != "" {
+			return ip + ":7401"
+		}
+		return "" // the dial fails
+	})
+}
+
+// proxy forwards connections to an address until the test ends.
+func proxy(t *testing.T, address string, target func() string) {
 	l := must(net.Listen("tcp", address))
-	k.t.Cleanup(func() { l.Close() })
+	t.Cleanup(func() { l.Close() })
 	go func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
 			go func() {
 				defer in.Close()
-				ip := k.get(name).ip
-				if ip == "" {
-					return
-				}
-				if out, err := net.Dial("tcp", ip+":7401"); err == nil {
+				if out, err := net.Dial("tcp", target()); err == nil {
 					go func() { io.Copy(out, in); out.Close() }()
 					io.Copy(in, out)
 				}
