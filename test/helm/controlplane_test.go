@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -154,7 +155,8 @@ users: [{name: admin, user: {token: %s}}]`, apiPort, cert, a.token))
 			return err
 		}
 		a.client = trusting(text, "127.0.0.1")
-		return a.call("GET", "/api/v1/namespaces/default", nil, nil)
+		// The controller manager waits only ten seconds for the health check.
+		return errors.Join(a.call("GET", "/healthz", nil, nil), a.call("GET", "/api/v1/namespaces/default", nil, nil))
 	})
 	serve(t, "kube-controller-manager", "--kubeconfig="+a.kubeconfig, "--secure-port=0", "--leader-elect=false", "--root-ca-file="+cert,
 		"--controllers="+strings.Join(append(moreControllers, "statefulset,disruption,pvc-protection,root-ca-cert-publisher"), ","))
