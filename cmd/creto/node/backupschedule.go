@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -57,6 +59,13 @@ type backupSource struct{ *Server }
 func (s backupSource) Open(ctx context.Context, content backup.Content) (io.ReadCloser, error) {
 	if err := s.barrier(ctx); err != nil {
 		return nil, fmt.Errorf("cannot confirm that this node is up to date: %w", err)
+	}
+	trust, err := s.Trust()
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(trust.Receipts, func(key verify.TrustReceiptKey) bool { return key.Node == s.identity.ID }) {
+		return nil, errors.New("this node has never been a voter, so its backups cannot be verified; they start after its promotion")
 	}
 	return s.openBackup(ctx, content, nil)
 }

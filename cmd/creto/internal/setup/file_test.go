@@ -62,7 +62,7 @@ func TestRecoveryFileIsNeverReplaced(t *testing.T) {
 	if err := errors.Join(err, first.Create(path, "secret")); err != nil {
 		t.Fatal(err)
 	}
-	if err := new(Recovery).Create(path, "secret"); !errors.Is(err, os.ErrExist) {
+	if err := first.Create(path, "other"); !errors.Is(err, os.ErrExist) {
 		t.Errorf("got %v, want that the file exists", err)
 	}
 	if _, err := ReadRecovery(path, "wrong"); !errors.Is(err, keyfile.ErrPassphrase) {

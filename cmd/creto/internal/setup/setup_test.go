@@ -4,7 +4,11 @@ package setup
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
@@ -219,6 +224,17 @@ func (s *site) cli(keys string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// expireCertificate replaces a node's certificate with one that has just expired.
+func (s *site) expireCertificate(name string) {
+	recovery := orPanic(ReadRecovery(s.path("creto.recovery"), "secret"))
+	ca := orPanic(tls.X509KeyPair(recovery.CACert, recovery.CAKey))
+	files := datadir.SVIDFiles(s.path("cluster/" + name + "/" + datadir.SVIDDir))
+	leaf := orPanic(tls.LoadX509KeyPair(files.Cert, files.Key)).Leaf
+	leaf.NotAfter, leaf.ExtraExtensions = time.Now().Add(-time.Second), leaf.Extensions
+	der := orPanic(x509.CreateCertificate(rand.Reader, leaf, ca.Leaf, leaf.PublicKey, ca.PrivateKey))
+	s.must(os.WriteFile(files.Cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+}
+
 func TestGrowAndRestore(t *testing.T) {
 	lane.Long(t)
 	s := newSite(t)
@@ -256,6 +272,16 @@ func TestGrowAndRestore(t *testing.T) {
 	s.edit(three, one)
 	s.run("error: .*line 2: hosts: .*creto cluster remove")
 	s.edit(one, three)
+
+	// Certificates follow the machine's clock, so these are made to expire while the nodes are down.
+	for i, stop := range stops {
+		stop()
+		s.expireCertificate(nodeName(i))
+	}
+	for i := range stops {
+		stops[i] = s.start(nodeName(i), i)
+	}
+	s.run("Nothing to do", succeeds)
 
 	// The new nodes carry on alone.
 	stops[0]()

@@ -113,7 +113,7 @@ func TestTenantLifecycle(t *testing.T) {
 		if got := ada.login(400).Problem; !strings.Contains(got, "held") {
 			t.Errorf("got %q before the invitation, want a held sign-in", got)
 		}
-		r.clock.Advance(approvers.DefaultTTL + time.Hour)
+		r.advance(approvers.DefaultTTL + time.Hour)
 		r.apply("invite ada, who has no passkey yet")
 		ada.accept()
 		r.apply()
@@ -179,7 +179,9 @@ func TestTenantLifecycle(t *testing.T) {
 		eve.visit(403, "~/prices", nil)
 		page, _ := ada.visit(200, "~/prices", nil)
 		ada.confirm("~"+regexp.MustCompile(`/prices/\w+/approve`).FindString(page), url.Values{})
-		r.apply("invite " + id)
+		if r.apply(); !strings.Contains(r.printed, id+" has not accepted the invitation") {
+			t.Errorf("got %q, want a reminder, and no new invitation", r.printed)
+		}
 		read := r.reader()
 		approved, pending, err := read.bookVersions(t.Context())
 		book := orPanic(read.fetchBook(t.Context(), orPanic(approved, err)))
@@ -191,7 +193,7 @@ func TestTenantLifecycle(t *testing.T) {
 	})
 
 	step("everything works after 400 days", func(t *testing.T) {
-		r.clock.Advance(400 * 24 * time.Hour)
+		r.advance(400 * 24 * time.Hour)
 		token := bob.login(200).Token
 		r.callModel(token, provider.Small, 200)
 		r.forcePush(token, `tools-eng`)

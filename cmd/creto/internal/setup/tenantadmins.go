@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
@@ -126,6 +127,11 @@ func (t *tenantRun) planAdmin(ctx context.Context, editor approvers.Editor, key,
 	}
 	demoted := granted && !held.Has(roles.TenantAdmin)
 	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 {
+		return []*tenantItem{item}, nil
+	}
+	if end := time.Unix(0, person.GetInvitationEndsAtNs()).UTC(); granted && !last.Started && end.After(t.now()) {
+		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run `creto approver invite` with the authority's key from --export.",
+			name, end.Format("2006-01-02 15:04 UTC"))
 		return []*tenantItem{item}, nil
 	}
 	invitation := &tenantItem{name: "invitation of " + name, always: true}

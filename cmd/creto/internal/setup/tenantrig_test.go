@@ -78,6 +78,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	recovery.Admins = []keyfile.Key{orPanic(admin, err)}
 
 	c := orPanic(datadir.LoadConfig(filepath.Join(cluster, "node1", datadir.ConfigFile)))
+	c.Listen.API = l.API.Addr().String()
 	c.PlainAPI, c.Listen.Admin, c.Console.URL, c.RaftLog.FileBytes = true, "off", r.url, 8<<20
 	c.Console.OIDC = []datadir.OIDCConfig{{
 		Tenant: recovery.Tenant, Issuer: r.idp.Issuer(), ClientID: r.idp.ClientID, Scopes: []string{"profile", "groups"},
@@ -153,6 +154,16 @@ func (r *tenantRig) await(what string, done func() bool) {
 			r.Fatalf("timed out waiting for %s", what)
 		}
 	}
+}
+
+// advance moves the clock, and waits until the ledger's time has followed.
+func (r *tenantRig) advance(d time.Duration) {
+	now, conn := r.clock.Advance(d), orPanic(creto.Dial(r.Context(), r.cfg.Cluster))
+	defer conn.Close()
+	r.await("the ledger's time", func() bool {
+		info, _ := (&tenantRun{id: r.cfg.Recovery.Tenant}).getTenant(r.Context(), conn)
+		return info.GetRead().GetTimeNs() >= now.UnixNano()
+	})
 }
 
 // post sends JSON with a token.
