@@ -2,7 +2,8 @@
 # provider, a model provider and Claude Code. The hosts reach both providers through SSH tunnels.
 mv tools ~
 export PATH=~/tools/bin:$PATH BROWSER=~/tools/test/internal/idp/testdata/idp.mjs
-export IDP_URL=http://127.0.0.1:8080 IDP_USER=ada CRETO_CREDENTIAL_STORE=file
+export IDP_URL=http://127.0.0.1:8080 IDP_USER=ada IDP_SITE=creto.example.org CRETO_CREDENTIAL_STORE=file
+creto() { timeout 90 creto "$@"; } # a login would wait for a browser that has failed
 
 echo 192.0.2.12 creto.example.org | sudo tee -a /etc/hosts
 openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \

@@ -1,4 +1,5 @@
-// A scripted browser. It follows redirects and submits the provider's forms, only on loopback.
+// A scripted browser. It follows redirects and submits the provider's forms, only on loopback
+// and at IDP_SITE, the name of a host in the test's own network.
 
 const maxSteps = 20;
 
@@ -9,7 +10,7 @@ export async function browse(start, { user, code, stopAt }) {
   let form;
   for (let step = 0; step < maxSteps; step++) {
     if (stopAt && url.href.startsWith(stopAt)) return url.href;
-    if (!["127.0.0.1", "[::1]", "localhost"].includes(url.hostname)) throw new Error(`${url.origin} is not on loopback`);
+    if (!["127.0.0.1", "[::1]", "localhost", process.env.IDP_SITE].includes(url.hostname)) throw new Error(`${url.origin} is not on loopback`);
     const jar = jars.get(url.origin) ?? new Map();
     jars.set(url.origin, jar);
     const response = await fetch(url, {
