@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	startInterval = 2 * time.Second
+	startInterval = time.Second
 	// drainTime must leave room for the node's own shutdown in the stop timeout of creto.service.
 	drainTime = 30 * time.Second
 )
@@ -35,12 +35,13 @@ type Gateway struct {
 	cause    atomic.Pointer[error] // of the last failed start
 	id       atomic.Pointer[nhi.ID]
 	listener atomic.Pointer[bufconn.Listener]
+	started  chan struct{}
 	done     chan struct{}
 }
 
 // New returns a gateway with the given configuration file. It sets node.Dial itself.
 func New(config string, node inference.Node, log *slog.Logger) *Gateway {
-	g := &Gateway{config: config, node: node, log: log.With("component", "inference"), done: make(chan struct{})}
+	g := &Gateway{config: config, node: node, log: log.With("component", "inference"), started: make(chan struct{}), done: make(chan struct{})}
 	g.node.Dial = g.dial
 	g.cause.Store(new(error))
 	return g
@@ -55,6 +56,7 @@ func (g *Gateway) Run(ctx context.Context, reload <-chan os.Signal) {
 		return
 	}
 	g.running.Store(running)
+	close(g.started)
 	g.log.Info("the inference gateway is serving", "path", "/inference/v1")
 	for ctx.Err() == nil {
 		select {
@@ -99,8 +101,16 @@ func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.
 	return nil
 }
 
-// ServeHTTP serves the gateway's routes, or 503 until it has started.
+// ServeHTTP serves the gateway's routes, or 503 until it has started. A model call first waits for
+// the next attempt to start, so that it succeeds right after setup or a restart.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if g.running.Load() == nil && r.Method == http.MethodPost {
+		select {
+		case <-g.started:
+		case <-time.After(3 * startInterval):
+		case <-r.Context().Done():
+		}
+	}
 	if running := g.running.Load(); running != nil {
 		running.ServeHTTP(w, r)
 	} else {
