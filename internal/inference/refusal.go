@@ -96,7 +96,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		return g.unavailable(r.Err())
 	case refusedBy(why, calls.HintDisabled):
 		return permanent(http.StatusServiceUnavailable, "no_deployment",
-			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits or change its revision.", t.Name, t.model)
+			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits, or add or raise its `revision` setting.", t.Name, t.model)
 	case refusedBy(why, calls.HintEstimatesDisabled):
 		return permanent(http.StatusForbidden, "estimates_disabled",
 			"An estimated call of this agent exceeded its reservation, so deployment %q now takes only its bounded calls. This call is an estimate (%s). "+

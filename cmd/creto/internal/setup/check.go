@@ -34,6 +34,7 @@ const (
 // preflight collects the results of Check.
 type preflight struct {
 	*File
+	laterRun bool
 	notes    []string
 	problems []error
 	skews    []error // one for each server whose Date header disagrees with this machine
@@ -41,9 +42,10 @@ type preflight struct {
 }
 
 // Check tests a description against its certificate, prices and providers. It writes nothing. The
-// notes are doubts and skipped checks. Neither they nor the error contain a secret.
-func Check(ctx context.Context, f *File, prices []byte) (notes []string, _ error) {
-	p := &preflight{File: f}
+// notes are doubts and skipped checks. Neither they nor the error contain a secret. On a later run, an
+// identity provider that is down does not stop the work.
+func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []string, _ error) {
+	p := &preflight{File: f, laterRun: laterRun}
 	p.checkTenant(prices)
 	if f.TLS != nil {
 		p.checkCertificate(time.Now())
@@ -150,6 +152,9 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 		Scopes []string `json:"scopes_supported"`
 	}
 	switch status, body, err := p.get(ctx, key, strings.TrimSuffix(settings.Issuer, "/")+"/.well-known/openid-configuration", nil); {
+	case p.laterRun && (err != nil || status >= http.StatusInternalServerError):
+		p.note(key, "not checked, because the provider does not answer; check the URL")
+		return
 	case err != nil:
 		p.problem(key, "cannot reach the provider: %v; check the URL and the network", err)
 		return
@@ -176,14 +181,14 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 	// A provider authenticates the client before it looks at the code.
 	_, _, err := provider.Redeem(ctx, "creto-setup-check", openid.Attempt{Verifier: strings.Repeat("0", 43)})
 	if e, ok := errors.AsType[*openid.Error](err); ok && (e.Code == "invalid_client" || e.Status == http.StatusUnauthorized) {
-		p.problem("sign_in.client_id", "%v; check client_id and client_secret_file against the provider's registration", e)
+		p.problem("sign_in", "%v; check client_secret_file and client_id against the provider's registration", e)
 		return
 	}
 	_, err = provider.StartDevice(ctx)
 	if e, ok := errors.AsType[*openid.Error](err); ok && e.Code == "invalid_scope" {
 		p.problem("sign_in.client_id", "%v; allow these scopes for the client, or change scopes in node.console.oidc", e)
 	} else if err != nil {
-		p.note("sign_in.client_id", "%v; without the device authorization grant, `creto login` needs a browser on the same machine", err)
+		p.note("sign_in.client_id", "cannot start a device login: %v; without the device authorization grant, `creto login` needs a browser on the same machine", err)
 	}
 }
 

@@ -76,6 +76,7 @@ teams: [{name: eng, group: eng, budget: 5USD/day, supervision: enforce}]
 `
 	for _, c := range []struct {
 		edit          []string
+		later         bool
 		problem, note string
 	}{
 		{},
@@ -84,8 +85,10 @@ teams: [{name: eng, group: eng, budget: 5USD/day, supervision: enforce}]
 		{edit: []string{"tls.crt", "soon.crt", "tls.key", "soon.key"}, note: "expires on"},
 		{edit: []string{"tls.key", "other.key"}, problem: "line 3: tls: tls: private key does not match"},
 		{edit: []string{"'URL',", "'URL/alias',"}, problem: "the provider calls itself"},
+		{edit: []string{"'URL',", "'http://127.0.0.1:1',"}, problem: "cannot reach the provider"},
+		{edit: []string{"'URL',", "'http://127.0.0.1:1',"}, later: true, note: "does not answer"},
 		{edit: []string{"'URL',", "'URL/none',"}, problem: "not a discovery document"},
-		{edit: []string{"secret_file: good", "secret_file: bad"}, problem: "line 4: sign_in.client_id"},
+		{edit: []string{"secret_file: good", "secret_file: bad"}, problem: "line 4: sign_in: "},
 		{edit: []string{"id: creto", "id: invalid_scope"}, problem: "allow these scopes"},
 		{edit: []string{"id: creto", "id: unauthorized_client"}, note: "without the device authorization grant"},
 		{edit: []string{"admins:", "node: {console: {oidc: [{scopes: [groups]}]}}\nadmins:"}, note: `does not list the scope "groups"`},
@@ -98,7 +101,7 @@ teams: [{name: eng, group: eng, budget: 5USD/day, supervision: enforce}]
 		{edit: []string{"[ada]", "[' ada']"}, problem: "line 5: admins[0]"},
 	} {
 		text := strings.ReplaceAll(strings.NewReplacer(c.edit...).Replace(valid), "URL", server.URL)
-		notes, err := Check(t.Context(), orPanic(Load(writeTestFile(dir, "creto.yaml", text))), provider.PriceList())
+		notes, err := Check(t.Context(), orPanic(Load(writeTestFile(dir, "creto.yaml", text))), provider.PriceList(), c.later)
 		note, problem := strings.Join(notes, "\n"), ""
 		if err != nil {
 			problem = err.Error()

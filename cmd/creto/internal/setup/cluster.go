@@ -33,6 +33,8 @@ const (
 // ErrNotRunning means that no node answers.
 var ErrNotRunning = errors.New("no node answers, so the cluster was not changed")
 
+var errClockUnsure = errors.New("a host does not report its clock as synchronized, so the cluster cannot certify time; " + fixClocks)
+
 // A probe is one host's answer to a status request.
 type probe struct {
 	status    *cretov1.StatusResponse
@@ -99,7 +101,7 @@ func (s *Setup) await(ctx context.Context, what string, temporary func(error) bo
 
 // awaitLeader waits until the cluster can create a strict tenant, and returns the leader's index.
 func (s *Setup) awaitLeader(ctx context.Context, probes []probe) (leader int, err error) {
-	err = s.await(ctx, "a leader and certified time", func(error) bool { return true }, func() error {
+	err = s.await(ctx, "a leader and certified time", func(err error) bool { return !errors.Is(err, errClockUnsure) }, func() error {
 		copy(probes, s.probe(ctx))
 		leader = slices.IndexFunc(probes, func(p probe) bool { return p.answered() && p.status.GetLeaderId() == p.status.GetNodeId() })
 		if leader < 0 {
@@ -108,10 +110,10 @@ func (s *Setup) awaitLeader(ctx context.Context, probes []probe) (leader int, er
 		switch st := probes[leader].status; {
 		case st.GetActiveLevel() < level.V5:
 			return fmt.Errorf("the cluster is at feature level %d; install this version of Creto on every host", st.GetActiveLevel())
+		case st.GetTimeQuality() != "GOOD" && len(probes) > 1 && slices.ContainsFunc(probes, probe.clockUnsure):
+			return errClockUnsure
 		case st.GetTimeQuality() != "GOOD" && st.GetTimeQuality() != "SINGLE":
-			return fmt.Errorf("time quality is %s; %s", st.GetTimeQuality(), fixClocks)
-		case st.GetTimeQuality() == "SINGLE" && len(probes) > 1 && slices.ContainsFunc(probes, probe.clockUnsure):
-			return errors.New("a host's clock is too uncertain, so more voters could not certify time; " + fixClocks)
+			return fmt.Errorf("the hosts do not agree on the time (its quality is %s); %s", st.GetTimeQuality(), fixClocks)
 		}
 		return nil
 	})

@@ -168,7 +168,7 @@ func (s *Setup) restore(ctx context.Context, backup string) error {
 	if _, err := s.publish(); err != nil {
 		return err
 	}
-	s.Log("Restored %s. Agents stay stopped until you have worked through %s.", backup, filepath.Join(s.dir, offline.ChecklistFile))
+	s.Log("Restored %s. Events after its time are lost. Agents stay stopped until you have worked through %s.", backup, filepath.Join(s.dir, offline.ChecklistFile))
 	s.explainStart()
 	return nil
 }

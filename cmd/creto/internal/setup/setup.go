@@ -26,7 +26,7 @@ type Config struct {
 	// Passphrase asks for the recovery file's passphrase. A new one is asked for twice.
 	Passphrase func(what string, twice bool) (string, error)
 	// Confirm returns nil if the changes that were just logged may be made.
-	Confirm func(changes int) error
+	Confirm func() error
 	// Log reports progress, and Print the results that the user needs.
 	Log, Print func(format string, args ...any)
 	// Read returns the content of a file or a URL.
@@ -122,7 +122,7 @@ func (s *Setup) run(ctx context.Context) error {
 	if err := s.loadPrices(ctx); err != nil {
 		return err
 	}
-	notes, err := Check(ctx, s.File, s.prices)
+	notes, err := Check(ctx, s.File, s.prices, exists(s.recoveryPath))
 	for _, note := range notes {
 		s.Log("note: %s", note)
 	}
@@ -216,7 +216,10 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 	if err != nil {
 		// A new setting may be what the cluster needs.
 		s.explainSilence(probes)
-		_, updateErr := s.updateNodes(probes)
+		stale, updateErr := s.updateNodes(probes)
+		if stale {
+			err = errors.New("the cluster is not ready; update the nodes as shown above, and run setup again")
+		}
 		return errors.Join(err, updateErr)
 	}
 	client, err := creto.Dial(ctx, s.clientOptions(s.File.nodes()[leader].GRPC))
@@ -237,7 +240,7 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 			s.Log("  %s", step)
 		}
 		changes += len(steps)
-		return s.Confirm(len(steps))
+		return s.Confirm()
 	}
 	err = ApplyTenant(ctx, TenantConfig{
 		File: s.File, Recovery: s.recovery, Prices: s.prices, Cluster: s.clientOptions(growth.leader),

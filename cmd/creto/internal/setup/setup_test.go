@@ -102,7 +102,7 @@ func (s *site) do(action func(*Setup, context.Context) error, want ...string) st
 	err = action(New(Config{
 		File: file, Log: printf, Print: printf, Quote: func(word string) string { return word },
 		Passphrase: func(string, bool) (string, error) { return "secret", nil },
-		Confirm:    func(int) error { return s.confirm },
+		Confirm:    func() error { return s.confirm },
 		Read:       func(_ context.Context, path string, limit int64) ([]byte, error) { return textfile.Read(path, limit) },
 	}), s.t.Context())
 	printf("error: %v", err)

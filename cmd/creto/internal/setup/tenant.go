@@ -65,6 +65,9 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	_, err = t.getTenant(ctx, admin)
 	isNew := creto.NotFound(err)
 	if isNew {
+		if len(t.state.Applied) > 0 {
+			t.printf("The cluster lacks the tenant that an earlier run created. If you restored a backup, it is from before that run; use a newer one to keep the tenant's history.")
+		}
 		if err := cfg.Confirm([]string{"create the tenant, with its prices, gateway, teams and admins"}); err != nil {
 			return err
 		}

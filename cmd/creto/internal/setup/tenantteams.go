@@ -123,7 +123,10 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 	for _, r := range spec.SignIn.Rules {
 		rules += fmt.Sprintf("; %s=%s %v supervised=%t", r.Account, r.Group, r.Budgets, r.Supervised)
 	}
-	newItem(&tenantItem{name: "sign-in rules", key: "teams", file: rules, read: t.readRules}, func(c manifest.Change) bool { return strings.HasPrefix(c.Resource, "sign-in") })
+	signIn := newItem(&tenantItem{name: "sign-in rules", key: "teams", file: rules, read: t.readRules}, func(c manifest.Change) bool { return strings.HasPrefix(c.Resource, "sign-in") })
+	if n := len(signIn.steps); n > 0 && t.state.Applied[signIn.name].File != "" {
+		signIn.steps[n-1].text += "; people who are signed in get their team's supervision and member budget within an hour, or at their next `creto login`"
+	}
 	for _, item := range items {
 		if err := item.refresh(ctx); err != nil {
 			return nil, fmt.Errorf("read the %s: %w", item.name, err)

@@ -61,7 +61,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 			File: file, Log: env.Infof, Quote: cmdenv.ShellQuote,
 			Print:      func(format string, args ...any) { fmt.Fprintln(env.Out, cmdenv.Visible(fmt.Sprintf(format, args...))) },
 			Passphrase: func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) },
-			Confirm:    func(changes int) error { return confirmSetup(ctx, env, yes, changes) },
+			Confirm:    func() error { return confirmSetup(ctx, env, yes) },
 			Read: func(ctx context.Context, source string, limit int64) ([]byte, error) {
 				return cmdenv.ReadSource(ctx, env, source, limit)
 			},
@@ -79,14 +79,14 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	return c
 }
 
-func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, changes int) error {
+func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool) error {
 	in, ok := env.In.(*os.File)
 	if yes {
 		return nil
 	} else if !ok || !cmdenv.IsTerminal(in) {
 		return cmdenv.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes above, then pass --yes")
 	}
-	answer, err := env.Ask(ctx, in, fmt.Sprintf("Apply these %d changes? Type \"yes\": ", changes), false)
+	answer, err := env.Ask(ctx, in, `Apply the changes above? Type "yes": `, false)
 	if err == nil && strings.TrimSpace(answer) != "yes" {
 		err = cmdenv.LocalError(errors.New("nothing was changed"))
 	}
