@@ -303,7 +303,8 @@ vde:
 sandbox-kernel:
 	-@tools/pinned.sh venv bin/clients/kernel test/sandboxsdk/testdata/kernel.txt
 
-# Debian's Linux kernel, for the cgroup v2 test. That test also needs the package qemu-system-x86.
+# Debian's Linux kernel, for the cgroup v2 and kubelet tests. Both also need the package
+# qemu-system-x86, and the second containernetworking-plugins.
 vm-kernel:
 	-@test/sandbox/cgroupv2/testdata/install-kernel.sh '$(VM_KERNEL_DIR)'
 

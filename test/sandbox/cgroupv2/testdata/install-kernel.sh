@@ -3,7 +3,7 @@
 set -euo pipefail
 dir=${1:?usage: install-kernel.sh DIR}
 
-[[ -e $dir/vmlinuz ]] && exit
+[[ -e $dir/vmlinuz && -e $dir/veth.ko ]] && exit
 mkdir -p "$dir"
 cd "$dir"
 download() {
@@ -12,6 +12,6 @@ download() {
 }
 download || { apt-get -qq update && download; }
 dpkg-deb -x "$package"_*.deb root
-find root \( -name 'virtio*.ko' -o -name overlay.ko \) -exec cp {} . \;
+find root \( -name 'virtio*.ko' -o -name '*failover.ko' -o -name overlay.ko -o -name veth.ko \) -exec cp {} . \;
 mv root/boot/vmlinuz-* vmlinuz
 rm -r root ./*.deb
