@@ -41,21 +41,34 @@ func (h Hold) Holds(account nhi.ID, link nhi.LinkID, meter string, period kind.P
 // Hold reserves every bound at every blocking level of the event's account and chain, or nothing.
 // A throttle admits the work while it has any room, and is charged at the release.
 func (m *Meter) Hold(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []verify.Quantity) (Hold, []ledger.Write, *Refusal) {
+	hold, writes, _, refused := m.HoldWithRoom(v, ev, at, bounds, 0)
+	return hold, writes, refused
+}
+
+// HintRoom is the hint of a hold that [Meter.HoldWithRoom] refuses for its margin.
+const HintRoom = "a budget or quota has too little room for a spare reservation"
+
+// HoldWithRoom is [Meter.Hold], but also refuses unless every blocking or throttling level has room
+// for margin times the bounds. It returns the earliest end of the periods in which it holds.
+func (m *Meter) HoldWithRoom(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []verify.Quantity, margin uint64) (_ Hold, _ []ledger.Write, periodEnd int64, _ *Refusal) {
 	if r := refuseAtQuality(v, at); r != nil {
-		return nil, nil, r
+		return nil, nil, 0, r
 	}
 	c := m.charges(v, at)
 	defer c.recycle()
 	if r := c.open(ev.Account, ev.Chain, false); r != nil {
-		return nil, nil, r
+		return nil, nil, 0, r
 	}
 	if r := c.checkCaps(ev, bounds); r != nil {
-		return nil, nil, r
+		return nil, nil, 0, r
 	}
-	hold := make(Hold, len(bounds))
+	hold, periodEnd := make(Hold, len(bounds)), math.MaxInt64
 	var buf [MaxCounters]int
 	for i, q := range bounds {
 		list, r := c.list(q.Meter, buf[:0])
+		if r == nil && margin > 0 && slices.ContainsFunc(list, func(j int) bool { return c.counters[j].refuses() && c.counters[j].room()/margin < q.N }) {
+			r = refusal(verify.OutcomeLimit, HintRoom)
+		}
 		if r == nil {
 			r = c.admit(list, q.N)
 		}
@@ -63,7 +76,7 @@ func (m *Meter) Hold(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []
 			r = c.checkCurrency(q.Meter)
 		}
 		if r != nil {
-			return nil, nil, r
+			return nil, nil, 0, r
 		}
 		if hold[i].Meter = q.Meter; len(list) == 0 {
 			continue
@@ -74,11 +87,14 @@ func (m *Meter) Hold(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []
 			if k.holds {
 				l.noteDrawn(len(l.charges), k.lend(q.N))
 			}
+			if k.mode != kind.Throttle && k.inst.Period != kind.Total {
+				periodEnd = min(periodEnd, k.inst.End)
+			}
 			l.charges = append(l.charges, k.counterRef)
 		}
 		hold[i].Lease = l.row()
 	}
-	return hold, c.writes(nil), nil
+	return hold, c.writes(nil), periodEnd, nil
 }
 
 // admit refuses n units if a counter lacks room. It names the counter that would have the least

@@ -26,9 +26,6 @@ const (
 	HintEstimatesDisabled = "estimated calls are disabled for this agent on this deployment because one exceeded its reservation"
 )
 
-// countedDetail, {1: true}, tells the gateway that a quota counts the tokens of a free call.
-var countedDetail = []byte{0xa1, 0x01, 0xf5}
-
 // Calls is the handler of model calls.
 type Calls struct{ meter *meter.Meter }
 
@@ -94,6 +91,8 @@ func (h Calls) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 		return meter.Refuse(verify.OutcomeNotFound, HintLost)
 	case !ok:
 		return meter.Refuse(verify.OutcomeNotFound, "the call does not exist, or is already settled")
+	case (b.Unused || b.Sent != 0) && (call.Reservation.Spare == 0 || ev.Kind == kind.CallResolve):
+		return meter.Refuse(verify.OutcomeInvalid, "only the gateway of a spare reservation can report whether and when it was used")
 	case ev.Kind == kind.CallResolve:
 		return h.resolve(v, ev, at, call, b)
 	}
@@ -142,7 +141,7 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 			return meter.Refuse(verify.OutcomeClosed, HintEstimatesDisabled)
 		}
 	}
-	hold, writes, refused := h.meter.Hold(v, ev, at, kind.CallQuantities(b.Bounds, b.Currency, b.MaxCost))
+	hold, writes, periodEnd, refused := h.meter.HoldWithRoom(v, ev, at, kind.CallQuantities(b.Bounds, b.Currency, b.MaxCost), kind.SpareRoom*uint64(b.Spare))
 	if refused != nil {
 		return refused.Decision()
 	}
@@ -151,8 +150,15 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		Reserved: at.Time, Hold: hold,
 	}
 	d := ledger.Decision{Writes: append(writes, call.write(v.NextIndex()))}
-	if b.MaxCost == 0 && slices.ContainsFunc(hold, func(h meter.HeldMeter) bool { return len(h.Lease) > 0 }) {
-		d.Detail = countedDetail
+	grant := kind.CallGrant{Counted: b.MaxCost == 0 && slices.ContainsFunc(hold, func(h meter.HeldMeter) bool { return len(h.Lease) > 0 })}
+	if until = min(until, periodEnd, token.Until); ev.Chain != nil {
+		until = min(until, ev.Chain.Exp)
+	}
+	if b.Spare > 0 && until < at.Time+int64(kind.SpareLifetime) {
+		grant.Until = until
+	}
+	if grant != (kind.CallGrant{}) {
+		d.Detail = canon.MustMarshal(grant)
 	}
 	return d
 }

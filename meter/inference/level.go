@@ -15,6 +15,7 @@ import (
 var (
 	level3Reserve = firstFields[kind.CallReserveBody](14)
 	level3Settle  = firstFields[kind.CallSettleBody](9)
+	level4Reserve = firstFields[kind.CallReserveBody](17)
 	level4Settle  = firstFields[kind.CallSettleBody](16)
 )
 
@@ -27,8 +28,10 @@ func firstFields[T any](n int) reflect.Type {
 func checkLevel(v ledger.View, ev *nhi.Event) error {
 	var body reflect.Type
 	switch reserve := ev.Kind == kind.CallReserve; {
-	case v.Active() >= level.V5, reserve && v.Active() >= level.CodingAgents:
+	case v.Active() >= level.V5:
 		return nil
+	case reserve && v.Active() >= level.CodingAgents:
+		body = level4Reserve
 	case reserve:
 		body = level3Reserve
 	case v.Active() >= level.CodingAgents:

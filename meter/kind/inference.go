@@ -70,6 +70,34 @@ type CallReserveBody struct {
 	// Session and Subagent are the IDs that the caller sent. Nothing verifies them.
 	Session  string `cbor:"16,keyasint,omitempty"`
 	Subagent string `cbor:"17,keyasint,omitempty"`
+
+	// Spare is not zero if the gateway reserves for a call that has not arrived. It counts the agent's
+	// spares at that gateway, including this one, and requires level.SpareCalls.
+	Spare uint16 `cbor:"18,keyasint,omitempty"`
+}
+
+// Limits of spare reservations.
+const (
+	// SpareLifetime is how long after its commit a gateway may use a spare.
+	SpareLifetime = time.Minute
+	// SpareRoom is how many times an agent's spares must fit in every budget and quota.
+	SpareRoom = 10
+)
+
+// CallGrant is the detail of an accepted `inference.reserve`. It is omitted if it is zero.
+type CallGrant struct {
+	// Counted means that a quota counts the tokens of a call that costs nothing.
+	Counted bool `cbor:"1,keyasint,omitempty"`
+	// Until is when a token, delegation, period or price ends within a spare's lifetime.
+	Until int64 `cbor:"2,keyasint,omitempty"`
+}
+
+// DecodeCallGrant parses the detail of an accepted `inference.reserve`, which can be empty.
+func DecodeCallGrant(detail []byte) (g CallGrant, err error) {
+	if len(detail) > 0 {
+		err = canon.UnmarshalMax(detail, &g, maxDetail)
+	}
+	return g, err
 }
 
 // Encode returns the canonical body.
@@ -98,6 +126,8 @@ func (b *CallReserveBody) Check() error {
 		return invalid("estimate reason", "is not one line of at most 256 bytes")
 	case b.EstimateReason != "" && !b.Estimated:
 		return invalid("estimate reason", "requires an estimated call")
+	case b.Spare > 0 && b.Estimated:
+		return invalid("spare", "is not allowed for an estimated call")
 	case !text(b.Session, MaxDimSize) || !text(b.Subagent, MaxDimSize):
 		return invalid("session or sub-agent", "is not one line of at most 128 bytes")
 	}
@@ -159,6 +189,11 @@ type CallSettleBody struct {
 	// Reported is the usage that the provider had reported for an Unresolved call. It is not charged,
 	// and requires level.CallLeases.
 	Reported map[string]uint64 `cbor:"18,keyasint,omitempty"`
+
+	// The following fields are for spare reservations, and require level.SpareCalls.
+
+	Sent   int64 `cbor:"19,keyasint,omitempty"` // when the gateway sent the call, by its own clock
+	Unused bool  `cbor:"20,keyasint,omitempty"` // no call used the spare
 }
 
 // CallItem is the part of a call's usage that one model's prices apply to.
@@ -213,6 +248,8 @@ func (b *CallSettleBody) Check() error {
 		return invalid("reason", "is not one line of at most 256 bytes")
 	case b.Unresolved && (b.Cost > 0 || len(b.Quantities) > 0):
 		return invalid("usage", "is not allowed for an unresolved call")
+	case b.Unused && (b.Unresolved || b.Sent != 0 || len(b.Quantities) > 0 || len(b.ToolCalls) > 0):
+		return invalid("usage", "is not allowed for an unused spare")
 	case b.Cost > 0 && len(b.Quantities) == 0:
 		return invalid("cost", "requires quantities")
 	case len(b.Counts) > MaxTokenCounts:
