@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/node/internal/spares"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -24,6 +25,7 @@ import (
 type inferenceService struct {
 	cretov1.UnsafeInferenceServiceServer
 	reads meter.Reads
+	logs  snapshots
 	meter *meter.Meter
 	now   func() int64
 	// stableFor returns how long the cluster has been available without interruption.
@@ -34,11 +36,10 @@ type inferenceService struct {
 func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCallsRequest) (*cretov1.ListCallsResponse, error) {
 	size := cmp.Or(int(req.GetPageSize()), 100)
 	resp := new(cretov1.ListCallsResponse)
-	err := s.reads.View(ctx, nhi.ID(req.GetTenant()), req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
-		resp.Read = info
+	list := func(v ledger.View, info *cretov1.ReadInfo, selected func(*inference.Call) bool) {
 		now, stable := max(info.GetTimeNs(), s.now()), s.stableFor()
 		inference.EachCall(v, req.GetFromId(), func(id uint64, c *inference.Call) bool {
-			if q := req.GetHolding(); q != nil && !holds(c, q, info.GetTimeNs()) {
+			if q := req.GetHolding(); q != nil && !holds(c, q, info.GetTimeNs()) || !selected(c) {
 				return true
 			}
 			if len(resp.Calls) == size {
@@ -48,8 +49,30 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 			resp.Calls = append(resp.Calls, callMessage(id, c, now, stable))
 			return true
 		})
-		return nil
-	})
+	}
+	var err error
+	if q := req.GetOutdatedSpares(); q == nil {
+		err = s.reads.View(ctx, nhi.ID(req.GetTenant()), req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
+			resp.Read = info
+			list(v, info, func(*inference.Call) bool { return true })
+			return nil
+		})
+	} else {
+		err = s.logs.Snapshot(ctx, nhi.ID(req.GetTenant()), req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
+			v, err := snap.View(t)
+			if resp.Read = info; err != nil {
+				return err
+			}
+			return ledger.Guard(func() error {
+				if changes := spares.ChangesSince(snap, v, q.GetFromIndex()); changes.Any() {
+					list(v, info, func(c *inference.Call) bool {
+						return c.Reservation.Replica == [8]byte(q.GetReplica()) && changes.Affect(c)
+					})
+				}
+				return nil
+			})
+		})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +96,7 @@ func callMessage(id uint64, c *inference.Call, now int64, stable time.Duration) 
 		MaxCost: money.Amount(r.MaxCost).String(), Bounds: r.Bounds, ReservedNs: c.Reserved, DeadlineNs: c.Deadline(),
 		Unresolved: c.Unresolved, Reason: c.Reason, RequestId: c.RequestID,
 		Session: r.Session, Subagent: r.Subagent, EstimateReason: r.EstimateReason,
-		Reported: c.Reported, HoldCost: c.HoldCost, HoldBounds: c.HoldBounds,
+		Reported: c.Reported, HoldCost: c.HoldCost, HoldBounds: c.HoldBounds, Spare: r.Spare > 0,
 	}
 	if !c.Link.IsZero() {
 		m.LinkId = c.Link[:]

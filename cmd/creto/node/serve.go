@@ -149,7 +149,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterEventServiceServer(g, &eventService{s: s})
 	cretov1.RegisterGatewayServiceServer(g, &gatewayService{s: s})
 	cretov1.RegisterInferenceServiceServer(g, &inferenceService{
-		reads: s, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
+		reads: s, logs: snapshots{s}, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
 	})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())

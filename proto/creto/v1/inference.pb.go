@@ -31,9 +31,11 @@ type ListCallsRequest struct {
 	PageSize    uint32      `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Consistency Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	// Return only calls that hold part of this quota or budget in its current period.
-	Holding       *QuotaSelector `protobuf:"bytes,5,opt,name=holding,proto3" json:"holding,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Holding *QuotaSelector `protobuf:"bytes,5,opt,name=holding,proto3" json:"holding,omitempty"`
+	// Return only the spare reservations that a gateway must stop using.
+	OutdatedSpares *OutdatedSpares `protobuf:"bytes,6,opt,name=outdated_spares,json=outdatedSpares,proto3" json:"outdated_spares,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListCallsRequest) Reset() {
@@ -101,6 +103,68 @@ func (x *ListCallsRequest) GetHolding() *QuotaSelector {
 	return nil
 }
 
+func (x *ListCallsRequest) GetOutdatedSpares() *OutdatedSpares {
+	if x != nil {
+		return x.OutdatedSpares
+	}
+	return nil
+}
+
+// OutdatedSpares selects the spares of one gateway replica that recent events may affect, such as a
+// revocation, a new policy or a call that lacks room.
+type OutdatedSpares struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Replica []byte                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	// Index of the first event to consider. 0 selects all spares.
+	FromIndex     uint64 `protobuf:"varint,2,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutdatedSpares) Reset() {
+	*x = OutdatedSpares{}
+	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutdatedSpares) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutdatedSpares) ProtoMessage() {}
+
+func (x *OutdatedSpares) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutdatedSpares.ProtoReflect.Descriptor instead.
+func (*OutdatedSpares) Descriptor() ([]byte, []int) {
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *OutdatedSpares) GetReplica() []byte {
+	if x != nil {
+		return x.Replica
+	}
+	return nil
+}
+
+func (x *OutdatedSpares) GetFromIndex() uint64 {
+	if x != nil {
+		return x.FromIndex
+	}
+	return 0
+}
+
 // QuotaSelector names the quota of an account, or else the budget of a delegation link.
 type QuotaSelector struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -115,7 +179,7 @@ type QuotaSelector struct {
 
 func (x *QuotaSelector) Reset() {
 	*x = QuotaSelector{}
-	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	mi := &file_creto_v1_inference_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -127,7 +191,7 @@ func (x *QuotaSelector) String() string {
 func (*QuotaSelector) ProtoMessage() {}
 
 func (x *QuotaSelector) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[1]
+	mi := &file_creto_v1_inference_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -140,7 +204,7 @@ func (x *QuotaSelector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaSelector.ProtoReflect.Descriptor instead.
 func (*QuotaSelector) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *QuotaSelector) GetAccount() []byte {
@@ -183,7 +247,7 @@ type ListCallsResponse struct {
 
 func (x *ListCallsResponse) Reset() {
 	*x = ListCallsResponse{}
-	mi := &file_creto_v1_inference_proto_msgTypes[2]
+	mi := &file_creto_v1_inference_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -195,7 +259,7 @@ func (x *ListCallsResponse) String() string {
 func (*ListCallsResponse) ProtoMessage() {}
 
 func (x *ListCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[2]
+	mi := &file_creto_v1_inference_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -208,7 +272,7 @@ func (x *ListCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCallsResponse.ProtoReflect.Descriptor instead.
 func (*ListCallsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ListCallsResponse) GetCalls() []*OpenCall {
@@ -278,14 +342,16 @@ type OpenCall struct {
 	// What a gateway can shrink max_cost to, in billionths, given the reported input. 0 means unknown.
 	HoldCost uint64 `protobuf:"varint,25,opt,name=hold_cost,json=holdCost,proto3" json:"hold_cost,omitempty"`
 	// The same for bounds.
-	HoldBounds    map[string]uint64 `protobuf:"bytes,26,rep,name=hold_bounds,json=holdBounds,proto3" json:"hold_bounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	HoldBounds map[string]uint64 `protobuf:"bytes,26,rep,name=hold_bounds,json=holdBounds,proto3" json:"hold_bounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// True if the gateway reserved before the call arrived. It may not have used the reservation yet.
+	Spare         bool `protobuf:"varint,27,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OpenCall) Reset() {
 	*x = OpenCall{}
-	mi := &file_creto_v1_inference_proto_msgTypes[3]
+	mi := &file_creto_v1_inference_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +363,7 @@ func (x *OpenCall) String() string {
 func (*OpenCall) ProtoMessage() {}
 
 func (x *OpenCall) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[3]
+	mi := &file_creto_v1_inference_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +376,7 @@ func (x *OpenCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenCall.ProtoReflect.Descriptor instead.
 func (*OpenCall) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *OpenCall) GetId() uint64 {
@@ -495,6 +561,13 @@ func (x *OpenCall) GetHoldBounds() map[string]uint64 {
 	return nil
 }
 
+func (x *OpenCall) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
+}
+
 type GetTokenRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -514,7 +587,7 @@ type GetTokenRequest struct {
 
 func (x *GetTokenRequest) Reset() {
 	*x = GetTokenRequest{}
-	mi := &file_creto_v1_inference_proto_msgTypes[4]
+	mi := &file_creto_v1_inference_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +599,7 @@ func (x *GetTokenRequest) String() string {
 func (*GetTokenRequest) ProtoMessage() {}
 
 func (x *GetTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[4]
+	mi := &file_creto_v1_inference_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +612,7 @@ func (x *GetTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTokenRequest.ProtoReflect.Descriptor instead.
 func (*GetTokenRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetTokenRequest) GetTenant() []byte {
@@ -608,7 +681,7 @@ type GetTokenResponse struct {
 
 func (x *GetTokenResponse) Reset() {
 	*x = GetTokenResponse{}
-	mi := &file_creto_v1_inference_proto_msgTypes[5]
+	mi := &file_creto_v1_inference_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +693,7 @@ func (x *GetTokenResponse) String() string {
 func (*GetTokenResponse) ProtoMessage() {}
 
 func (x *GetTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_inference_proto_msgTypes[5]
+	mi := &file_creto_v1_inference_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +706,7 @@ func (x *GetTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTokenResponse.ProtoReflect.Descriptor instead.
 func (*GetTokenResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_inference_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_inference_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetTokenResponse) GetToken() *Token {
@@ -696,13 +769,18 @@ var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
 	"\n" +
-	"\x18creto/v1/inference.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/gateway.proto\"\xe9\x01\n" +
+	"\x18creto/v1/inference.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/gateway.proto\"\xac\x02\n" +
 	"\x10ListCallsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\afrom_id\x18\x02 \x01(\x04R\x06fromId\x12%\n" +
 	"\tpage_size\x18\x03 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12A\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x121\n" +
-	"\aholding\x18\x05 \x01(\v2\x17.creto.v1.QuotaSelectorR\aholding\"\x94\x01\n" +
+	"\aholding\x18\x05 \x01(\v2\x17.creto.v1.QuotaSelectorR\aholding\x12A\n" +
+	"\x0foutdated_spares\x18\x06 \x01(\v2\x18.creto.v1.OutdatedSparesR\x0eoutdatedSpares\"R\n" +
+	"\x0eOutdatedSpares\x12!\n" +
+	"\areplica\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\bR\areplica\x12\x1d\n" +
+	"\n" +
+	"from_index\x18\x02 \x01(\x04R\tfromIndex\"\x94\x01\n" +
 	"\rQuotaSelector\x12!\n" +
 	"\aaccount\x18\x01 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
 	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12\x1d\n" +
@@ -711,7 +789,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x11ListCallsResponse\x12(\n" +
 	"\x05calls\x18\x01 \x03(\v2\x12.creto.v1.OpenCallR\x05calls\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xfb\a\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x91\b\n" +
 	"\bOpenCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\fR\x05agent\x12\x17\n" +
@@ -748,7 +826,8 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\breported\x18\x18 \x03(\v2 .creto.v1.OpenCall.ReportedEntryR\breported\x12\x1b\n" +
 	"\thold_cost\x18\x19 \x01(\x04R\bholdCost\x12C\n" +
 	"\vhold_bounds\x18\x1a \x03(\v2\".creto.v1.OpenCall.HoldBoundsEntryR\n" +
-	"holdBounds\x1a9\n" +
+	"holdBounds\x12\x14\n" +
+	"\x05spare\x18\x1b \x01(\bR\x05spare\x1a9\n" +
 	"\vBoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a;\n" +
@@ -796,40 +875,42 @@ func file_creto_v1_inference_proto_rawDescGZIP() []byte {
 	return file_creto_v1_inference_proto_rawDescData
 }
 
-var file_creto_v1_inference_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_creto_v1_inference_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_creto_v1_inference_proto_goTypes = []any{
 	(*ListCallsRequest)(nil),  // 0: creto.v1.ListCallsRequest
-	(*QuotaSelector)(nil),     // 1: creto.v1.QuotaSelector
-	(*ListCallsResponse)(nil), // 2: creto.v1.ListCallsResponse
-	(*OpenCall)(nil),          // 3: creto.v1.OpenCall
-	(*GetTokenRequest)(nil),   // 4: creto.v1.GetTokenRequest
-	(*GetTokenResponse)(nil),  // 5: creto.v1.GetTokenResponse
-	nil,                       // 6: creto.v1.OpenCall.BoundsEntry
-	nil,                       // 7: creto.v1.OpenCall.ReportedEntry
-	nil,                       // 8: creto.v1.OpenCall.HoldBoundsEntry
-	(Consistency)(0),          // 9: creto.v1.Consistency
-	(*ReadInfo)(nil),          // 10: creto.v1.ReadInfo
-	(*Token)(nil),             // 11: creto.v1.Token
+	(*OutdatedSpares)(nil),    // 1: creto.v1.OutdatedSpares
+	(*QuotaSelector)(nil),     // 2: creto.v1.QuotaSelector
+	(*ListCallsResponse)(nil), // 3: creto.v1.ListCallsResponse
+	(*OpenCall)(nil),          // 4: creto.v1.OpenCall
+	(*GetTokenRequest)(nil),   // 5: creto.v1.GetTokenRequest
+	(*GetTokenResponse)(nil),  // 6: creto.v1.GetTokenResponse
+	nil,                       // 7: creto.v1.OpenCall.BoundsEntry
+	nil,                       // 8: creto.v1.OpenCall.ReportedEntry
+	nil,                       // 9: creto.v1.OpenCall.HoldBoundsEntry
+	(Consistency)(0),          // 10: creto.v1.Consistency
+	(*ReadInfo)(nil),          // 11: creto.v1.ReadInfo
+	(*Token)(nil),             // 12: creto.v1.Token
 }
 var file_creto_v1_inference_proto_depIdxs = []int32{
-	9,  // 0: creto.v1.ListCallsRequest.consistency:type_name -> creto.v1.Consistency
-	1,  // 1: creto.v1.ListCallsRequest.holding:type_name -> creto.v1.QuotaSelector
-	3,  // 2: creto.v1.ListCallsResponse.calls:type_name -> creto.v1.OpenCall
-	10, // 3: creto.v1.ListCallsResponse.read:type_name -> creto.v1.ReadInfo
-	6,  // 4: creto.v1.OpenCall.bounds:type_name -> creto.v1.OpenCall.BoundsEntry
-	7,  // 5: creto.v1.OpenCall.reported:type_name -> creto.v1.OpenCall.ReportedEntry
-	8,  // 6: creto.v1.OpenCall.hold_bounds:type_name -> creto.v1.OpenCall.HoldBoundsEntry
-	11, // 7: creto.v1.GetTokenResponse.token:type_name -> creto.v1.Token
-	10, // 8: creto.v1.GetTokenResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 9: creto.v1.InferenceService.ListCalls:input_type -> creto.v1.ListCallsRequest
-	4,  // 10: creto.v1.InferenceService.GetToken:input_type -> creto.v1.GetTokenRequest
-	2,  // 11: creto.v1.InferenceService.ListCalls:output_type -> creto.v1.ListCallsResponse
-	5,  // 12: creto.v1.InferenceService.GetToken:output_type -> creto.v1.GetTokenResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	10, // 0: creto.v1.ListCallsRequest.consistency:type_name -> creto.v1.Consistency
+	2,  // 1: creto.v1.ListCallsRequest.holding:type_name -> creto.v1.QuotaSelector
+	1,  // 2: creto.v1.ListCallsRequest.outdated_spares:type_name -> creto.v1.OutdatedSpares
+	4,  // 3: creto.v1.ListCallsResponse.calls:type_name -> creto.v1.OpenCall
+	11, // 4: creto.v1.ListCallsResponse.read:type_name -> creto.v1.ReadInfo
+	7,  // 5: creto.v1.OpenCall.bounds:type_name -> creto.v1.OpenCall.BoundsEntry
+	8,  // 6: creto.v1.OpenCall.reported:type_name -> creto.v1.OpenCall.ReportedEntry
+	9,  // 7: creto.v1.OpenCall.hold_bounds:type_name -> creto.v1.OpenCall.HoldBoundsEntry
+	12, // 8: creto.v1.GetTokenResponse.token:type_name -> creto.v1.Token
+	11, // 9: creto.v1.GetTokenResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 10: creto.v1.InferenceService.ListCalls:input_type -> creto.v1.ListCallsRequest
+	5,  // 11: creto.v1.InferenceService.GetToken:input_type -> creto.v1.GetTokenRequest
+	3,  // 12: creto.v1.InferenceService.ListCalls:output_type -> creto.v1.ListCallsResponse
+	6,  // 13: creto.v1.InferenceService.GetToken:output_type -> creto.v1.GetTokenResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_inference_proto_init() }
@@ -839,14 +920,14 @@ func file_creto_v1_inference_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_gateway_proto_init()
-	file_creto_v1_inference_proto_msgTypes[5].OneofWrappers = []any{}
+	file_creto_v1_inference_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_inference_proto_rawDesc), len(file_creto_v1_inference_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
