@@ -28,6 +28,7 @@ type Config struct {
 	DataDir         string             `yaml:"data_dir"`
 	Cluster         ClusterConfig      `yaml:"cluster"`
 	PriceBook       string             `yaml:"price_book"`
+	Admission       string             `yaml:"admission"`
 	MaxRequestBytes int64              `yaml:"max_request_bytes"`
 	Wait            time.Duration      `yaml:"wait"`
 	OTLPEndpoint    string             `yaml:"otlp_endpoint"`
@@ -177,6 +178,20 @@ func loadFile(path string, node *Node, options []yamlfile.Option) (*Config, erro
 	return c, nil
 }
 
+// Values of Config.Admission.
+const (
+	AdmissionCommit = "commit" // each call waits for its own reservation; the default
+	AdmissionAhead  = "ahead"  // a call can use a reservation from before it arrived
+)
+
+// CheckAdmission checks a value of Config.Admission, which can be empty.
+func CheckAdmission(mode string) error {
+	if mode != "" && mode != AdmissionCommit && mode != AdmissionAhead {
+		return errors.New("write commit or ahead")
+	}
+	return nil
+}
+
 // complete fills in defaults and checks the settings.
 func (c *Config) complete() error {
 	c.Listen, c.DataDir = cmp.Or(c.Listen, DefaultListen), cmp.Or(c.DataDir, "data")
@@ -195,6 +210,8 @@ func (c *Config) complete() error {
 		return fmt.Errorf("max_request_bytes %d is not between 1 and %d", c.MaxRequestBytes, maxMaxRequest)
 	case c.Wait < time.Millisecond || c.Wait > time.Hour:
 		return fmt.Errorf("wait %s is not between 1ms and 1h", c.Wait)
+	case CheckAdmission(c.Admission) != nil:
+		return fmt.Errorf("admission is %q: %w", c.Admission, CheckAdmission(c.Admission))
 	case len(c.Deployments) == 0:
 		return errors.New("deployments is empty; add one with a name, a url and defaults: recommended")
 	}

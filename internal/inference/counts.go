@@ -58,7 +58,9 @@ func (g *Gateway) readState(ctx context.Context, x *exchange, h *wire.History, k
 func (g *Gateway) getToken(ctx context.Context, x *exchange, req *cretov1.GetTokenRequest) (r *cretov1.GetTokenResponse, _ *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, max(time.Until(x.deadline), 2*accounting.MaxSettlementWait))
 	defer cancel()
-	x.caller.settlements.Wait(ctx, g.accounting.Flush)
+	if !x.hasSpare || len(req.CountKeys) > 0 {
+		x.caller.settlements.Wait(ctx, g.accounting.Flush)
+	}
 	req.Tenant, req.Id = g.tenant[:], x.caller.Token[:]
 	if err := retry(ctx, func() (err error) {
 		r, err = cretov1.NewInferenceServiceClient(g.client).GetToken(ctx, req)

@@ -40,6 +40,7 @@ type Gateway struct {
 	spool      *accounting.Spool
 	telemetry  *telemetry.Telemetry
 	callers    callers
+	spares     *spares // nil with admission: commit
 	unresolved unresolvedCache
 	failures   failureLog
 	idKey      []byte
@@ -97,6 +98,9 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 	}
 	g.telemetry.Gauge("creto_inference_pending_settlements", "Settlements that the ledger has not confirmed.", func() float64 { return float64(g.accounting.Unsettled()) })
 	g.background.Go(func() { g.accounting.Run(running) })
+	if c.Admission == AdmissionAhead {
+		g.spares = newSpares(g.accounting, g.telemetry.Spare)
+	}
 	g.monitor(running)
 	g.listeners.serve(g, g.telemetry.Handler(), &g.health, log)
 	return g, nil
@@ -213,6 +217,7 @@ func (g *Gateway) MetricsURL() string { return g.listeners.metricsURL() }
 // running then become unresolved. Settlements that the ledger does not confirm stay in the spool.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.health.draining.Store(true)
+	g.spares.close()
 	flush := g.config.Wait
 	if g.config.Node == nil {
 		g.listeners.shutdown(ctx)

@@ -38,6 +38,7 @@ type exchange struct {
 	request  *wire.Request
 	salt     [16]byte
 	attempts int
+	hasSpare bool // while useSpare checks the call
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.
 	unchecked []wire.ToolResult
 }

@@ -189,6 +189,9 @@ func (g *Gateway) monitor(ctx context.Context) {
 	}
 	every(healthInterval, g.checkCloudCredentials)
 	every(healthInterval, g.checkHealth)
+	if g.spares != nil {
+		every(spareCheckInterval, g.checkSpares)
+	}
 	if g.config.MetricsListen != "" || g.health.inNode {
 		every(metricInterval, g.checkUnresolved)
 	} else {

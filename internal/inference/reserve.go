@@ -32,6 +32,18 @@ type grant struct {
 	tight bool
 	// overHalf means that the hold is more than half of what a budget had left.
 	overHalf bool
+
+	pool *sparePool // for the caller's next calls; nil if they get no spares
+	sent int64      // Unix ns; only if the reservation is a spare
+}
+
+// newGrant returns a grant without its ID.
+func newGrant(x *exchange, b *book, q *quote, limits wire.Limits) *grant {
+	offer := &grant{book: b, maxCost: q.reservation.MaxCost, limits: limits, unknown: q.bounds.Unknown, quote: q}
+	if limit := x.request.OutputLimit(limits); q.bounds.Output > 0 && x.api.LimitsOutput() && limit != x.request.StatedLimit() {
+		offer.lowered = limit
+	}
+	return offer
 }
 
 // counts returns the token counts that bound the caller's next turn.
@@ -54,6 +66,10 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, guard *gua
 	limits := x.limitsOn(t)
 	limits.History = g.history(x, t)
 	keys := limits.History.Keys()
+	pool := g.spares.begin(x, t)
+	if offer, refused := g.useSpare(ctx, x, pool, limits, keys, guard); offer != nil || refused != nil {
+		return offer, refused
+	}
 	state := retryState{unresolved: g.unresolvedHolds, mayCount: t.mayCount(x.request)}
 	var overBudget *wire.Error // the refusal that made the gateway ask for the provider's count
 	for pause := firstRetry; ; pause = min(2*pause, time.Second) {
@@ -67,6 +83,7 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, guard *gua
 				g.accounting.WakeWaiter() // there may be room for the next one too
 			}
 			offer.id, offer.reserved, offer.free = r.Index, accounting.CommitTime(r), offer.maxCost == 0 && len(r.Detail) == 0
+			offer.pool = pool
 			g.noteFallbackPrice(offer.book, offer.quote.fallbackPrice)
 			return offer, nil
 		}
@@ -179,12 +196,9 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	if err != nil {
 		return nil, nil, g.unavailable(err)
 	}
-	offer := &grant{book: b, maxCost: body.MaxCost, limits: limits, unknown: q.bounds.Unknown, quote: q}
+	offer := newGrant(x, b, q, limits)
 	offer.tight = currency != "" && x.caller.budget.mayLackRoom(body.MaxCost)
 	offer.overHalf = remaining != nil && body.MaxCost > *remaining/2
-	if limit := x.request.OutputLimit(limits); q.bounds.Output > 0 && x.api.LimitsOutput() && limit != x.request.StatedLimit() {
-		offer.lowered = limit
-	}
 	return offer, r, nil
 }
 

@@ -133,7 +133,14 @@ func (a *attempt) settleUnknown(mayBeBilled bool, reason string) {
 func (a *attempt) finish(outcome string) {
 	a.announceSettlement()
 	a.keepReportedUsage()
-	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: &a.settlement, Urgent: a.grant.tight, Answered: a.answered})
+	s, pool := &a.settlement, a.grant.pool
+	if s.Sent = a.grant.sent; s.Sent != 0 && s.Unresolved && s.HoldCost == 0 { // a spare holds more than the call can cost
+		s.HoldCost, s.HoldBounds = a.grant.maxCost, a.grant.quote.reservation.Bounds
+	}
+	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: s, Urgent: a.grant.tight, Linger: a.g.spares.linger(pool), Answered: a.answered})
+	if outcome == "settled" {
+		a.g.spares.finish(pool, a.grant.nextCall(), s.Counts)
+	}
 	c := a.observed
 	c.ID, c.Deployment, c.Provider, c.Model = a.grant.id, a.target.Name, a.target.Provider, a.target.model
 	c.Outcome, c.End, c.Cost, c.Currency = outcome, time.Now(), a.settlement.Cost, a.grant.book.Currency

@@ -42,6 +42,7 @@ type spender struct {
 	// the token counts that bound the next turn.
 	settlements accounting.Pending
 	budget      budgetEstimate
+	spareLimit  spareLimit
 }
 
 // caller is the holder of a token. The ledger checks the token again for every reservation, so a
@@ -50,7 +51,8 @@ type caller struct {
 	accounting.Caller
 	class kind.DataClass
 	*spender
-	supervised atomic.Bool // set once the cluster records actions
+	supervised atomic.Bool  // set once the cluster records actions
+	spares     atomic.Int32 // that are ready for this token
 
 	mu       sync.Mutex
 	refusals time.Time            // when the whole refusal burst is available again
@@ -211,7 +213,9 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 		return nil, invalidKey(unknownKey)
 	}
 	if c := g.callers.get(id); c != nil && !fresh {
-		c.recheck(r.Context(), func() { _, _ = g.lookUpCaller(g.upstream, id) }) // it updates the cache
+		if c.spares.Load() == 0 { // checkSpares removes those of a token that has ended
+			c.recheck(r.Context(), func() { _, _ = g.lookUpCaller(g.upstream, id) }) // it updates the cache
+		}
 		if g.callers.get(id) != nil {
 			return c, nil
 		}

@@ -111,7 +111,7 @@ func heldBy(call *cretov1.OpenCall, meter string) uint64 {
 var providerFailure = regexp.MustCompile(`^(the provider answered with status (5|408|424)|the provider timed out|the provider's response broke off|provider error|malformed response)`)
 
 func (a *attempt) isLarge(cost uint64) bool {
-	return cost >= minLargeCost && a.caller.budget.mayLackRoom(cost)
+	return !a.hasSpare && cost >= minLargeCost && a.caller.budget.mayLackRoom(cost)
 }
 
 // ledgerFailures dates each failure by its reservation, because the ledger has no other time.

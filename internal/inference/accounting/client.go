@@ -89,7 +89,7 @@ func (c *Client) Run(ctx context.Context) {
 // Flush sends the queued settlements without waiting for a reservation to share their batch.
 func (c *Client) Flush() { c.batcher.flush() }
 
-// Unsettled counts the settlements and abandoned reservations that the ledger has not decided.
+// Unsettled counts the settlements, spares and abandoned reservations that the ledger has not decided.
 func (c *Client) Unsettled() int64 { return c.unsettled.Load() }
 
 // Stalled reports whether events are in flight and the ledger has decided none for d.

@@ -46,7 +46,7 @@ func (c *Client) Recover(ctx context.Context) error {
 			continue
 		}
 		spooledCalls[b.Call] = true
-		c.sendSettlement(b, payload, s.segment, true, func() {})
+		c.sendSettlement(b, payload, s.segment, minLinger, func() {})
 	}
 	for _, call := range open {
 		if string(call.GetReplica()) != string(spool.replica[:]) || spooledCalls[call.GetId()] {
@@ -59,7 +59,11 @@ func (c *Client) Recover(ctx context.Context) error {
 			}
 		}
 		if noted || !call.GetUnresolved() || call.GetSilentNs() > 0 {
-			c.settleOrphan(call, known, "the gateway stopped during the call")
+			reason := "the gateway stopped during the call"
+			if call.GetSpare() && known.RequestID == "" {
+				reason = "the gateway stopped, and may have used this spare reservation"
+			}
+			c.settleOrphan(call, known, reason)
 		}
 	}
 	for _, s := range spool.left {

@@ -15,17 +15,8 @@ var errNoAnswer = errors.New("the ledger did not answer in time")
 // none comes in time, the reservation may still be granted later, and is then settled as unbilled.
 // From level 5, it asks for a lease and renews that until the call's settlement or timeout.
 func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveBody) (*creto.Result, error) {
-	b, asked := *call, time.Now()
-	b.Replica = c.config.Spool.replica
-	var leaseFor time.Duration
-	if c.leases() {
-		leaseFor, b.Timeout = time.Duration(b.Timeout), int64(kind.CallLease)
-	}
-	body, err := b.Encode()
-	if err != nil {
-		return nil, err
-	}
-	payload, err := c.newEvent(by, kind.CallReserve, body).Encode()
+	asked := time.Now()
+	payload, leaseFor, err := c.encodeReservation(by, *call)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +54,41 @@ func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveB
 	}
 	return nil, err
 }
+
+// encodeReservation also returns how long to renew the call's lease, or 0 if it has none.
+func (c *Client) encodeReservation(by Caller, b kind.CallReserveBody) (payload []byte, leaseFor time.Duration, _ error) {
+	b.Replica = c.config.Spool.replica
+	if c.leases() {
+		leaseFor, b.Timeout = time.Duration(b.Timeout), int64(kind.CallLease)
+	}
+	body, err := b.Encode()
+	if err == nil {
+		payload, err = c.newEvent(by, kind.CallReserve, body).Encode()
+	}
+	return payload, leaseFor, err
+}
+
+// ReserveSpare asks for a spare reservation in the background, after at most linger. Unless it
+// returns an error, it later calls done, which must not block. Settle a granted spare like any call.
+func (c *Client) ReserveSpare(by Caller, call kind.CallReserveBody, linger time.Duration, done func(*creto.Result)) error {
+	asked := time.Now()
+	payload, leaseFor, err := c.encodeReservation(by, call)
+	if err != nil {
+		return err
+	}
+	c.unsettled.Add(1)
+	c.batcher.submit(&submission{payload: payload, done: func(r *creto.Result) {
+		defer c.unsettled.Add(-1)
+		if r.Err() == nil {
+			c.running.start(r.Index, asked, kind.SpareLifetime+leaseFor)
+		}
+		done(r)
+	}}, max(linger, minLinger))
+	return nil
+}
+
+// Replica identifies this gateway's data directory in its reservations.
+func (c *Client) Replica() []byte { return c.config.Spool.replica[:] }
 
 // CommitTime returns when the ledger committed an event, or 0 if the result does not say.
 func CommitTime(r *creto.Result) int64 {

@@ -20,6 +20,8 @@ type Settlement struct {
 	Body   *kind.CallSettleBody
 	// Urgent means that it does not wait to share a commit with the next reservation.
 	Urgent bool
+	// Linger, if set, is how long it waits for that commit, in place of an estimate.
+	Linger time.Duration
 	// Answered, if set, is called once the ledger has answered. It must not block.
 	Answered func()
 }
@@ -58,7 +60,12 @@ func (c *Client) Settle(s Settlement) {
 		answered()
 		return
 	}
-	c.sendSettlement(b, payload, seg, s.Urgent, answered)
+	linger := minLinger
+	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
+	if !s.Urgent && len(b.ToolCalls) == 0 && !b.Unresolved {
+		linger = max(minLinger, cmp.Or(s.Linger, c.traffic.linger(time.Now())))
+	}
+	c.sendSettlement(b, payload, seg, linger, answered)
 }
 
 // spoolSettlement numbers a settlement and spools it in one step, so that a crash leaves no gap.
@@ -100,12 +107,8 @@ func whyNotOpen(b *kind.CallSettleBody, r *creto.Result) string {
 }
 
 // sendSettlement submits a settlement. seg is nil if it could not be spooled.
-func (c *Client) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, urgent bool, answered func()) {
-	linger, settled := minLinger, c.pending.Add()
-	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
-	if !urgent && len(b.ToolCalls) == 0 && !b.Unresolved {
-		linger = c.traffic.linger(time.Now())
-	}
+func (c *Client) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, linger time.Duration, answered func()) {
+	settled := c.pending.Add()
 	c.unsettled.Add(1)
 	c.batcher.submit(&submission{payload: payload, done: func(r *creto.Result) {
 		defer c.unsettled.Add(-1)

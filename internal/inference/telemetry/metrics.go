@@ -29,7 +29,7 @@ type metrics struct {
 	duration, firstByte  *prometheus.HistogramVec
 	reserve              prometheus.Observer
 	unknown              *prometheus.CounterVec
-	reloads              *prometheus.CounterVec
+	reloads, spares      *prometheus.CounterVec
 	probes, probeCost    *prometheus.CounterVec
 	unchecked            prometheus.Counter
 	fallbackPrice        prometheus.Counter
@@ -71,6 +71,7 @@ func newMetrics() *metrics {
 		probes:     counter("probes_total", "The gateway's own calls to a provider that has failed.", "deployment", "model", "result"),
 		probeCost:  counter("probe_cost_total", "Cost of probes, which no budget pays, in whole units of the currency.", "deployment", "model", "currency"),
 		reloads:    counter("reloads_total", "Configuration reloads.", "result"),
+		spares:     counter("spares_total", "Spare reservations that were used, unused or refused.", "result"),
 		unchecked:  counter("unchecked_tool_calls_total", "Requests refused because a supervised agent ran a tool without a decision.").WithLabelValues(),
 		reloadOK:   reloadOK,
 		unresolved: gauge("unresolved_calls", "Unresolved calls of the tenant, on all gateways.").WithLabelValues(),

@@ -28,6 +28,7 @@ type File struct {
 	Admins    []string                     `yaml:"admins"`
 	Prices    string                       `yaml:"prices"`    // a file or a URL
 	Providers []inference.DeploymentConfig `yaml:"providers"` // as written, without defaults
+	Admission string                       `yaml:"admission"` // Load sets the default
 	Teams     []Team                       `yaml:"teams"`
 	Node      datadir.Config               `yaml:"node"`
 
@@ -220,7 +221,9 @@ func (f *File) validatePeople() error {
 }
 
 func (f *File) validateProviders() error {
-	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file")}
+	f.Admission = cmp.Or(f.Admission, inference.AdmissionAhead)
+	badMode := inference.CheckAdmission(f.Admission)
+	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file"), f.require(badMode == nil, "admission", "%v", badMode)}
 	for i, p := range f.Providers {
 		key := fmt.Sprintf("providers[%d]", i)
 		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)

@@ -157,7 +157,9 @@ func gatewayConfig(f *File, haveLimits bool, include func(name, source string) s
 			d["model_limits"] = limitsFile
 		}
 	}
-	return yamlfile.MarshalConfig(map[string]any{"price_book": PriceBookID, "defaults": inference.RecommendedDeployment().Defaults, "deployments": deployments})
+	return yamlfile.MarshalConfig(map[string]any{
+		"price_book": PriceBookID, "admission": f.Admission, "defaults": inference.RecommendedDeployment().Defaults, "deployments": deployments,
+	})
 }
 
 // sum is what a node that runs with these settings reports.

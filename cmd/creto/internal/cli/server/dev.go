@@ -23,14 +23,15 @@ import (
 )
 
 type devOptions struct {
-	detach   bool
-	dir      string
-	port     int
-	logLevel string
-	prices   string
-	upstream upstreamOptions
-	sandbox  sandboxOptions
-	stripe   datadir.StripeConfig
+	detach    bool
+	dir       string
+	port      int
+	logLevel  string
+	prices    string
+	admission string
+	upstream  upstreamOptions
+	sandbox   sandboxOptions
+	stripe    datadir.StripeConfig
 }
 
 func NewDevCmd(env *cmdenv.Env) *cobra.Command {
@@ -94,6 +95,7 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 	c.Flags().StringVar(&o.upstream.keyFile, "upstream-key-file", "", "file with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.keyEnv, "upstream-key-env", "", "`NAME` of the environment variable with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
+	c.Flags().StringVar(&o.admission, "admission", inference.AdmissionCommit, "`MODE` of the gateway: commit, or ahead to reserve each caller's next call in advance")
 	c.Flags().StringArrayVar(&o.upstream.settings, "upstream-set", nil, "deployment setting of gateway.yaml as `NAME=VALUE`, with a YAML value (repeatable)")
 	c.Flags().BoolVar(&o.sandbox.enabled, "sandbox", false, "also run a sandbox node")
 	c.Flags().StringVar(&o.sandbox.config, "sandbox-config", "", "the sandbox node's configuration `FILE`")
@@ -126,6 +128,9 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	dir, port, logLevel, prices := o.dir, o.port, o.logLevel, o.prices
 	if port < 0 || port > 65535-30 {
 		return cmdenv.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
+	}
+	if err := inference.CheckAdmission(o.admission); err != nil {
+		return cmdenv.UsageError(fmt.Errorf("--admission is %q: %w", o.admission, err))
 	}
 	upstream, err := o.upstream.deployment(prices != "", cmdenv.FileWarnings(env, "--upstream-set"))
 	if err != nil {
@@ -190,7 +195,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
 		if upstream != nil {
 			upstream.AddModelLimits(limits)
-			config := &inference.Config{PriceBook: book.ID, Deployments: []inference.DeploymentConfig{*upstream}}
+			config := &inference.Config{PriceBook: book.ID, Admission: o.admission, Deployments: []inference.DeploymentConfig{*upstream}}
 			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
 			if startErr != nil {
 				return fmt.Errorf("start the inference gateway: %w", startErr)
