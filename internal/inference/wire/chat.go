@@ -69,7 +69,7 @@ func (r *Request) includeUsage(p *patch, root value) {
 	if !r.Stream || r.wantsUsage {
 		return
 	}
-	if options := r.root.get("stream_options"); options.null() {
+	if options := r.get(root, "stream_options"); options.null() {
 		p.set(root, "stream_options", `{"include_usage":true}`)
 	} else {
 		p.set(options, "include_usage", "true")

@@ -79,7 +79,7 @@ func (r *Request) converseToolResults() []ToolResult {
 
 func (d *digest) converseMessage(message value) {
 	d.add([]byte("{"))
-	for key, member := range message.pairs() {
+	for key, member := range d.pairs(message) {
 		if d.add(key); key.text() == "content" {
 			d.converseBlocks(member)
 		} else {
@@ -100,8 +100,8 @@ func (d *digest) converseSetting(s setting) {
 // converseBlocks hashes a list of blocks without its cache points, which clients move in every turn.
 func (d *digest) converseBlocks(blocks value) {
 	d.add([]byte("["))
-	for block := range blocks.elements() {
-		for key := range block.pairs() {
+	for block := range d.elements(blocks) {
+		for key := range d.pairs(block) {
 			if key.text() != "cachePoint" {
 				d.add(block)
 				break

@@ -24,7 +24,7 @@ func (p *parser) converseObject(v value) value {
 	if v.kind() != '{' {
 		p.fail("has a value of the wrong type: expected an object")
 	}
-	for key := range v.pairs() {
+	for key := range p.pairs(v) {
 		name := key.text()
 		if known, ok := converseNames[strings.ToLower(strings.ToUpper(name))]; ok && known != name {
 			p.fail("has a key that must be written as %q", known)
@@ -39,17 +39,17 @@ func (p *parser) converseRequest(root value) {
 		return
 	}
 	p.converseFields(root)
-	p.checkReasoningLimit(root.get(modelFields))
+	p.checkReasoningLimit(p.get(root, modelFields))
 }
 
 func (p *parser) converseFields(root value) {
 	p.field = "body"
-	for key, v := range p.converseObject(root).pairs() {
+	for key, v := range p.pairs(p.converseObject(root)) {
 		if p.field = key.text(); p.err == nil && !v.null() {
 			p.converseField(v)
 		}
 	}
-	if p.field = "messages"; root.get("messages").null() {
+	if p.field = "messages"; p.get(root, "messages").null() {
 		p.fail("is required")
 	}
 }
@@ -59,7 +59,7 @@ func (p *parser) converseField(v value) {
 	switch p.field {
 	case "additionalModelResponseFieldPaths", "requestMetadata":
 	case "messages":
-		for message := range p.array(v).elements() {
+		for message := range p.elements(p.array(v)) {
 			p.conversationItem(message, p.converseMessage)
 		}
 	case "inferenceConfig":
@@ -180,7 +180,7 @@ func (p *parser) converseBlock(name string, v value) {
 		if v.kind() != '"' {
 			p.fail("has a value of the wrong type: expected a string")
 		}
-		p.size += textSize(v)
+		p.size += p.textSize(v)
 	case "json", "toolUse", "citationsContent":
 		p.size += jsonSize(v)
 	case "searchResult":

@@ -2,21 +2,60 @@ package wire
 
 import (
 	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/sha256"
 	"encoding/binary"
 	"hash"
 )
 
+const pieceSize = 4 << 10
+
 // A digest hashes a prompt without its cache markers, which clients move in every turn.
+//
+// SHA-256 is slow on many processors, so the digest reduces each piece of its input to a GMAC tag and
+// hashes only the tags. With a fixed nonce, GMAC is a universal hash: two pieces that were chosen
+// without the key have the same tag with a probability below 2^-119. A tag would reveal the key, so
+// tags and their hash must only ever leave this type through History's HMAC.
 type digest struct {
-	hash.Hash
+	*index
+	hash  hash.Hash
+	gmac  cipher.AEAD // nil in FIPS 140-only mode, where the pieces themselves are hashed
+	piece []byte
 	// skipped counts the bytes that were left out, because a template could print them.
 	skipped uint64
-	length  [binary.MaxVarintLen64]byte // scratch space for add
+	nonce   [12]byte
+	out     [sha256.Size]byte // scratch space
+}
+
+func newDigest(x *index, secret Key) *digest {
+	block, _ := aes.NewCipher(secret[:]) // the size is valid
+	gmac, _ := cipher.NewGCM(block)
+	return &digest{index: x, hash: sha256.New(), gmac: gmac, piece: make([]byte, 0, pieceSize+binary.MaxVarintLen64)}
+}
+
+// appendField appends text with its length.
+func appendField(dst, text []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
 func (d *digest) add(text []byte) {
-	d.Write(binary.AppendUvarint(d.length[:0], uint64(len(text))))
-	d.Write(text)
+	d.piece = binary.AppendUvarint(d.piece, uint64(len(text)))
+	for len(d.piece)+len(text) > pieceSize {
+		n := max(pieceSize-len(d.piece), 0)
+		d.piece, text = append(d.piece, text[:n]...), text[n:]
+		d.endPiece()
+	}
+	d.piece = append(d.piece, text...)
+}
+
+func (d *digest) endPiece() {
+	if d.gmac == nil {
+		d.hash.Write(d.piece)
+	} else {
+		d.hash.Write(d.gmac.Seal(d.out[:0], d.nonce[:], nil, d.piece))
+	}
+	d.piece = d.piece[:0]
 }
 
 // setting hashes a top-level field of OpenAI's or Anthropic's formats.
@@ -36,7 +75,7 @@ func (d *digest) element(v value) {
 		return
 	}
 	d.add([]byte("{"))
-	for key, member := range v.pairs() {
+	for key, member := range d.pairs(v) {
 		switch name := key.unquote(); string(name) {
 		case "cache_control", "prompt_cache_breakpoint":
 			d.skipped += jsonSize(key) + jsonSize(member)
@@ -58,17 +97,17 @@ func (d *digest) content(v value) {
 		d.add(v)
 		return
 	}
-	first, end := v.child(1)
-	if isPlainText(first) {
-		if second, _ := v.child(end); second == nil && !isRequestMarker(first) {
-			d.add(first.get("text"))
-			d.skipped += jsonSize(first.get("cache_control"))
+	first, end := d.child(v, 1)
+	if d.isPlainText(first) {
+		if second, _ := d.child(v, end); second == nil && !d.isRequestMarker(first) {
+			d.add(d.get(first, "text"))
+			d.skipped += jsonSize(d.get(first, "cache_control"))
 			return
 		}
 	}
 	d.add([]byte("["))
-	for part := first; part != nil; part, end = v.child(end) {
-		if isRequestMarker(part) {
+	for part := first; part != nil; part, end = d.child(v, end) {
+		if d.isRequestMarker(part) {
 			d.skipped += jsonSize(part)
 		} else {
 			d.element(part)
@@ -77,17 +116,17 @@ func (d *digest) content(v value) {
 	d.add([]byte("]"))
 }
 
-func isPlainText(part value) bool {
-	for key := range part.pairs() {
-		if name := key.text(); name != "type" && name != "text" && name != "cache_control" {
+func (d *digest) isPlainText(part value) bool {
+	for key := range d.pairs(part) {
+		if name := string(key.unquote()); name != "type" && name != "text" && name != "cache_control" {
 			return false
 		}
 	}
-	return part.get("type").text() == "text" && part.get("text").kind() == '"'
+	return d.get(part, "type").text() == "text" && d.get(part, "text").kind() == '"'
 }
 
 // isRequestMarker reports whether a part is the line with which Claude Code starts its system
 // prompt. That line can differ in every request, so it is bounded by its size and not hashed.
-func isRequestMarker(part value) bool {
-	return len(part) < 512 && isPlainText(part) && bytes.HasPrefix(part.get("text"), []byte(`"x-anthropic-billing-header:`))
+func (d *digest) isRequestMarker(part value) bool {
+	return len(part) < 512 && d.isPlainText(part) && bytes.HasPrefix(d.get(part, "text"), []byte(`"x-anthropic-billing-header:`))
 }

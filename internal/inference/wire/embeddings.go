@@ -59,7 +59,7 @@ func (p *parser) embeddingInputs(v value) {
 
 // embeddingInput reads one string or one array of tokens.
 func (p *parser) embeddingInput(v value) {
-	size, valid := textSize(v), v.kind() == '"' || v.kind() == '[' && !v.empty()
+	size, valid := p.textSize(v), v.kind() == '"' || v.kind() == '[' && !v.empty()
 	for token := range v.elements() {
 		size, valid = size+1, valid && isToken(token)
 	}

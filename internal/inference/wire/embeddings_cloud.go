@@ -48,7 +48,7 @@ func (p *parser) embeddedText(v value) {
 	if v.kind() != '"' {
 		p.fail("has a value of the wrong type: expected a string")
 	}
-	p.size += messageOverhead + textSize(v)
+	p.size += messageOverhead + p.textSize(v)
 }
 
 // bedrockEmbeddings reads an InvokeModel request for Amazon's Titan or Cohere's Embed models.

@@ -25,11 +25,17 @@ var sharedFiles = map[string]string{"file_id": "messages", "fileData": "contents
 // Encode returns the body for a deployment. It changes only the model, the output limit, sealed IDs
 // and include_usage. The result can be the original body. The error is an *[Error].
 func (r *Request) Encode(model string, l Limits, ids IDs) ([]byte, error) {
+	return r.EncodeIn(newBuffer, model, l, ids)
+}
+
+// EncodeIn is [Request.Encode] with a function that returns an empty buffer of at least the given
+// capacity. It is called only if the body changes.
+func (r *Request) EncodeIn(buffer func(size int) []byte, model string, l Limits, ids IDs) ([]byte, error) {
 	p, err := r.patchFor(model, l, ids)
 	if err != nil {
 		return nil, err
 	}
-	return p.result(), nil
+	return p.resultIn(buffer), nil
 }
 
 // CheckEncode returns the error that [Request.Encode] would return, without copying the body.
@@ -45,7 +51,7 @@ func (r *Request) patchFor(model string, l Limits, ids IDs) (*patch, error) {
 			return nil, invalid(param, "this deployment does not allow %s; send the content of the file", name)
 		}
 	}
-	p, root := patch{doc: r.body, root: r.root}, r.root.text
+	p, root := patch{doc: r.body, index: r.index}, r.root
 	d := r.API.descriptor()
 	if model != r.Model && !d.routed {
 		p.set(root, "model", quote(model))
@@ -80,7 +86,7 @@ func (r *Request) encodeTopLevelLimit(p *patch, root value, l Limits) {
 		return
 	}
 	for _, field := range []string{"max_tokens", "max_completion_tokens", "max_output_tokens"} {
-		if stated, _ := wholeNumber(r.root.get(field)); stated > limit && limit < r.limit {
+		if stated, _ := wholeNumber(r.get(root, field)); stated > limit && limit < r.limit {
 			p.set(root, field, strconv.FormatUint(limit, 10))
 		}
 	}

@@ -26,6 +26,7 @@ const (
 	storedOutput                           // the ID of an output item
 	storedResponse                         // the ID of a response, including its prompt
 	promptPrefix                           // not opaque; it separates the keys of prefixes
+	digestSecret                           // not opaque; its key is never stored
 )
 
 // conversationItem reads one message or input item, and records its share of the prompt.
@@ -79,7 +80,7 @@ func (r *Request) extentBound(e *extent, l Limits) uint64 {
 		if l.History == nil || o.class == storedResponse && r.has(changesContext) {
 			return unknownSize
 		}
-		count, ok := l.History.counts[l.History.key(o.class, o.text.unquote())]
+		count, ok := l.History.counts[l.History.opaqueKey(o)]
 		if size = add(size, count); !ok {
 			return unknownSize
 		}

@@ -58,7 +58,7 @@ func (p *parser) protoFields(v value) iter.Seq2[string, value] {
 			p.fail("has a value of the wrong type: expected an object")
 		}
 		seen := make([]string, 0, 8)
-		for key, member := range v.pairs() {
+		for key, member := range p.pairs(v) {
 			name, known := geminiNames[string(key.unquote())]
 			switch {
 			case !known:

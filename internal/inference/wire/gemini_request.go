@@ -213,7 +213,7 @@ func (p *parser) geminiPartField(name string, v value) {
 		if v.kind() != '"' {
 			p.fail("has a value of the wrong type: expected text to be a string")
 		}
-		p.size += textSize(v)
+		p.size += p.textSize(v)
 	case "thoughtSignature":
 		p.thoughtSignature(v)
 	case "inlineData":

@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/binary"
 	"hash"
 
 	"github.com/creto-systems/creto/meter/kind"
@@ -27,40 +28,47 @@ type Key = [16]byte
 type History struct {
 	request  *Request
 	mac      hash.Hash
-	scope    []byte
+	scope    [sha256.Size]byte
 	prefixes []Key  // of the longest prefixes; the last one is the whole prompt
 	skipped  uint64 // bytes that the digests leave out
 	counts   map[Key]uint64
+	opaque   map[opaqueID]Key // computed so far
+	scratch  []byte
+}
+
+// An opaqueID identifies an opaque value by its address.
+type opaqueID struct {
+	class opaqueClass
+	start *byte
 }
 
 // History returns the request's history. The secret must be the same on all replicas. The scope
 // must name everything outside the body that can change a count, and the agent.
 func (r *Request) History(secret []byte, scope ...string) *History {
-	h := &History{request: r, mac: hmac.New(sha256.New, secret)}
-	d := digest{Hash: sha256.New()}
+	h := &History{request: r, mac: hmac.New(sha256.New, secret), opaque: map[opaqueID]Key{}}
 	for _, s := range scope {
-		d.add([]byte(s))
+		h.scratch = appendField(h.scratch, []byte(s))
 	}
-	h.scope = d.Sum(nil)
+	h.scope = sha256.Sum256(h.scratch)
 	if len(r.inputs) > 0 || r.API.Counts() || r.size < minCountedSize && !r.has(fillsWindow|hasOpaque|imageInput) {
 		return h
 	}
-	api := r.API.descriptor()
+	api, d := r.API.descriptor(), newDigest(r.index, h.key(digestSecret, nil))
 	for _, s := range r.settings {
 		if d.add([]byte(s.name)); api.digestSetting != nil {
-			api.digestSetting(&d, s)
+			api.digestSetting(d, s)
 		} else {
 			d.add(s.value)
 		}
 	}
 	for i, item := range r.items {
 		if api.digestItem != nil {
-			api.digestItem(&d, item.text)
+			api.digestItem(d, item.text)
 		} else {
 			d.add(item.text)
 		}
-		if len(r.items)-i <= maxPrefixKeys {
-			h.prefixes = append(h.prefixes, h.key(promptPrefix, d.Sum(nil)))
+		if d.endPiece(); len(r.items)-i <= maxPrefixKeys {
+			h.prefixes = append(h.prefixes, h.key(promptPrefix, d.hash.Sum(d.out[:0])))
 		}
 	}
 	h.skipped = d.skipped
@@ -68,18 +76,29 @@ func (r *Request) History(secret []byte, scope ...string) *History {
 }
 
 func (h *History) key(class opaqueClass, content []byte) Key {
-	h.mac.Reset()
-	d := digest{Hash: h.mac}
-	d.add(h.scope)
-	d.add([]byte{byte(class)})
+	head := appendField(appendField(h.scratch[:0], h.scope[:]), []byte{byte(class)})
 	// These settings decide what a stored conversation keeps of earlier reasoning and images.
 	for _, s := range h.request.settings {
 		if class == storedResponse && (s.name == "reasoning" || s.name == "thinking" || s.name == "context_management" || s.name == "image") {
-			d.add(s.value)
+			head = appendField(head, s.value)
 		}
 	}
-	d.add(content)
-	return Key(d.Sum(nil))
+	h.mac.Reset()
+	h.mac.Write(binary.AppendUvarint(head, uint64(len(content))))
+	h.mac.Write(content)
+	h.scratch = h.mac.Sum(head[:0])
+	return Key(h.scratch)
+}
+
+// opaqueKey hashes a value only once, although every quote needs its key.
+func (h *History) opaqueKey(o opaque) Key {
+	id := opaqueID{o.class, &o.text[0]}
+	key, ok := h.opaque[id]
+	if !ok {
+		key = h.key(o.class, o.text.unquote())
+		h.opaque[id] = key
+	}
+	return key
 }
 
 // Keys returns the keys whose counts could tighten the request's bounds.
@@ -88,7 +107,7 @@ func (h *History) Keys() []Key {
 	var keys []Key
 	addOpaque := func(e *extent) {
 		for _, o := range e.opaque[:min(len(e.opaque), maxOpaqueKeys-len(keys))] {
-			keys = append(keys, h.key(o.class, o.text.unquote()))
+			keys = append(keys, h.opaqueKey(o))
 		}
 	}
 	addOpaque(&r.fixed)

@@ -32,7 +32,7 @@ func (p *parser) input(v value) {
 	case v.kind() == '"':
 		p.plainInput(v)
 	default:
-		for item := range p.array(v).elements() {
+		for item := range p.elements(p.array(v)) {
 			if p.field == "input" {
 				p.conversationItem(item, p.item)
 			} else {
@@ -42,7 +42,7 @@ func (p *parser) input(v value) {
 	}
 }
 
-func (p *parser) plainInput(v value) { p.size += messageOverhead + textSize(v) }
+func (p *parser) plainInput(v value) { p.size += messageOverhead + p.textSize(v) }
 
 func isToken(v value) bool { return '0' <= v.kind() && v.kind() <= '9' }
 
@@ -55,19 +55,18 @@ func (p *parser) message(v value) {
 // item reads an input item of the Responses API.
 func (p *parser) item(v value) {
 	p.size += messageOverhead
-	fields, _ := indexObject(p.object(v))
-	name := fields.get("type").text()
+	name := p.get(p.object(v), "type").text()
 	if name == "" {
-		if name = "message"; fields.get("role").null() {
+		if name = "message"; p.get(v, "role").null() {
 			name = "item_reference"
 		}
 	}
-	rule, id := itemRules[name], fields.get("id")
-	if name == "reasoning" && !id.null() && fields.get("encrypted_content").empty() && fields.get("content").empty() {
+	rule, id := itemRules[name], p.get(v, "id")
+	if name == "reasoning" && !id.null() && p.get(v, "encrypted_content").empty() && p.get(v, "content").empty() {
 		rule = storedItem
-	} else if name == "context_compaction" && !fields.get("encrypted_content").empty() {
+	} else if name == "context_compaction" && !p.get(v, "encrypted_content").empty() {
 		rule = encryptedPart // the result of a compaction, not a request for one
-	} else if rule == encryptedPart && fields.get("encrypted_content").empty() {
+	} else if rule == encryptedPart && p.get(v, "encrypted_content").empty() {
 		rule = opaquePart
 	}
 	switch {
@@ -77,7 +76,7 @@ func (p *parser) item(v value) {
 	case !id.null():
 		p.optionalReference(v, "id")
 	}
-	if approval := fields.get("approval_request_id"); !approval.null() {
+	if approval := p.get(v, "approval_request_id"); !approval.null() {
 		p.features |= fillsWindow
 		p.reference(storedOutput, approval)
 	}
@@ -91,7 +90,7 @@ func (p *parser) item(v value) {
 	if rule == storedItem && name != "item_reference" && name != "reasoning" {
 		p.features |= fillsWindow
 	}
-	if options := fields.get("reasoning"); options.kind() == '{' {
+	if options := p.get(v, "reasoning"); options.kind() == '{' {
 		p.reasoning(p.object(options))
 	}
 	p.members(v, rule)
@@ -102,9 +101,9 @@ func (p *parser) content(v value) {
 	switch v.kind() {
 	case 'n':
 	case '"':
-		p.size += textSize(v)
+		p.size += p.textSize(v)
 	case '[':
-		for part := range v.elements() {
+		for part := range p.elements(v) {
 			p.part(part)
 		}
 	default:
@@ -115,10 +114,10 @@ func (p *parser) content(v value) {
 func (p *parser) part(v value) {
 	p.size += partOverhead
 	if v.kind() == '"' {
-		p.size += textSize(v)
+		p.size += p.textSize(v)
 		return
 	}
-	name := p.object(v).get("type").text()
+	name := p.get(p.object(v), "type").text()
 	rule := p.API.descriptor().parts[name]
 	switch {
 	case rule == 0:
@@ -132,7 +131,7 @@ func (p *parser) part(v value) {
 		}
 		return
 	case name == "document" && v.get("source").get("type").text() == "text":
-		size := jsonSize(v.get("source"))
+		size := p.jsonSize(v.get("source"))
 		if !v.get("citations").get("enabled").empty() {
 			size *= citationFactor
 		}
@@ -162,7 +161,7 @@ func (p *parser) members(v value, rule partRule) {
 	default:
 		p.features |= fillsWindow | imageInput | audioInput
 	}
-	for key, member := range v.pairs() {
+	for key, member := range p.pairs(v) {
 		if member.null() {
 			continue
 		}
@@ -170,14 +169,14 @@ func (p *parser) members(v value, rule partRule) {
 		case "type":
 		case "text":
 			if member.kind() == '"' {
-				p.size += textSize(member)
+				p.size += p.textSize(member)
 			} else {
-				p.size += jsonSize(member)
+				p.size += p.jsonSize(member)
 			}
 		case "content", "output", "summary":
 			// The results of server tools have types of their own, and fill the window anyway.
 			if rule == jsonPart {
-				p.size += jsonSize(member)
+				p.size += p.jsonSize(member)
 			} else if rule != opaquePart && rule != storedItem {
 				p.content(member)
 			}
@@ -207,7 +206,7 @@ func (p *parser) members(v value, rule partRule) {
 		case "tool_changes":
 			p.content(member)
 		default:
-			p.size += uint64(len(name)) + jsonSize(member)
+			p.size += uint64(len(name)) + p.jsonSize(member)
 		}
 	}
 }
@@ -254,16 +253,16 @@ func (p *parser) tools(list value) {
 		return
 	}
 	if p.depth == 1 || p.field != "tools" {
-		p.size += jsonSize(list)
+		p.size += p.jsonSize(list)
 	}
-	for tool := range p.array(list).elements() {
+	for tool := range p.elements(p.array(list)) {
 		p.tool(tool)
 	}
 }
 
 // toolChange reads a tool that an Anthropic system message adds or removes.
 func (p *parser) toolChange(v value) {
-	p.size += jsonSize(v)
+	p.size += p.jsonSize(v)
 	if definition := p.object(v).get("definition"); !definition.null() {
 		p.tool(definition)
 	} else {
@@ -273,7 +272,7 @@ func (p *parser) toolChange(v value) {
 
 func (p *parser) tool(v value) {
 	p.size += toolOverhead
-	name := p.object(v).get("type").text()
+	name := p.get(p.object(v), "type").text()
 	if name == "" && p.API.Anthropic() {
 		name = "custom"
 	}
@@ -301,9 +300,9 @@ func (p *parser) tool(v value) {
 		if p.toolSizes == nil {
 			p.toolSizes = map[string]uint64{}
 		}
-		p.toolSizes[v.get("name").text()] += toolOverhead + jsonSize(v) + added
+		p.toolSizes[p.get(v, "name").text()] += toolOverhead + p.jsonSize(v) + added
 	}
-	if marker := v.get("cache_control"); !marker.null() {
+	if marker := p.get(v, "cache_control"); !marker.null() {
 		p.cache(marker)
 	}
 	if name == "namespace" {

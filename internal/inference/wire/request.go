@@ -33,9 +33,10 @@ type Request struct {
 	Model  string
 	Stream bool
 
+	*index
 	route        Route
 	body         []byte
-	root         indexedObject
+	root         value
 	limit        uint64 // the stated output limit, or 0
 	refusesLimit bool   // the provider would refuse any output limit
 	noOutput     bool   // the stated limit is 0
@@ -121,18 +122,18 @@ type Route struct {
 
 // ParseRoute is [Parse] for any API. It ignores the route unless the API is [API.Routed].
 func ParseRoute(api API, route Route, body []byte) (*Request, error) {
-	if !validJSON(body) {
+	x := newIndex(body)
+	if x == nil {
 		return nil, syntaxError(body)
 	}
 	root := trim(body)
 	if root.kind() != '{' {
 		return nil, invalid("", "the request body must be a JSON object")
 	}
-	index, depth := indexObject(root)
-	if depth > maxDepth {
+	if x.levels > maxDepth {
 		return nil, invalid("", "the request body is nested more than %d levels deep", maxDepth)
 	}
-	p := parser{Request: &Request{API: api, body: body, root: index, choices: 1}}
+	p := parser{Request: &Request{API: api, body: body, root: root, index: x, choices: 1}}
 	d := api.descriptor()
 	if d.routed {
 		if route.Model == "" || len(route.Model) > maxNameSize || !utf8.ValidString(route.Model) {
@@ -185,7 +186,7 @@ func (p *parser) fail(format string, args ...any) {
 func (p *parser) typedFields(value) {
 	d, hasPrompt := p.API.descriptor(), false
 	rules, promptField := d.fields, d.promptField
-	for key, v := range p.root.pairs() {
+	for key, v := range p.pairs(p.root) {
 		name := key.unquote()
 		if known := caseVariant(name, rules); known != "" {
 			p.field = known
@@ -245,7 +246,7 @@ func (p *parser) inspect(v value) {
 	case "inference_geo":
 		p.geo = p.name(v)
 	case "messages":
-		for message := range p.array(v).elements() {
+		for message := range p.elements(p.array(v)) {
 			p.conversationItem(message, p.message)
 		}
 	case "input", "instructions":
@@ -421,7 +422,7 @@ func (p *parser) object(v value) value {
 	if v.kind() != '{' {
 		p.fail("has a value of the wrong type: expected an object")
 	}
-	for key := range v.pairs() {
+	for key := range p.pairs(v) {
 		if known := caseVariant(key.unquote(), nestedNames); known != "" {
 			p.fail("has a key %q that must be written in lower case", known)
 		}

@@ -3,8 +3,9 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"math/bits"
-	"strconv"
+	"strings"
 	"sync"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -17,64 +18,111 @@ const maxNumberSize = 24
 
 // textSize bounds the tokens of a string. A token covers at least one byte, but some tokenizers
 // first normalize the text to NFKC, which can make it longer.
-func textSize(s value) uint64 {
-	size, added := measure(s)
+func (x *index) textSize(s value) uint64 {
+	if s.kind() != '"' {
+		return 0
+	}
+	_, size, added := x.measure(s)
 	return uint64(size + added)
 }
 
-// measure returns the decoded size of a valid string, and the number of bytes that NFKC adds.
-func measure(s value) (size, added int) {
-	if s.kind() == '"' {
-		if size, ok := normalizedSize(s[1 : len(s)-1]); ok {
-			return size, 0
-		}
+// measure reads the valid string that v starts with. It returns the string's length in v, its decoded
+// size, and the number of bytes that NFKC adds.
+func (x *index) measure(v value) (length, size, added int) {
+	if length, size = x.find(v); length == 0 {
+		length, size = scanString(v)
 	}
-	text := s.unquote()
-	return len(text), growth(text)
+	if size > 0 {
+		return length, size, 0
+	}
+	if length == 0 { // malformed text must not stall the caller
+		length = v.stringEnd(0)
+	}
+	text := v[:length].unquote()
+	return length, len(text), growth(text)
 }
 
-// normalizedSize returns the decoded size of the text between a valid string's quotes, without
-// decoding it. It reports false if NFKC could change the text.
-func normalizedSize(text []byte) (size int, ok bool) {
-	for len(text) > 0 {
-		// In ASCII without \\ or \u, every byte except a backslash decodes to one byte.
-		for len(text) > 8 {
-			word, next := binary.LittleEndian.Uint64(text), binary.LittleEndian.Uint64(text[1:])
-			escapes := matchBytes(word, '\\')
-			if stop := word&highBits | escapes&(matchBytes(next, '\\')|matchBytes(next, 'u')); stop != 0 {
-				n := bits.TrailingZeros64(stop) / 8
-				size, text = size+n-bits.OnesCount64(escapes&(1<<(8*n)-1)), text[n:]
+// scanString checks the string that v starts with, and returns its length in v, or 0 if it is invalid.
+// It also returns the decoded size, or 0 if NFKC could change the text.
+func scanString(v value) (length, size int) {
+	for i, stable := 1, true; i < len(v); {
+		if v[i] < utf8.RuneSelf {
+			n, escapes := plainPrefix(v[i:])
+			if i, size = i+n, size+n-escapes; i == len(v) {
 				break
 			}
-			size, text = size+8-bits.OnesCount64(escapes), text[8:]
 		}
-		r, n := utf8.DecodeRune(text)
-		if r == '\\' {
-			if n = 2; text[1] == 'u' {
-				if r, n = hexRune(text[2:6]), 6; utf16.IsSurrogate(r) {
-					r, n = utf16.DecodeRune(r, hexRune(text[8:12])), 12
-				}
-			}
+		r, n := rune(v[i]), 1
+		switch {
+		case r == '"' && stable:
+			return i + 1, size
+		case r == '"':
+			return i + 1, 0
+		case r == '\\':
+			r, n = decodeEscape(v[i:])
+		case r < ' ':
+			return 0, 0
+		case r >= utf8.RuneSelf:
+			r, n = utf8.DecodeRune(v[i:])
 		}
-		if r >= utf8.RuneSelf && !stableRunes.has(r) {
-			return 0, false
+		if r == utf8.RuneError && n == 1 {
+			break
 		}
-		size, text = size+utf8.RuneLen(r), text[n:]
+		stable = stable && (r < utf8.RuneSelf || stableRunes.has(r))
+		i, size = i+n, size+utf8.RuneLen(r)
 	}
-	return size, true
+	return 0, 0
 }
 
 const lowBits, highBits uint64 = 0x0101010101010101, 0x8080808080808080
 
-// matchBytes returns the high bit of each byte of word that equals c.
-func matchBytes(word uint64, c byte) uint64 {
-	x := word ^ lowBits*uint64(c)
-	return ^(x&^highBits + ^highBits | x) & highBits
+// plainPrefix skips ASCII text and the escapes \n, \t and \", eight bytes at a time, and counts the
+// escapes. It can stop early, but never inside an escape.
+func plainPrefix(text []byte) (n, escapes int) {
+	// Each mask has its result in the high bit of each byte. It is wrong only after a byte that is not ASCII.
+	differs := func(word uint64, c byte) uint64 { return (word ^ lowBits*uint64(c)) + ^highBits }
+	count := func(mask uint64) int { return int(mask >> 7 * lowBits >> 56) }
+	var pending uint64 // the last byte was a backslash
+	for ; n+8 <= len(text); n += 8 {
+		word := binary.LittleEndian.Uint64(text[n : n+8])
+		backslash, notQuote := highBits&^differs(word, '\\'), differs(word, '"')
+		escaped, notControl := backslash<<8|pending, word+lowBits*(0x80-' ')
+		stop := word | escaped&notQuote&differs(word, 'n')&differs(word, 't') | ^(notControl & (escaped | notQuote))
+		if stop &= highBits; stop != 0 {
+			bit := bits.TrailingZeros64(stop)
+			split := int(escaped >> bit & 1)
+			return n + bit/8 - split, escapes + count(backslash&(1<<bit-1)) - split
+		}
+		escapes, pending = escapes+count(backslash), backslash>>56
+	}
+	return n - int(pending>>7), escapes - int(pending>>7)
 }
 
-func hexRune(digits []byte) rune {
-	n, _ := strconv.ParseUint(string(digits), 16, 16) // the string is valid
-	return rune(n)
+// decodeEscape is [utf8.DecodeRune] for an escape, but returns any ASCII character for a short one.
+func decodeEscape(text []byte) (r rune, n int) {
+	if len(text) >= 2 && text[1] != 'u' && strings.IndexByte(`"\/bfnrt`, text[1]) >= 0 {
+		return rune(text[1]), 2
+	}
+	if r = hexRune(text); r >= 0 && !utf16.IsSurrogate(r) {
+		return r, 6
+	}
+	if r >= 0 {
+		if r = utf16.DecodeRune(r, hexRune(text[6:])); r != utf8.RuneError {
+			return r, 12
+		}
+	}
+	return utf8.RuneError, 1
+}
+
+// hexRune returns the value of the \u escape that text starts with, or -1.
+func hexRune(text []byte) rune {
+	var code [2]byte
+	if len(text) < 6 || string(text[:2]) != `\u` {
+		return -1
+	} else if _, err := hex.Decode(code[:], text[2:6]); err != nil {
+		return -1
+	}
+	return rune(binary.BigEndian.Uint16(code[:]))
 }
 
 // stableRunes has the characters that NFKC neither changes nor joins to the previous one.
@@ -114,18 +162,17 @@ func growth(text []byte) int {
 
 // jsonSize bounds the tokens of a value that a chat template prints as JSON, such as a schema.
 // Templates keep escapes and add white space after separators.
-func jsonSize(v value) uint64 {
+func (x *index) jsonSize(v value) uint64 {
 	size := 0
 	for i := 0; i < len(v); {
 		end := i + 1
 		switch c := v[i]; {
 		case c <= ' ':
 		case c == '"':
-			end = v.stringEnd(i)
-			_, added := measure(v[i:end])
-			size += end - i + added
+			length, _, added := x.measure(v[i:])
+			end, size = i+length, size+length+added
 		case c == '-' || '0' <= c && c <= '9':
-			end, _ = v.skip(i)
+			end = v.skip(i)
 			if size += end - i; bytes.ContainsAny(v[i:end], "eE") {
 				size += maxNumberSize
 			}
@@ -138,3 +185,6 @@ func jsonSize(v value) uint64 {
 	}
 	return uint64(size)
 }
+
+// jsonSize is [index.jsonSize] without an index, for values that are rarely long.
+func jsonSize(v value) uint64 { return noIndex.jsonSize(v) }

@@ -21,11 +21,27 @@ func FuzzMeasure(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			if size, added := measure(v); size != len(text) || added != growth(text) {
+			if length, size, added := noIndex.measure(v); length != len(v) || size != len(text) || added != growth(text) {
 				t.Errorf("measure(%s): got %d and %d, want %d and %d", v, size, added, len(text), growth(text))
 			}
 		}
 	})
+}
+
+// Each sequence of four tokens is tried at each position in a word.
+func TestScanStringAgreesWithJSONText(t *testing.T) {
+	tokens := []string{`\`, `"`, "n", "r", "x", "\x1f", "é", "\xff", `\ud83d`, `\ude00`, "u0041"}
+	for n := range 11 * 11 * 11 * 11 {
+		middle := tokens[n%11] + tokens[n/11%11] + tokens[n/121%11] + tokens[n/1331]
+		for pad := range 8 {
+			v := value(`"` + "1234567"[:pad] + middle + "12345678"[:n%9] + `"`)
+			text, err := jsontext.AppendUnquote(nil, v)
+			length, size := scanString(v)
+			if (length == len(v)) != (err == nil) || err == nil && size != len(text) {
+				t.Fatalf("scanString(%q): got %d and %d, want size %d and error %v", v, length, size, len(text), err)
+			}
+		}
+	}
 }
 
 // codingPrompt returns a coding agent's request of about 400 KiB.

@@ -81,11 +81,11 @@ func (v value) stringEnd(i int) int {
 	}
 }
 
-// skip returns the index after the value that starts at i, and how deeply that value is nested.
-func (v value) skip(i int) (end, maxDepth int) {
+// skip returns the index after the value that starts at i.
+func (v value) skip(i int) int {
 	switch v[i] {
 	case '"':
-		return v.stringEnd(i), 0
+		return v.stringEnd(i)
 	case '{', '[':
 		for depth := 0; i < len(v); i++ {
 			switch v[i] {
@@ -93,52 +93,54 @@ func (v value) skip(i int) (end, maxDepth int) {
 				i = v.stringEnd(i) - 1
 			case '{', '[':
 				depth++
-				maxDepth = max(maxDepth, depth)
 			case '}', ']':
 				if depth--; depth == 0 {
-					return i + 1, maxDepth
+					return i + 1
 				}
 			}
 		}
-		return len(v), maxDepth
+		return len(v)
 	}
 	for i++; i < len(v) && v[i] > ' ' && v[i] != ',' && v[i] != '}' && v[i] != ']'; {
 		i++
 	}
-	return i, 0
+	return i
 }
 
 // child returns the first name or value at or after i in an array or object, and the index after
 // it. It returns nil at the end.
-func (v value) child(i int) (value, int) {
+func (x *index) child(v value, i int) (value, int) {
 	if i = v.next(i); i >= len(v) || v[i] == '}' || v[i] == ']' {
 		return nil, i
 	}
-	end, _ := v.skip(i)
+	if n, _ := x.find(v[i:]); n > 0 {
+		return v[i : i+n], i + n
+	}
+	end := v.skip(i)
 	return v[i:end], end
 }
 
 // elements iterates over an array. Other types have no elements.
-func (v value) elements() iter.Seq[value] {
+func (x *index) elements(v value) iter.Seq[value] {
 	return func(yield func(value) bool) {
 		if v.kind() != '[' {
 			return
 		}
-		for element, i := v.child(1); element != nil && yield(element); {
-			element, i = v.child(i)
+		for element, i := x.child(v, 1); element != nil && yield(element); {
+			element, i = x.child(v, i)
 		}
 	}
 }
 
 // pairs iterates over the quoted names and the values of an object. Other types have no pairs.
-func (v value) pairs() iter.Seq2[value, value] {
+func (x *index) pairs(v value) iter.Seq2[value, value] {
 	return func(yield func(name, member value) bool) {
 		if v.kind() != '{' {
 			return
 		}
-		for name, i := v.child(1); name != nil; name, i = v.child(i) {
+		for name, i := noIndex.child(v, 1); name != nil; name, i = noIndex.child(v, i) {
 			var member value
-			if member, i = v.child(i); member == nil || !yield(name, member) {
+			if member, i = x.child(v, i); member == nil || !yield(name, member) {
 				return
 			}
 		}
@@ -146,14 +148,21 @@ func (v value) pairs() iter.Seq2[value, value] {
 }
 
 // get returns a member of an object.
-func (v value) get(name string) value {
-	for key, member := range v.pairs() {
+func (x *index) get(v value, name string) value {
+	for key, member := range x.pairs(v) {
 		if string(key.unquote()) == name {
 			return member
 		}
 	}
 	return nil
 }
+
+// noIndex scans every value. The parser and the digest use the request's index for what can be long.
+var noIndex *index
+
+func (v value) elements() iter.Seq[value]      { return noIndex.elements(v) }
+func (v value) pairs() iter.Seq2[value, value] { return noIndex.pairs(v) }
+func (v value) get(name string) value          { return noIndex.get(v, name) }
 
 func quote(s string) string {
 	text, _ := jsontext.AppendQuote(nil, s) // invalid UTF-8 is replaced
@@ -164,7 +173,7 @@ func quote(s string) string {
 // to its methods must be slices of doc, and changes must not overlap.
 type patch struct {
 	doc   []byte
-	root  indexedObject // optional; it saves scanning doc for top-level members
+	index *index // of doc; optional
 	edits []edit
 }
 
@@ -182,16 +191,9 @@ func (p *patch) replace(v value, text string) {
 	}
 }
 
-func (p *patch) get(object value, name string) value {
-	if len(object) == len(p.root.text) { // every other value is shorter than the root
-		return p.root.get(name)
-	}
-	return object.get(name)
-}
-
 // set replaces or appends a member. An empty object can get only one.
 func (p *patch) set(object value, name, text string) {
-	if old := p.get(object, name); old != nil {
+	if old := p.index.get(object, name); old != nil {
 		p.replace(old, text)
 		return
 	}
@@ -205,7 +207,7 @@ func (p *patch) set(object value, name, text string) {
 // remove deletes a member and one comma. An object can lose only one member.
 func (p *patch) remove(object value, name string) {
 	previousEnd := 0
-	for key, member := range object.pairs() {
+	for key, member := range p.index.pairs(object) {
 		from, to := p.offset(key), p.offset(member)+len(member)
 		if string(key.unquote()) != name {
 			previousEnd = to
@@ -222,7 +224,12 @@ func (p *patch) remove(object value, name string) {
 }
 
 // result returns the changed document, or doc itself if nothing changed.
-func (p *patch) result() []byte {
+func (p *patch) result() []byte { return p.resultIn(newBuffer) }
+
+func newBuffer(size int) []byte { return make([]byte, 0, size) }
+
+// resultIn is result with a function that returns an empty buffer of at least the given capacity.
+func (p *patch) resultIn(buffer func(size int) []byte) []byte {
 	if len(p.edits) == 0 {
 		return p.doc
 	}
@@ -231,7 +238,7 @@ func (p *patch) result() []byte {
 	for _, e := range p.edits {
 		size += len(e.text)
 	}
-	out := make([]byte, 0, size)
+	out := buffer(size)
 	for _, e := range p.edits {
 		out = append(append(out, p.doc[done:e.from]...), e.text...)
 		done = e.to
