@@ -76,7 +76,7 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	}
 	x.attempts++
 	a.observed.Reserve = time.Since(a.observed.Start)
-	a.settlement = kind.CallSettleBody{Call: a.grant.id, Reserved: a.grant.reserved, Prompt: x.digest(x.body)}
+	a.settlement = kind.CallSettleBody{Call: a.grant.id, Reserved: a.grant.reserved}
 	h := x.w.Header()
 	h.Set("Creto-Call-Id", strconv.FormatUint(a.grant.id, 10))
 	h.Set("Creto-Deployment", t.Name)
@@ -85,24 +85,17 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	if a.grant.lowered > 0 {
 		h.Set("Creto-Output-Limit", strconv.FormatUint(a.grant.lowered, 10))
 	}
-	body, err := x.request.Encode(model, a.grant.limits, a.ids)
+	body, err := x.request.EncodeIn(x.buffers.get, model, a.grant.limits, a.ids)
 	if err != nil {
-		f := &failure{Error: asAPIError(err)}
-		a.observed.Status = f.Status
-		a.settleUnknown(false, "not sent: the request cannot be encoded")
-		return f
+		return a.notSent(asAPIError(err), "the request cannot be encoded")
 	}
 	a.observed.Unknown = a.grant.unknown
 	if refused = a.checkLargeCall(x.r.Context()); refused != nil {
-		a.observed.Status = refused.Status
-		a.settleUnknown(false, "not sent: the provider is failing")
-		return &failure{Error: refused}
+		return a.notSent(refused, "the provider is failing")
 	}
 	if t.Credentials != "" { // the credential can expire during a wait for the budget
 		if cred, refused = g.credential(x.r.Context(), t.deployment); refused != nil {
-			a.observed.Status = refused.Status
-			a.settleUnknown(false, "not sent: the gateway has no credentials")
-			return &failure{Error: refused}
+			return a.notSent(refused, "the gateway has no credentials")
 		}
 	}
 
@@ -110,13 +103,27 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	ctx, cancel := context.WithTimeout(g.upstream, t.Timeout)
 	defer cancel()
 	a.guard.sending(a.grant.id)
-	defer context.AfterFunc(x.r.Context(), func() {
+	left := make(chan struct{})
+	stop := context.AfterFunc(x.r.Context(), func() {
+		defer close(left)
 		a.guard.callerLeft()
 		if a.grant.free || t.CancelOnDisconnect {
 			cancel()
 		}
-	})()
+	})
+	defer func() {
+		if !stop() {
+			<-left // the guard reads the body, which is about to be freed
+		}
+	}()
 	return a.send(ctx, cred, body)
+}
+
+// notSent settles a reserved attempt that ends before send.
+func (a *attempt) notSent(e *wire.Error, reason string) *failure {
+	a.observed.Status, a.settlement.Prompt = e.Status, a.promptDigest()
+	a.settleUnknown(false, "not sent: "+reason)
+	return &failure{Error: e}
 }
 
 // admit refuses a call during an outage, before it can leave another hold. Token counts leave none.
@@ -152,7 +159,7 @@ func (a *attempt) providerFailed() {
 
 func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []byte) *failure {
 	resp, connected, err := a.target.post(ctx, a.exchange, a.api, cred, body)
-	if err != nil {
+	if a.settlement.Prompt = a.promptDigest(); err != nil {
 		return a.broken(ctx, err, connected)
 	}
 	defer resp.Body.Close()

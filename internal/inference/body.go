@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -67,6 +66,7 @@ func readBody(w http.ResponseWriter, r *http.Request, t *membudget.Ticket, limit
 	}
 
 	defer t.Release(int64(cap(sent)))
+	defer freeBuffer(sent)
 	t.Turn().Lock() // an agent decompresses one body at a time, which bounds the decoders' memory
 	defer t.Turn().Unlock()
 	var body []byte
@@ -96,11 +96,13 @@ func readCharged(r io.Reader, t *membudget.Ticket, limit int64) ([]byte, error) 
 	var buf []byte
 	for {
 		if len(buf) == cap(buf) {
-			size := min(max(2*int64(cap(buf)), firstBuffer), limit+1)
-			if e := charge(t, size-int64(cap(buf))); e != nil {
+			size := bufferSize(int(min(max(2*int64(cap(buf)), firstBuffer), limit+1)))
+			if e := charge(t, int64(size-cap(buf))); e != nil {
 				return nil, e
 			}
-			buf = growBuffer(buf, int(size))
+			full := buf
+			buf = append(newBuffer(size), full...)
+			freeBuffer(full)
 		}
 		n, err := r.Read(buf[len(buf):cap(buf)])
 		switch buf = buf[:len(buf)+n]; {
@@ -112,31 +114,6 @@ func readCharged(r io.Reader, t *membudget.Ticket, limit int64) ([]byte, error) 
 			return nil, err
 		}
 	}
-}
-
-// outgrown holds zeroed buffers by capacity. A complete body is never put here, because the
-// transport can still be reading it after the call has ended.
-var outgrown = map[int]*sync.Pool{
-	firstBuffer: {}, firstBuffer << 1: {}, firstBuffer << 2: {}, firstBuffer << 3: {}, firstBuffer << 4: {}, firstBuffer << 5: {},
-}
-
-// growBuffer moves the content of a full buffer to one with the given capacity.
-func growBuffer(full []byte, size int) []byte {
-	var buf []byte
-	if pool := outgrown[size]; pool != nil {
-		if spare, ok := pool.Get().(*[]byte); ok {
-			buf = (*spare)[:0]
-		}
-	}
-	if buf == nil {
-		buf = make([]byte, 0, size)
-	}
-	buf = append(buf, full...)
-	if pool := outgrown[cap(full)]; pool != nil {
-		clear(full) // the next user can be another agent
-		pool.Put(&full)
-	}
-	return buf
 }
 
 // upload is a request body that fails if it arrives too slowly. The server clears the read deadline

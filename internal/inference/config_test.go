@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func loadConfig(t *testing.T, settings string) (*Config, error) {
+func loadConfig(t testing.TB, settings string) (*Config, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "gateway.yaml")
 	if err := os.WriteFile(path, append(StarterConfig([]string{"[::1]:7401"}), settings...), 0o600); err != nil {

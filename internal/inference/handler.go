@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/platform"
@@ -18,11 +19,15 @@ import (
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/membudget"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // discardTimeout is how long the server reads the body of a refused request to reuse its connection.
 const discardTimeout = time.Second
+
+// minBackgroundDigest is the size of a body whose hashing takes longer than waking another thread.
+const minBackgroundDigest = 16 << 10
 
 // exchange is one request of a caller. It can lead to several attempts.
 type exchange struct {
@@ -36,9 +41,12 @@ type exchange struct {
 	class    kind.DataClass
 	body     []byte // as the caller sent it
 	request  *wire.Request
+	buffers  requestBuffers // body and request are invalid once these are freed
 	salt     [16]byte
 	attempts int
 	hasSpare bool // while useSpare checks the call
+	// promptDigest returns the digest of body. It can wait for the goroutine that computes it.
+	promptDigest func() nhi.Digest
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.
 	unchecked []wire.ToolResult
 }
@@ -190,6 +198,7 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: overloaded("This agent already has %d requests running on the gateway. Try again.", membudget.MaxRequests)}
 	}
 	defer share.Close()
+	defer x.buffers.free()
 	if e = g.readRequest(x, share); e != nil {
 		return &failure{Error: e}
 	}
@@ -203,6 +212,11 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: e}
 	}
 	rand.Read(x.salt[:]) // never fails
+	x.promptDigest = sync.OnceValue(func() nhi.Digest { return x.digest(x.body) })
+	if len(x.body) >= minBackgroundDigest { // only the settlement needs it
+		go x.promptDigest()
+		defer x.promptDigest() // before the body is freed
+	}
 	f := g.route(x)
 	// An unchecked tool result must raise its alert even if no target got as far as a reservation.
 	if f != nil && !f.final {
@@ -228,7 +242,7 @@ func (g *Gateway) readRequest(x *exchange, share *membudget.Ticket) *wire.Error 
 		return e
 	}
 	var err error
-	if x.body = body; x.route.Platform == "" {
+	if x.body = x.buffers.hold(body); x.route.Platform == "" {
 		x.request, err = wire.Parse(x.api, body)
 		return asAPIError(err)
 	}

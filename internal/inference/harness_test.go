@@ -37,7 +37,7 @@ var agentKey = registry.TokenPrefix + base64.RawURLEncoding.EncodeToString(make(
 // harness is a gateway between a scripted provider and a ledger that only applies a region policy.
 type harness struct {
 	*Gateway
-	t *testing.T
+	t testing.TB
 
 	mu           sync.Mutex
 	deniedRegion string
@@ -54,7 +54,7 @@ type received struct {
 
 // newHarness replaces ENDPOINT in the settings with the provider's URL and key. Each model costs one
 // unit for a token.
-func newHarness(t *testing.T, settings string, models []string, provider http.HandlerFunc) *harness {
+func newHarness(t testing.TB, settings string, models []string, provider http.HandlerFunc) *harness {
 	t.Helper()
 	h := &harness{t: t}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -108,7 +108,7 @@ func newHarness(t *testing.T, settings string, models []string, provider http.Ha
 	return h
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

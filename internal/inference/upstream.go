@@ -68,7 +68,11 @@ func (t target) newRequest(ctx context.Context, x *exchange, api wire.API, cred 
 	default: // the gateway's own token count
 		address = t.endpoint(api, nil)
 	}
-	return t.authorizedRequest(ctx, api, cred, address, header, body)
+	req, err := t.authorizedRequest(ctx, api, cred, address, header, body)
+	if err == nil {
+		x.buffers.protect(req, body)
+	}
+	return req, err
 }
 
 // upstreamHeader returns the header of a request to the target, without its envelope and credential.
