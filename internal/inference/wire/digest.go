@@ -98,10 +98,10 @@ func (d *digest) content(v value) {
 		return
 	}
 	first, end := d.child(v, 1)
-	if d.isPlainText(first) {
-		if second, _ := d.child(v, end); second == nil && !d.isRequestMarker(first) {
-			d.add(d.get(first, "text"))
-			d.skipped += jsonSize(d.get(first, "cache_control"))
+	if v.next(end) == len(v)-1 { // the only part
+		if text, marker := d.plainText(first); text != nil && !d.isRequestMarker(first) {
+			d.add(text)
+			d.skipped += jsonSize(marker)
 			return
 		}
 	}
@@ -116,17 +116,34 @@ func (d *digest) content(v value) {
 	d.add([]byte("]"))
 }
 
-func (d *digest) isPlainText(part value) bool {
-	for key := range d.pairs(part) {
-		if name := string(key.unquote()); name != "type" && name != "text" && name != "cache_control" {
-			return false
+// plainText returns the text and the cache marker of a text part, or nil if it has anything else.
+func (d *digest) plainText(part value) (text, marker value) {
+	isText := false
+	for key, member := range d.pairs(part) {
+		switch name := key.unquote(); {
+		case string(name) == "type" && string(member.unquote()) == "text":
+			isText = true
+		case string(name) == "text" && member.kind() == '"':
+			text = member
+		case string(name) == "cache_control":
+			marker = member
+		default:
+			return nil, nil
 		}
 	}
-	return d.get(part, "type").text() == "text" && d.get(part, "text").kind() == '"'
+	if !isText {
+		return nil, nil
+	}
+	return text, marker
 }
 
 // isRequestMarker reports whether a part is the line with which Claude Code starts its system
 // prompt. That line can differ in every request, so it is bounded by its size and not hashed.
 func (d *digest) isRequestMarker(part value) bool {
-	return len(part) < 512 && d.isPlainText(part) && bytes.HasPrefix(d.get(part, "text"), []byte(`"x-anthropic-billing-header:`))
+	const start = `"x-anthropic-billing-header:`
+	if len(part) >= 512 || !bytes.Contains(part, []byte(start[1:])) {
+		return false
+	}
+	text, _ := d.plainText(part)
+	return bytes.HasPrefix(text, []byte(start))
 }
