@@ -30,6 +30,7 @@ const (
 	callResolved   = "resolved_by_hand"
 	callUnresolved = "unresolved"
 	callOpen       = "open"
+	callUnused     = "unused" // a spare reservation, which gets no row
 )
 
 // callColumns end the rows about model calls. callResult.cells has the same order.
@@ -60,6 +61,8 @@ type call struct {
 	currency string // empty if the reservation is not known
 	held     uint64
 	deadline int64
+	spare    bool  // and no entry says that a call used it
+	sent     int64 // of a spare, by the gateway's clock
 
 	cost, input, output uint64
 	end                 uint64 // the entry that ended it
@@ -86,6 +89,8 @@ func (c *call) finish(e *entry) {
 	switch {
 	case !e.is("inference.settle"):
 		c.result = callResolved
+	case c.spare && e.v3() && e.spareOnly():
+		c.result = callUnused
 	case len(quantities) == 0 && c.cost == 0:
 		c.result = callNotBilled
 	default:
@@ -107,6 +112,9 @@ func (c *call) describe(r *row, p *people) *row {
 		result.Input, result.Output, result.Cost = strconv.FormatUint(c.input, 10), strconv.FormatUint(c.output, 10), billionths(value{c.cost})
 		result.EndIndex, result.EndTime = strconv.FormatUint(c.end, 10), entryTime(c.endTime)
 	}
+	if c.sent != 0 {
+		out = *out.noted("sent at %s by the gateway's clock", entryTime(c.sent))
+	}
 	out.Call, out.OtherNames = result, p.namesIn(r.Account, r.Details, result.ResolvedBy)
 	return &out
 }
@@ -124,8 +132,9 @@ type callLog struct {
 	slow map[uint64]*call
 
 	// emit receives the period's calls in log order. It is nil in the first pass.
-	emit  func(*row)
-	costs map[string]*costs // by currency
+	emit   func(*row)
+	unused uint64            // the period's spares that were not emitted
+	costs  map[string]*costs // by currency
 }
 
 type waitingCall struct {
@@ -162,23 +171,24 @@ func (l *callLog) secondPass(emit func(*row)) *callLog {
 	return &next
 }
 
-// add takes every entry in log order. For a reservation of the period, the second pass returns its
-// row, which is complete once it is emitted.
-func (l *callLog) add(e *entry) *row {
+// add takes every entry in log order.
+func (l *callLog) add(e *entry) {
 	switch {
 	case !e.accepted():
-		return nil
+		return
 	case e.is("inference.reserve"):
-		return l.reserve(e)
+		l.reserve(e)
+		return
 	case e.is("inference.progress"):
 		for _, running := range e.body().at(2).items() {
 			if c := l.open[running.at(1).uint()]; c != nil && c.deadline != 0 {
 				c.deadline = max(c.deadline, e.Time+int64(meter.CallLease))
+				c.spare = c.spare && running.at(3).text() == "" // the provider's request ID
 			}
 		}
-		return nil
+		return
 	case !e.is("inference.settle", "inference.resolve", "system.inference.resolved"):
-		return nil
+		return
 	}
 	for _, q := range e.Quantities {
 		if currency, ok := meter.MoneyCurrency(q.Meter); ok && !e.outside {
@@ -186,7 +196,12 @@ func (l *callLog) add(e *entry) *row {
 		}
 	}
 	b := e.body()
-	switch c := l.open[b.at(1).uint()]; {
+	c := l.open[b.at(1).uint()]
+	if c != nil && e.v3() && e.is("inference.settle") {
+		c.sent = max(c.sent, int64(b.at(settleSent).uint()))
+		c.spare = c.spare && c.sent == 0 && b.at(settleRequestID).text() == ""
+	}
+	switch {
 	case e.payloadMissing():
 		l.missing = e.Index
 	case c == nil:
@@ -203,12 +218,11 @@ func (l *callLog) add(e *entry) *row {
 		c.finish(e)
 		delete(l.open, c.index)
 	}
-	return nil
 }
 
-func (l *callLog) reserve(e *entry) *row {
+func (l *callLog) reserve(e *entry) {
 	b := e.body()
-	c := &call{index: e.Index, result: callOpen, currency: truncate(b.at(9).text(), 3), held: b.at(10).uint()}
+	c := &call{index: e.Index, result: callOpen, currency: truncate(b.at(9).text(), 3), held: b.at(10).uint(), spare: e.spareOnly()}
 	if timeout := int64(b.at(13).uint()); timeout > 0 {
 		c.deadline = e.Time + timeout
 	}
@@ -220,16 +234,15 @@ func (l *callLog) reserve(e *entry) *row {
 		l.open[c.index] = c
 	}
 	if e.outside {
-		return nil
+		return
 	}
 	waiting := waitingCall{call: c}
 	if l.emit != nil {
-		waiting.row = new(*e.row())
+		waiting.row = e.row()
 	}
 	if l.window = append(l.window, waiting); len(l.window) > callWindow {
 		l.release(false)
 	}
-	return waiting.row
 }
 
 // release removes the oldest call from the window. last means that the log has ended.
@@ -248,6 +261,10 @@ func (l *callLog) release(last bool) {
 	} else if c.running() && !last {
 		c = &call{result: unknown, currency: c.currency}
 	}
+	if c.result == callUnused {
+		l.unused++
+		return
+	}
 	if c.currency != "" {
 		sum := l.costsIn(c.currency)
 		if addTo(&sum.calls, c.cost); c.endTime >= l.to {
@@ -256,8 +273,7 @@ func (l *callLog) release(last bool) {
 			addTo(&sum.held, c.held)
 		}
 	}
-	*w.row = *c.describe(w.row, l.people)
-	l.emit(w.row)
+	l.emit(c.describe(w.row, l.people))
 }
 
 // flush ends a pass.

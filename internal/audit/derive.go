@@ -36,6 +36,7 @@ type source struct {
 	report          *verify.Report
 	entries         uint64
 	missingPayloads uint64
+	refusedSpares   uint64
 	restores        []*restore
 }
 
@@ -116,7 +117,7 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	if err != nil {
 		return err
 	}
-	s.entries, s.missingPayloads = 0, 0
+	s.entries, s.missingPayloads, s.refusedSpares = 0, 0, 0
 	from, to := s.manifest.From.UnixNano(), s.manifest.To.UnixNano()
 	// The period is pinned to the header that load checked.
 	start, end := time.Unix(0, s.header.From), time.Unix(0, s.header.To)
@@ -138,6 +139,8 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 			s.entries++
 			if e.payloadMissing() {
 				s.missingPayloads++
+			} else if e.refusedSpare() {
+				s.refusedSpares++
 			}
 		}
 		restores.add(e)
@@ -166,7 +169,7 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 	summary := &Summary{Format: m.Format, Type: m.Type, Tenant: s.header.Tenant.String(), From: timeText(m.From), To: timeText(m.To)}
 	err := s.readOutside(ctx)
 	if err == nil && m.Format == formatV3 {
-		s.owners, err = s.findOwners(ctx)
+		s.owners, err = s.findOwners(ctx, func(*entry) {})
 	}
 	if err != nil {
 		return nil, err
@@ -180,6 +183,9 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 		err = s.derivePack(ctx, out, summary)
 	}
 	summary.Entries, summary.MissingPayloads = s.entries, s.missingPayloads
+	if m.Type == TypePack || m.Population == "refusals" {
+		summary.RefusedSpares = s.refusedSpares
+	}
 	for _, r := range s.restores {
 		summary.Restores = append(summary.Restores, r.summary())
 	}

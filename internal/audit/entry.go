@@ -37,6 +37,7 @@ type entry struct {
 
 func (e *entry) accepted() bool       { return e.Outcome.Code.Accepted() }
 func (e *entry) system() bool         { return e.Cause != nil }
+func (e *entry) v3() bool             { return e.owners != nil }
 func (e *entry) payloadMissing() bool { return e.payload == nil && e.Payload != nhi.Digest{} }
 
 // is reports whether the entry has one of the kinds. A kind that ends in * is a prefix.
@@ -191,6 +192,9 @@ func (e *entry) details() string {
 	}
 	if !e.accepted() {
 		fields = slices.Concat(requestedFields[e.Kind], fields)
+	}
+	if e.v3() {
+		fields = slices.Concat(fields, spareFields[e.Kind])
 	}
 	if e.Kind == "policy.publish" {
 		limit = maxPolicyBytes

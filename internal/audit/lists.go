@@ -14,7 +14,7 @@ type list struct {
 	match func(*entry) bool
 	// kinds, if set, has every kind that a population can contain.
 	kinds []string
-	// population lists depend only on leaves, so that removing a payload cannot remove a row.
+	// population lists must not lose a row when a payload is removed.
 	population bool
 	// needsBody marks a list that can be wrong if payloads are missing.
 	needsBody bool
@@ -72,7 +72,7 @@ func acceptedIf(kind string, test func(body value) bool) func(*entry) bool {
 }
 
 func outcome(codes ...verify.OutcomeCode) func(*entry) bool {
-	return func(e *entry) bool { return slices.Contains(codes, e.Outcome.Code) }
+	return func(e *entry) bool { return slices.Contains(codes, e.Outcome.Code) && !e.refusedSpare() }
 }
 
 // hasFlow tests a sandbox sample for an egress decision that was, or was not, allowed.
@@ -102,7 +102,7 @@ var lists = []*list{
 		return e.accepted() && (len(e.Quantities) > 0 || e.is("usage", "usage.*"))
 	}, kinds: []string{"usage", "usage.*", "quota.settle", "quota.close", "quota.writeoff", "inference.settle",
 		"system.inference.resolved", "sandbox.usage", "sandbox.sample", "message.send", "system.void"}},
-	{name: "refusals", title: "Refused events", population: true, match: func(e *entry) bool { return !e.accepted() }},
+	{name: "refusals", title: "Refused events", population: true, match: (*entry).refused},
 	acceptedPopulation("access-changes", "Changes to identities, keys, delegations, tokens, roles, approvers and access settings",
 		"identity.register", "identity.rotate", "identity.suspend", "identity.resume", "identity.revoke", "delegation.*", "token.*",
 		"admin.role.set", "admin.read_token.*", "admin.tenant.strict", "admin.tenant.delegate", "identity.confirm", "admin.min_suite",
@@ -187,7 +187,7 @@ var lists = []*list{
 		explanation: "An administrator decided what the call cost. The amount is not the provider's report, and the reason is not verified."},
 	{name: "refused-settlements", title: "Settlements of model calls that the ledger refused", notInV1: true,
 		match: func(e *entry) bool {
-			return !e.accepted() && e.is("inference.settle") && e.Assurance == verify.AssuranceGateway
+			return e.refused() && e.is("inference.settle") && e.Assurance == verify.AssuranceGateway
 		},
 		explanation: "The call had been resolved by hand or was lost in a restore. The provider may have billed the cost shown, which this entry did not record."},
 	{name: "pruned", title: "Pruning of older entries", match: accepted("system.pruned"),

@@ -18,7 +18,8 @@ import (
 // Format is the format version that this package writes, unless a directory needs formatV3.
 const Format = "creto-audit/v2"
 
-// formatV3 tells the confirmations of an agent's owner from approvals.
+// formatV3 tells the confirmations of an agent's owner from approvals, and spare reservations from
+// model calls.
 const formatV3 = "creto-audit/v3"
 
 // formatV1 is still verified and sampled. It has no results of model calls and no restores.

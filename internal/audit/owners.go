@@ -36,11 +36,11 @@ type owners struct {
 	voter     nhi.ID
 }
 
-// findOwners reads the log.
-func (s *source) findOwners(ctx context.Context) (*owners, error) {
+// findOwners reads the log, and also passes every entry to visit.
+func (s *source) findOwners(ctx context.Context, visit func(*entry)) (*owners, error) {
 	o := &owners{decidedBy: map[uint64]string{}, always: map[uint64]bool{}, earlier: map[uint64]bool{}}
 	return o, s.scanAll(ctx, func(e *entry) {
-		if e.accepted() && e.is("approval.*", "system.approval.*") && len(o.decidedBy)+len(o.always) < maxAllowed {
+		if visit(e); e.accepted() && e.is("approval.*", "system.approval.*") && len(o.decidedBy)+len(o.always) < maxAllowed {
 			o.add(e, s.header.A)
 		}
 	})
@@ -112,21 +112,22 @@ func (b *Builder) findAlways(ctx context.Context, o *owners) (indexes []uint64, 
 	return indexes, nil
 }
 
-// chooseFormat raises the directory's format if it has an owner's confirmation, so that released
-// verifiers still read all others. It returns the entries outside the export that this needs.
+// chooseFormat raises the directory's format if it has an owner's confirmation or a spare, so that
+// released verifiers still read all others. It returns the entries outside the export that this needs.
 func (b *Builder) chooseFormat(ctx context.Context, s *source, w *writer) ([]uint64, error) {
 	if err := s.load(); err != nil || s.manifest.v1() {
 		return nil, err
 	}
-	if end, err := verify.DecodeSpineLeaf(s.header.End.Spine); err == nil && end.ActiveVersion < level.OwnerConfirms {
+	if end, err := verify.DecodeSpineLeaf(s.header.End.Spine); err == nil && end.ActiveVersion < level.V5 {
 		return nil, nil
 	}
-	o, err := s.findOwners(ctx)
+	spares := false
+	o, err := s.findOwners(ctx, func(e *entry) { spares = spares || e.mentionsSpare() })
 	if err != nil {
 		return nil, err
 	}
 	outside, err := b.findAlways(ctx, o)
-	if err != nil || len(o.decidedBy)+len(o.always)+len(outside) == 0 {
+	if err != nil || !spares && len(o.decidedBy)+len(o.always)+len(outside) == 0 {
 		return nil, err
 	}
 	if err := w.root.Remove(manifestFile); err != nil {

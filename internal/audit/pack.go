@@ -49,19 +49,20 @@ func (s *statement) add(r *row) {
 
 // pack is the data of the pages. Nothing in it may depend on the trust file or the current time.
 type pack struct {
-	Format, Tenant, LedgerID string
-	From, To, AsOf           string
-	Test                     bool
-	MissingPayloads          uint64
-	DroppedSenders           uint64
-	All                      *statement
-	Exceptions               []*statement
-	Frameworks               []*frameworkResult
-	Activity                 *activity
-	V1                       bool // the template keeps that format's text
-	Restores                 []evidence.AuditRestore
-	Incomplete               bool
-	Costs                    []evidence.AuditCost
+	Format, Tenant, LedgerID    string
+	From, To, AsOf              string
+	Test                        bool
+	MissingPayloads             uint64
+	DroppedSenders              uint64
+	All                         *statement
+	Exceptions                  []*statement
+	Frameworks                  []*frameworkResult
+	Activity                    *activity
+	V1                          bool // the template keeps that format's text
+	Restores                    []evidence.AuditRestore
+	Incomplete                  bool
+	Costs                       []evidence.AuditCost
+	UnusedSpares, RefusedSpares uint64
 
 	manifest   *Manifest
 	out        output
@@ -164,7 +165,7 @@ func (s *source) derivePack(ctx context.Context, out output, summary *Summary) e
 		return err
 	}
 	p.AsOf, p.Test, p.MissingPayloads = pageTime(asOf), s.report.Test, s.missingPayloads
-	summary.Costs = p.Costs
+	summary.Costs, summary.UnusedSpares = p.Costs, p.UnusedSpares
 	summary.Pack = &evidence.AuditPack{Exceptions: []evidence.AuditException{}}
 	for _, f := range p.Frameworks {
 		summary.Pack.Frameworks = append(summary.Pack.Frameworks, f.Name)
@@ -249,7 +250,7 @@ func (p *pack) collect(ctx context.Context, s *source) (err error) {
 	unresolved.finish()
 	senders.finish()
 	modelCalls.flush()
-	p.DroppedSenders = senders.dropped
+	p.DroppedSenders, p.UnusedSpares, p.RefusedSpares = senders.dropped, modelCalls.unused, s.refusedSpares
 	if !p.V1 {
 		p.Costs = modelCalls.totals()
 		for _, r := range s.restores {

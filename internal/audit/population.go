@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/ledger/verify"
 )
 
 // derivePopulation writes population.csv and calls visit for each of its entries.
@@ -17,6 +18,16 @@ func (s *source) derivePopulation(ctx context.Context, out output, summary *Summ
 	l := m.list(m.Population)
 	rows := newTable(out, "population", l.columns())
 	defer rows.finish()
+	digest := sha256.New()
+	p := &evidence.AuditPopulation{Name: m.Population, Kinds: m.Kinds}
+	include := func(e *entry, r *row) {
+		rows.add(r.cells())
+		_, _ = io.WriteString(digest, r.LeafHash+"\n") // hashes never fail
+		if r.Accountable == unknown {
+			p.UnknownAccountable++
+		}
+		visit(e, r)
+	}
 	rowOf := (*entry).row
 	var calls *callLog
 	switch {
@@ -31,35 +42,24 @@ func (s *source) derivePopulation(ctx context.Context, out output, summary *Summ
 		if err != nil {
 			return err
 		}
-		calls = first.secondPass(func(r *row) { rows.add(r.cells()) })
+		// Only its end tells whether a reservation was a call. A sample needs just its kind and index.
+		calls = first.secondPass(func(r *row) { include(&entry{Leaf: &verify.Leaf{Index: r.Index, Kind: r.Kind}}, r) })
 	}
-	digest := sha256.New()
-	p := &evidence.AuditPopulation{Name: m.Population, Kinds: m.Kinds}
 	err := s.scanAll(ctx, func(e *entry) {
-		var r *row
 		if calls != nil {
-			r = calls.add(e)
+			calls.add(e)
 		}
 		if e.outside {
 			return
 		}
 		s.unknownKinds = slices.DeleteFunc(s.unknownKinds, func(kind string) bool { return e.is(kind) })
-		if !l.match(e) || len(m.Kinds) > 0 && !e.is(m.Kinds...) {
-			return
+		if calls == nil && l.match(e) && (len(m.Kinds) == 0 || e.is(m.Kinds...)) {
+			include(e, rowOf(e))
 		}
-		if r == nil {
-			r = rowOf(e)
-			rows.add(r.cells())
-		}
-		_, _ = io.WriteString(digest, r.LeafHash+"\n") // hashes never fail
-		if r.Accountable == unknown {
-			p.UnknownAccountable++
-		}
-		visit(e, r)
 	})
 	if calls != nil {
 		calls.flush()
-		summary.Costs = calls.totals()
+		summary.Costs, summary.UnusedSpares = calls.totals(), calls.unused
 	}
 	if err == nil && len(s.unknownKinds) > 0 {
 		return fmt.Errorf("unknown event kind %q, and no entry of the period has it; check the spelling against the kind column of the population all", s.unknownKinds[0])

@@ -182,6 +182,13 @@ func conclude(r *verify.Report, s *Summary) {
 	for _, cost := range s.Costs {
 		proves("model calls: %s", cost.Text())
 	}
+	if s.UnusedSpares > 0 {
+		proves("spare reservations that were returned unused and without a charge, and are not listed as calls: %d", s.UnusedSpares)
+		doesNotProve("that no call used those spares: this is the gateway's statement")
+	}
+	if s.RefusedSpares > 0 {
+		proves("spare reservations that were refused, and are not listed as refusals: %d", s.RefusedSpares)
+	}
 	if len(s.Costs) > 0 {
 		doesNotProve("that a call shown as open or unresolved did not end after the period")
 	}

@@ -22,6 +22,10 @@ type AuditSummary struct {
 
 	Restores []AuditRestore `json:"restores,omitempty"`
 	Costs    []AuditCost    `json:"model_call_costs,omitempty"`
+
+	// The spare reservations that the lists of calls and refusals leave out.
+	UnusedSpares  uint64 `json:"unused_spares,omitempty,string"`
+	RefusedSpares uint64 `json:"refused_spares,omitempty,string"`
 }
 
 // AuditRestore is a restore from a backup, or a recovery from the loss of a quorum.

@@ -274,6 +274,9 @@ func printAudit(env *cmdenv.Env, out string, s *audit.Summary) error {
 	for _, cost := range s.Costs {
 		line("cost", cost.Text())
 	}
+	if s.UnusedSpares+s.RefusedSpares > 0 {
+		line("left out", fmt.Sprintf("%d unused and %d refused spare reservations", s.UnusedSpares, s.RefusedSpares))
+	}
 	_, err := fmt.Fprint(env.Stdout(), b.String())
 	return err
 }
