@@ -10,7 +10,7 @@ import (
 
 // toolCall returns the tool call that a request names, which a model call may have proposed.
 func (r *record) toolCall(tenant nhi.ID) modelcall.Action {
-	a := modelcall.Action{Tenant: tenant, Agent: r.Agent, Index: r.Index}
+	a := modelcall.Action{Tenant: tenant, Agent: r.Agent, Index: r.Index, Time: r.Time}
 	if b, ok := r.body.(*kind.RequestBody); ok {
 		a.Call, a.Conversation = b.Call, b.Conversation
 	}

@@ -20,10 +20,12 @@ type Record struct {
 	Reservation *kind.CallReserveBody
 	Status      Status               // Open means that the call is running
 	End         *kind.CallSettleBody // nil if the gateway has not reported
+	Sent        int64                // when the call used its spare, by the gateway's clock, or 0
 }
 
-// History yields open and finished calls, newest first. It ends after an error. It reads the log,
-// so the agent role can list its own calls. now is the time in ns that deadlines are compared with.
+// History yields open and finished calls, newest reservation first, without unused spares. It ends
+// after an error. It reads the log, so the agent role can list its own calls. now is the time in ns
+// that deadlines are compared with.
 func History(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, f Filter, now int64) iter.Seq2[*Record, error] {
 	events := func(name string, until int64) iter.Seq2[event, error] {
 		filter := &cretov1.EventFilter{Kind: name, FromTimeNs: f.Since, ToTimeNs: until}
@@ -48,7 +50,7 @@ func History(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 				yield(nil, err)
 				return
 			}
-			if f.matchesRecord(r) && !yield(r, nil) {
+			if r.Status != Unused && f.matchesRecord(r) && !yield(r, nil) {
 				return
 			}
 		}
@@ -72,6 +74,7 @@ func readRecord(e event, now int64, sources ...*endings) (*Record, error) {
 			return nil, err
 		}
 		for _, end := range ends {
+			r.Sent = max(r.Sent, end.body.Sent)
 			// The ledger keeps the first reason of an unresolved call.
 			if reserved.Shrink(end.body); r.End == nil || r.End.Unresolved {
 				r.Status, r.End = statusOf(end.leaf, end.body), end.body

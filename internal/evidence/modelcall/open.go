@@ -21,7 +21,8 @@ var (
 	ErrRunning = errors.New("still running")
 )
 
-// ListOpen yields the calls whose maximum cost is still held, oldest first. It ends after an error.
+// ListOpen yields the calls whose maximum cost is still held, oldest first, including idle
+// spares. It ends after an error.
 func ListOpen(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, f Filter) iter.Seq2[*cretov1.OpenCall, error] {
 	return func(yield func(*cretov1.OpenCall, error) bool) {
 		req := &cretov1.ListCallsRequest{Tenant: tenant[:], PageSize: 1000}
@@ -42,6 +43,11 @@ func ListOpen(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 			req.FromId = page.GetNextId()
 		}
 	}
+}
+
+// IdleSpare reports whether an open call is a spare reservation that shows no sign of use.
+func IdleSpare(c *cretov1.OpenCall) bool {
+	return c.GetSpare() && !c.GetUnresolved() && c.GetRequestId() == ""
 }
 
 // GetOpen returns one open call. The error matches ErrEnded or ErrNotCall if there is none.

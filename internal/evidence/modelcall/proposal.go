@@ -27,6 +27,7 @@ const (
 type Action struct {
 	Tenant, Agent      nhi.ID
 	Index              uint64 // of the approval request
+	Time               int64  // its commit time
 	Call, Conversation nhi.Digest
 }
 
@@ -62,7 +63,8 @@ func (a Action) proposedBy(b *kind.CallSettleBody) (matches, exact bool) {
 		return false, false
 	}
 	exact = a.Call != nhi.Digest{} && slices.Contains(b.ToolCalls, a.Call)
-	return exact || a.Conversation != nhi.Digest{} && a.Conversation == b.Conversation, exact
+	// The next turn's spare is reserved before the action, so only its time of sending orders it.
+	return exact || b.Sent <= a.Time && a.Conversation != nhi.Digest{} && a.Conversation == b.Conversation, exact
 }
 
 // FetchProposal returns the event proof of the settlement of the model call that proposed an action.

@@ -20,12 +20,15 @@ const (
 	Unresolved Status = "unresolved" // the gateway does not know its usage
 	Resolved   Status = "resolved"   // an administrator stated its usage
 	Open       Status = "open"       // only the reservation is known
+	Unused     Status = "unused"     // the gateway returned a spare reservation that no call used
 )
 
 func statusOf(leaf *verify.Leaf, b *kind.CallSettleBody) Status {
 	switch {
 	case leaf.Kind == kind.CallResolved:
 		return Resolved
+	case b.Unused:
+		return Unused
 	case b.Unresolved:
 		return Unresolved
 	case len(b.Quantities) == 0:
@@ -73,6 +76,9 @@ type Summary struct {
 	// OutputLimit is the limit that the gateway set or lowered, if the reply reached it.
 	OutputLimit uint64 `json:"output_limit,omitempty,string"`
 
+	Spare bool   `json:"spare,omitempty"` // the gateway reserved before the call arrived
+	Sent  string `json:"sent,omitempty"`  // RFC 3339, by the gateway's clock; only for a spare
+
 	fallbackPrice bool // part of Cost is at a model family's fallback price
 }
 
@@ -85,6 +91,12 @@ func (s *Summary) Lines() []string {
 		}
 	}
 	add("id", fmt.Sprintf("%d, reserved at %s", s.ID, s.Reserved))
+	if s.Spare {
+		add("spare", "reserved before a call arrived")
+	}
+	if s.Sent != "" {
+		add("sent", s.Sent+" (by the gateway's clock)")
+	}
 	add("status", s.statusText())
 	add("agent", s.identity(s.Agent))
 	for i, id := range s.Chain {
@@ -150,6 +162,8 @@ func (s *Summary) statusText() string {
 		return "unbilled: the gateway reported that the provider did not charge"
 	case Unresolved:
 		return "unresolved: the gateway did not learn the usage, so the call stayed held"
+	case Unused:
+		return "unused: the gateway reported that no call used this spare reservation"
 	case Resolved:
 		return "resolved by hand"
 	case Open:

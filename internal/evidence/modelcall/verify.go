@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/internal/pricebook"
@@ -90,6 +91,7 @@ type verifier struct {
 	book          *price.Book
 	end           *provenLeaf // nil for an open call
 	usage         *kind.CallSettleBody
+	sent          int64 // of a spare, if a settlement in the file has it
 	wholeHold     bool
 	fallbackPrice bool // see Summary
 }
@@ -235,6 +237,7 @@ func (v *verifier) proveEnding(file, resolution []byte, o verify.Options) (*prov
 	case !slices.Equal(p.Quantities, kind.CallQuantities(usage.Quantities, v.reserved.Currency, usage.Cost)):
 		return nil, nil, fmt.Errorf("the quantities of leaf %d differ from those in its event", p.Index)
 	}
+	v.sent = max(v.sent, usage.Sent)
 	return p, usage, nil
 }
 
@@ -327,7 +330,7 @@ func (v *verifier) summarize() *Summary {
 		ID: subject.Index, Status: Open, Reserved: subject.Time, Agent: subject.Agent, Chain: subject.Chain, Root: subject.Root, Account: subject.Account,
 		Gateway: v.reserve.gateway, Deployment: r.Deployment, Provider: r.Provider, Model: r.Model, Region: r.Region,
 		DataClass: r.DataClass.String(), Currency: r.Currency, MaxCost: amount(r.MaxCost), Estimated: r.Estimated,
-		EstimateReason: r.EstimateReason, Session: r.Session, Subagent: r.Subagent,
+		EstimateReason: r.EstimateReason, Session: r.Session, Subagent: r.Subagent, Spare: r.Spare > 0,
 		Book: v.book.ID, BookSHA256: fmt.Sprintf("%x", r.Book), Tokens: map[string]string{}, Names: map[string]string{},
 	}
 	for _, n := range v.file.Names {
@@ -336,6 +339,9 @@ func (v *verifier) summarize() *Summary {
 	if u := v.usage; u != nil {
 		s.Status, s.Dims, s.RequestID, s.Reason = statusOf(v.end.Leaf, u), maps.Clone(u.Dims), u.RequestID, u.Reason
 		s.ServedModel, s.OutputLimit = v.servedModel(), u.OutputLimit
+		if v.sent != 0 {
+			s.Sent = time.Unix(0, v.sent).UTC().Format(time.RFC3339Nano)
+		}
 		if v.held.MaxCost < r.MaxCost {
 			s.Held = amount(v.held.MaxCost)
 		}
@@ -357,7 +363,16 @@ func (v *verifier) conclude(s *Summary) {
 	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
 	proves("the gateway reserved %s %s for the agent's token, in leaf %d of tenant %s", s.MaxCost, s.Currency, s.ID, r.Subject.Tenant)
 	proves("the signers of the checkpoint vouch that the gateway's role, the token and the delegation chain were valid, and that the price book was in force")
+	if s.Spare {
+		proves("the reservation is a spare: it was made before a call arrived, so policy saw the spare's amount and time, not the call's")
+	}
+	if s.Sent != "" {
+		doesNotProve("when the call was sent: the time is the gateway's statement")
+	}
 	switch s.Status {
+	case Unused:
+		proves("the gateway returned the spare as unused, and the ledger charged nothing")
+		doesNotProve("that no call used the spare: this is the gateway's statement")
 	case Settled:
 		proves("the gateway signed these token counts, and the ledger charged their price in the book: %s %s", s.Cost, s.Currency)
 		doesNotProve("that the provider used this model and counted these tokens: both are the gateway's statement")
