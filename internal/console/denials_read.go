@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/internal/timeline"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -59,6 +60,9 @@ func listDenials(r *request, state *approvalapi.State, period ledger.Query) (fou
 			next = max(next, page.From)
 		}
 		for _, e := range page.Events {
+			if signed, err := nhi.DecodeEvent(e.Payload); err == nil && kinds.RefusedSpare(e.Leaf, signed.Body) {
+				continue
+			}
 			d := denial{Index: e.Index, Time: e.Leaf.Time, event: e}
 			if q.Kind != "" {
 				if body, err := kind.DecodeResolution(e.Payload); err == nil {

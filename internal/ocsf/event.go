@@ -13,6 +13,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/creto-systems/creto/internal/timeline/fields"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -219,6 +220,9 @@ func New(in Entry) (*Event, error) {
 		e.Actor = actor{User: &entity{UID: human}}
 	}
 	severity := severityOf(leaf, e.Unmapped.Body, in.Suspect)
+	if !in.Suspect && kinds.RefusedSpare(leaf, body) {
+		severity, e.Message = informational, e.Message+"; a spare reservation, no call was refused"
+	}
 	e.SeverityID, e.Severity = severity.id, severity.name
 	if len(assigned) > 0 {
 		e.addAssignment(assigned)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -112,6 +113,18 @@ func TestMapping(t *testing.T) {
 	}
 	if a, b := usage(t, 1), usage(t, 2); a.Metadata.UID == b.Metadata.UID {
 		t.Error("two entries have the same uid")
+	}
+}
+
+func TestRefusedSpareIsInformational(t *testing.T) {
+	for spare, want := range map[uint16]enum{0: low, 1: informational} {
+		b := meter.CallReserveBody{Deployment: "main", Model: "large", DataClass: 1, Book: nhi.Digest{1}, Currency: "USD", Timeout: 1e9, Spare: spare}
+		e := convert(t, entry(t, 1, meter.CallReserve, b, func(l *verify.Leaf) {
+			l.Outcome.Code, l.Assurance, l.Token = verify.OutcomeDenied, verify.AssuranceGateway, nhi.Digest{1}
+		}))
+		if e.Severity != want.name || strings.Contains(e.Message, "spare") != (spare > 0) {
+			t.Errorf("spare %d: got %s and %q, want %s", spare, e.Severity, e.Message, want.name)
+		}
 	}
 }
 

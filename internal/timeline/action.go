@@ -21,6 +21,7 @@ type action struct {
 	end    *event // a call's final settlement, or the usage of a tool call
 	claim  *event
 	report *event
+	sent   int64 // when a call used its spare
 
 	call      *cretov1.OpenCall
 	approval  *cretov1.Approval
@@ -73,8 +74,11 @@ func merge(events []*event) (actions []*action) {
 		}
 		switch a := byIndex[e.about]; {
 		case e.settle != nil:
-			if call := byIndex[e.settle.Call]; call != nil && !e.settle.Unresolved {
-				call.end = e
+			if call := byIndex[e.settle.Call]; call != nil && e.accepted() {
+				call.sent = max(call.sent, min(e.settle.Sent, e.Time)) // the gateway's clock may be ahead
+				if !e.settle.Unresolved {
+					call.end = e
+				}
 			}
 		case e.about == 0:
 		case e.Kind == oversight.Report:

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -56,11 +57,28 @@ func (r *Reader) complete(ctx context.Context, page []*event) ([]*action, error)
 			return nil, err
 		}
 	}
+	ended := actions()
+	for agent := range byAgent {
+		if err := (search{Reader: r, agent: agent, found: &events}).sendTimes(ctx, ended, open); err != nil {
+			return nil, err
+		}
+	}
 	complete := actions()
 	for _, a := range complete {
 		a.call = open[a.Index]
 	}
-	return complete, nil
+	return slices.DeleteFunc(complete, func(a *action) bool { return a.unusedSpare(open != nil) }), nil
+}
+
+// unusedSpare reports a spare reservation that was returned, or that shows no sign of use yet.
+func (a *action) unusedSpare(listed bool) bool {
+	switch {
+	case a.end != nil:
+		return a.end.settle != nil && a.end.settle.Unused
+	case a.call != nil:
+		return a.call.GetSpare() && !a.call.GetUnresolved() && a.call.GetRequestId() == ""
+	}
+	return !listed && a.spare() && a.accepted() && a.sent == 0
 }
 
 func (a *action) unsettled() bool { return a.Kind == meter.CallReserve && a.accepted() && a.end == nil }
@@ -69,6 +87,7 @@ func (a *action) unsettled() bool { return a.Kind == meter.CallReserve && a.acce
 func (a *action) toldBySettlement() bool { return a.unsettled() && a.reserve == nil && a.call == nil }
 
 // openCalls returns the calls that the ledger still holds, in the range of the unsettled actions.
+// It returns nil if the caller may not list them.
 func (r *Reader) openCalls(ctx context.Context, actions []*action) (map[uint64]*cretov1.OpenCall, error) {
 	open := make(map[uint64]*cretov1.OpenCall)
 	var next uint64 // calls below it have been listed
@@ -76,11 +95,14 @@ func (r *Reader) openCalls(ctx context.Context, actions []*action) (map[uint64]*
 		for a.unsettled() && next <= a.Index {
 			req := &cretov1.ListCallsRequest{Tenant: r.Tenant[:], FromId: a.Index, PageSize: nearby}
 			res, err := cretov1.NewInferenceServiceClient(r.Conn).ListCalls(ctx, req)
+			if err != nil {
+				return nil, unlessWithheld(err)
+			}
 			for _, call := range res.GetCalls() {
 				open[call.GetId()] = call
 			}
 			if next = res.GetNextId(); next <= a.Index {
-				return open, unlessWithheld(err)
+				return open, nil
 			}
 		}
 	}
@@ -131,6 +153,18 @@ func (s search) settlements(ctx context.Context, actions []*action, open map[uin
 		}
 	}
 	return nil
+}
+
+// sendTimes reads the reports of unresolved and resolved spares, which say when their calls were sent.
+func (s search) sendTimes(ctx context.Context, actions []*action, open map[uint64]*cretov1.OpenCall) error {
+	wanted := make(map[uint64]bool)
+	for _, a := range actions {
+		if a.Agent == s.agent && a.spare() && a.sent == 0 && (open[a.Index].GetUnresolved() || a.end != nil && a.end.Kind == meter.CallResolved) {
+			wanted[a.Index] = true
+		}
+	}
+	_, err := s.find(ctx, meter.CallSettle, wanted, func(e *event) uint64 { return cmp.Or(e.settle, new(meter.CallSettleBody)).Call })
+	return err
 }
 
 // toolUsage reads what merge needs to match tool calls with their usage: the events on both sides of

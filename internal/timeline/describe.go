@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -57,6 +58,11 @@ func (a *action) describe() Row {
 	case a.reserve != nil:
 		r.Model, r.Session = a.reserve.Model, a.reserve.Session
 		r.Text = Sentence{words(a.verb("call", "Called") + " "), a.model(r.Model)}
+		if a.spare() {
+			r.Text[0] = words(a.verb("make", "Made") + " a spare reservation for ")
+		}
+	case a.settle != nil && a.settle.Unused:
+		r.Text = Sentence{words(a.verb("return", "Returned") + " the unused "), numbered(LinkEvent, "spare reservation", a.settle.Call)}
 	case a.settle != nil:
 		r.Model, r.Session = a.dim("model"), a.dim(meter.DimSession)
 		r.Text = Sentence{words(a.verb("settle", "Settled") + " "), numbered(LinkEvent, "model call", a.settle.Call)}
@@ -178,6 +184,9 @@ func (a *action) finishCall(r *Row) {
 	if a.reserve == nil && a.call != nil {
 		r.Model = a.call.GetModel()
 		r.Text = Sentence{words("Called "), a.model(r.Model)}
+	}
+	if a.spare() {
+		r.Text[0], r.Time = words("Called "), time.Unix(0, max(a.Time, a.sent)).UTC()
 	}
 	if a.reserve != nil && a.reserve.Subagent != "" {
 		r.note(words("Sub-agent "), value(a.reserve.Subagent))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger/verify"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
@@ -85,10 +86,13 @@ func (e *event) opened() *oversight.Opened {
 	return orNil(oversight.DecodeOpened(e.detail))
 }
 
-// continues reports whether the event is a secondary step of an action, and so has no row of its own.
+func (e *event) spare() bool { return e.reserve != nil && e.reserve.Spare > 0 }
+
+// continues reports whether the event has no row of its own: it is a secondary step of an action, or
+// a refused spare.
 func (e *event) continues() bool {
 	if !e.accepted() {
-		return e.Kind == oversight.Request && e.refusedFor(oversight.ReasonDuplicate)
+		return e.Kind == oversight.Request && e.refusedFor(oversight.ReasonDuplicate) || kinds.RefusedSpare(e.Leaf, e.body)
 	}
 	switch e.Kind {
 	case meter.CallSettle, meter.CallResolved:

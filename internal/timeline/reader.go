@@ -60,8 +60,22 @@ type Reader struct {
 // ErrSessionHidden reports that a search by session needs the events' bodies.
 var ErrSessionHidden = errors.New("finding a session requires a role that can read event bodies, such as developer or auditor")
 
-// Page returns one page of a timeline.
-func (r *Reader) Page(ctx context.Context, q Query) (*Page, error) { return r.page(ctx, q, true) }
+// Page returns one page of a timeline. It skips pages without rows, such as the unused spares that
+// follow a burst of model calls.
+func (r *Reader) Page(ctx context.Context, q Query) (*Page, error) {
+	for skipped := 0; ; skipped++ {
+		switch p, err := r.page(ctx, q, true); {
+		case err != nil || len(p.Rows) > 0 || skipped == maxListCalls:
+			return p, err
+		case q.Before != 0 && p.Earlier != 0:
+			q.Before = p.Earlier
+		case q.Before == 0 && p.Later != 0:
+			q.Start = p.Later
+		default:
+			return p, nil
+		}
+	}
+}
 
 // Each calls visit with every page from q.Start on, until it returns false.
 func (r *Reader) Each(ctx context.Context, q Query, visit func(*Page) bool) error {
@@ -233,6 +247,8 @@ func (r *Reader) rows(ctx context.Context, actions []*action, words bool) ([]Row
 	for i, a := range actions {
 		rows[i] = a.row()
 	}
+	// A spare is reserved with the previous call's settlement, ahead of that call's tools.
+	slices.SortStableFunc(rows, func(a, b Row) int { return a.Time.Compare(b.Time) })
 	if !words {
 		return rows, nil
 	}

@@ -83,6 +83,8 @@ func isTimestamp(of reflect.Type, f reflect.StructField) bool {
 		return f.Type.Kind() == reflect.Int64
 	case "Cutoff", "Prepared", "Resumed":
 		return of == reflect.TypeFor[ledger.Restore]()
+	case "Sent":
+		return of == reflect.TypeFor[meter.CallSettleBody]()
 	case "Time": // Stripe's times are in seconds
 		return f.Type.Kind() == reflect.Int64 && of.PkgPath() != reflect.TypeFor[meter.Refusal]().PkgPath()
 	}

@@ -210,7 +210,7 @@ var table = map[string]Kind{
 	meter.BookStore: {Body: meter.BookTextBody{}},
 	meter.CallProgress: {Body: meter.CallProgressBody{},
 		Timeline: "report/Reported its running model calls"},
-	meter.CallReserve: {Body: meter.CallReserveBody{},
+	meter.CallReserve: {Body: meter.CallReserveBody{}, Result: meter.CallGrant{},
 		Timeline: "call/Called {model}", Fallback: "a model"},
 	meter.CallResolve: {Body: meter.CallSettleBody{},
 		Timeline: "resolve/Resolved the model call of {call:event}[, reason {reason}]", Fallback: "a model call"},
