@@ -62,13 +62,30 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 			filters = append(filters, &cretov1.EventFilter{Kind: name, FromTimeNs: start, ToTimeNs: o.To})
 		}
 	}
-	err = l.merge(filters, func(e *entry) (bool, error) {
+	// Settlements matter only to spares, so they are read from the first spare on.
+	var firstSpare uint64
+	visit := func(e *entry) (bool, error) {
 		if d.report.Stopped = o.Limit > 0 && d.report.Total >= o.Limit; d.report.Stopped {
 			return false, nil
 		}
-		return true, d.add(e)
-	})
-	return d.report.finish(), err
+		if err := d.add(e); err != nil || firstSpare != 0 || len(d.spares) == 0 {
+			return true, err
+		}
+		firstSpare = e.Index
+		return false, nil
+	}
+	if err = l.merge(filters, visit); err == nil && firstSpare != 0 {
+		settlements := &cretov1.EventFilter{Kind: meterkind.CallSettle}
+		if o.To != 0 {
+			settlements.ToTimeNs = o.To + 2*int64(meterkind.SpareLifetime)
+		}
+		filters = append(filters, settlements)
+		for _, f := range filters {
+			f.FromIndex = max(f.GetFromIndex(), firstSpare+1)
+		}
+		err = l.merge(filters, visit)
+	}
+	return d.finish(), err
 }
 
 // clusterLookup reads from a cluster during one call of this package.

@@ -70,10 +70,11 @@ type decider struct {
 	sameParser     bool     // the log shows feature level 5, so the nodes had this release's parser
 
 	totals, draftTotals *totals
+	spares              map[uint64]func() // each adds the decision on an open spare reservation to the report
 }
 
 func newDecider(o Options, dir *directory, zone string) (d *decider, err error) {
-	d = &decider{Options: o, directory: dir, report: newReport(o.Draft != nil), totals: newTotals(zone), draftTotals: newTotals(zone)}
+	d = &decider{Options: o, directory: dir, report: newReport(o.Draft != nil), totals: newTotals(zone), draftTotals: newTotals(zone), spares: map[uint64]func(){}}
 	if d.current, err = compile(authz.DefaultBundle()); err == nil && o.Draft != nil {
 		d.draft, err = compile(policy.Bundle(o.Draft))
 	}
@@ -82,9 +83,14 @@ func newDecider(o Options, dir *directory, zone string) (d *decider, err error) 
 
 func (d *decider) add(e *entry) error {
 	switch {
+	case !e.Outcome.Code.Accepted() && e.spare():
 	case e.Kind == kind.Request || e.Kind == meterkind.CallReserve:
 		return d.addCall(e)
 	case !e.Outcome.Code.Accepted() || e.body == nil:
+	case e.Kind == meterkind.CallSettle:
+		if len(d.spares) > 0 {
+			d.settleSpare(e)
+		}
 	case e.Kind == kind.Publish:
 		d.current, d.epoch = nil, e.Epochs.Policy+1
 		if b, err := kind.DecodePublishBody(e.body); err == nil {
@@ -149,7 +155,6 @@ func (d *decider) addCall(e *entry) error {
 	if err != nil {
 		return fmt.Errorf("read event %d: %w", e.Index, err)
 	}
-	report.Total++
 	report.Through = time.Unix(0, e.Time).UTC()
 	current := d.current
 	if e.Epochs.Policy != d.epoch {
@@ -160,6 +165,7 @@ func (d *decider) addCall(e *entry) error {
 	}
 	if c == nil {
 		d.draftTotals.missed = e.Time
+		report.Total++
 		report.undecidable(MissingHistory)
 		return nil
 	}
@@ -192,15 +198,22 @@ func (d *decider) addCall(e *entry) error {
 	} else if then.plainTotals && logged == unknown { // concurrent actions change the digest, not the answer
 		doubt = UnknownTotal
 	}
-	switch {
-	case now.missing != "":
-		report.undecidable(now.missing)
-	case d.draft != nil && logged == unknown:
-		report.undecidable(cmp.Or(then.missing, doubt, Unexplained))
-	case d.draft == nil && logged != now.outcome && then.Digest != e.Decision && doubt != "":
-		report.undecidable(doubt)
-	default:
-		report.decided(c, logged, deciding, &now)
+	record := func() {
+		switch report.Total++; {
+		case now.missing != "":
+			report.undecidable(now.missing)
+		case d.draft != nil && logged == unknown:
+			report.undecidable(cmp.Or(then.missing, doubt, Unexplained))
+		case d.draft == nil && logged != now.outcome && then.Digest != e.Decision && doubt != "":
+			report.undecidable(doubt)
+		default:
+			report.decided(c, logged, deciding, &now)
+		}
+	}
+	if e.spare() {
+		d.spares[e.Index] = record
+	} else {
+		record()
 	}
 	return nil
 }
