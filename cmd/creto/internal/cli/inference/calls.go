@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -37,6 +38,7 @@ type callView struct {
 	Session        string `json:"session,omitempty" table:"-"`
 	Subagent       string `json:"subagent,omitempty" table:"-"`
 	EstimateReason string `json:"estimate_reason,omitempty" table:"-"`
+	Spare          bool   `json:"spare,omitempty" table:"-"` // reserved before the call arrived
 }
 
 func (v callView) QuietID() string { return v.ID.String() }
@@ -47,7 +49,7 @@ func viewCall(c *cretov1.OpenCall) callView {
 		Deployment: c.GetDeployment(), Provider: c.GetProvider(), Model: c.GetModel(), MaxCost: c.GetMaxCost(), Currency: c.GetCurrency(),
 		Bounds: map[string]cmdenv.Count{}, Reserved: cmdenv.InstantNs(c.GetReservedNs()), Deadline: cmdenv.InstantNs(c.GetDeadlineNs()),
 		Unresolved: c.GetUnresolved(), RequestID: c.GetRequestId(), Reason: c.GetReason(),
-		Session: c.GetSession(), Subagent: c.GetSubagent(), EstimateReason: c.GetEstimateReason(),
+		Session: c.GetSession(), Subagent: c.GetSubagent(), EstimateReason: c.GetEstimateReason(), Spare: c.GetSpare(),
 	}
 	for meter, n := range c.GetBounds() {
 		v.Bounds[meter] = cmdenv.Count(n)
@@ -76,6 +78,7 @@ func newCallsCmd(env *cmdenv.Env) *cobra.Command {
 A call is unresolved if its gateway did not learn the usage, or has not reported the call for 25
 seconds. Look up its request ID in the provider's records, then end it with creto inference resolve.
 The reported input is the prompt's token count, if the provider sent it before the call broke off.
+With admission: ahead, one line sums up the spare reservations that are not known to be in use.
 
 --all reads the log and also lists finished calls, with their tokens and cost. The status is running,
 unresolved, settled, unbilled or resolved. TRUNCATED means that the reply reached an output limit that
@@ -96,11 +99,20 @@ their agents.`,
 					return printHistory(ctx, env, cl, nhi.ID(tenant), filter, limit)
 				}
 				var rows []callView
+				spares := map[string]uint64{} // held, by currency
 				for call, err := range modelcall.ListOpen(ctx, cl, nhi.ID(tenant), filter) {
 					if err != nil {
 						return err
 					}
-					rows = append(rows, viewCall(call))
+					if modelcall.IdleSpare(call) {
+						amount, _ := money.ParseUnits(call.GetMaxCost()) // a node formatted it
+						spares[call.GetCurrency()] += amount
+					} else {
+						rows = append(rows, viewCall(call))
+					}
+				}
+				for currency, held := range spares {
+					defer env.Infof("spare reservations hold %s; the gateway returns an unused one after a minute", money.Format(held, currency))
 				}
 				if limit > 0 && uint(len(rows)) > limit {
 					rows = rows[uint(len(rows))-limit:]

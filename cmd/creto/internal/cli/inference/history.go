@@ -21,7 +21,8 @@ const defaultHistory = 100
 // recordView is a row of `creto inference calls --all`.
 type recordView struct {
 	ID             cmdenv.Count            `json:"id"`
-	Reserved       cmdenv.Instant          `json:"reserved"`
+	Reserved       cmdenv.Instant          `json:"reserved" table:"-"`
+	Started        cmdenv.Instant          `json:"started"` // later than Reserved if the call used a spare
 	Agent          string                  `json:"agent" table:"identity"`
 	Account        string                  `json:"account" table:"-"`
 	Deployment     string                  `json:"deployment" table:"-"`
@@ -55,6 +56,7 @@ func viewRecord(r *modelcall.Record) recordView {
 		Deployment: b.Deployment, Provider: b.Provider, Model: b.Model, Status: string(r.Status), Tokens: map[string]cmdenv.Count{},
 		MaxCost: amount(b.MaxCost), Currency: b.Currency, Session: b.Session, Subagent: b.Subagent, EstimateReason: b.EstimateReason,
 	}
+	v.Started = cmdenv.InstantNs(max(r.Leaf.Time, r.Sent))
 	if r.Status == modelcall.Open {
 		v.Status = "running"
 	}
@@ -90,6 +92,7 @@ func printHistory(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant
 		rows = append(rows, viewRecord(r))
 	}
 	slices.Reverse(rows)
+	slices.SortStableFunc(rows, func(a, b recordView) int { return time.Time(a.Started).Compare(time.Time(b.Started)) })
 	warnFallbackPrices(env, rows, func(v recordView) (string, string) { return cmp.Or(v.RequestedModel, v.Model), v.EstimateReason })
 	return cmdenv.PrintList(env, rows)
 }
