@@ -53,13 +53,10 @@ func (r *Reader) complete(ctx context.Context, page []*event) ([]*action, error)
 		if err := s.settlements(ctx, own, open); err != nil {
 			return nil, err
 		}
-		if err := s.toolUsage(ctx, own, page); err != nil {
+		if err := s.sendTimes(ctx, actions(), open); err != nil {
 			return nil, err
 		}
-	}
-	ended := actions()
-	for agent := range byAgent {
-		if err := (search{Reader: r, agent: agent, found: &events}).sendTimes(ctx, ended, open); err != nil {
+		if err := s.toolUsage(ctx, own, page); err != nil {
 			return nil, err
 		}
 	}

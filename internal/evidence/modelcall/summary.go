@@ -91,9 +91,6 @@ func (s *Summary) Lines() []string {
 		}
 	}
 	add("id", fmt.Sprintf("%d, reserved at %s", s.ID, s.Reserved))
-	if s.Spare {
-		add("spare", "reserved before a call arrived")
-	}
 	if s.Sent != "" {
 		add("sent", s.Sent+" (by the gateway's clock)")
 	}

@@ -87,10 +87,8 @@ func (d *decider) add(e *entry) error {
 	case e.Kind == kind.Request || e.Kind == meterkind.CallReserve:
 		return d.addCall(e)
 	case !e.Outcome.Code.Accepted() || e.body == nil:
-	case e.Kind == meterkind.CallSettle:
-		if len(d.spares) > 0 {
-			d.settleSpare(e)
-		}
+	case e.Kind == meterkind.CallSettle && len(d.spares) > 0:
+		d.settleSpare(e)
 	case e.Kind == kind.Publish:
 		d.current, d.epoch = nil, e.Epochs.Policy+1
 		if b, err := kind.DecodePublishBody(e.body); err == nil {
