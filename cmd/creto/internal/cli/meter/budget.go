@@ -211,9 +211,10 @@ func newBudgetGetCmd(env *cmdenv.Env) *cobra.Command {
 --link, also show the budgets of the delegation chain. ACCOUNT defaults to the account of
 --account, --agent or your login, or else the root account.
 
-HELD is reserved by running model calls and open reservations. OVER is the part of SPENT that was
-reported beyond a blocking limit, here or below. It is billed, but does not reduce REMAINING. With
--o json, amounts are exact decimal strings.`,
+HELD is reserved by running model calls, open reservations and the gateway's spare reservations,
+which "creto inference calls" sums up. OVER is the part of SPENT that was reported beyond a blocking
+limit, here or below. It is billed, but does not reduce REMAINING. With -o json, amounts are exact
+decimal strings.`,
 		Example: "  creto budget get bot\n  creto budget get --agent bot -o json",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) (err error) {
