@@ -8,11 +8,14 @@ const (
 	mostRest = 49
 )
 
-// ticks is the time of all processors of the machine since it started, and how much of it nobody wanted, in any unit; zero where that is not known.
+// ticks is the time of all processors of the machine since it started, and how much of it nobody wanted; zero where that is not known.
 type ticks struct{ all, idle uint64 }
 
-// pace decides how much of one processor the audit takes: all of it while a third of the machine is idle, down to a fiftieth while it is not. It begins
-// with a fiftieth.
+// tick is the unit of ticks: USER_HZ is 100 on Linux.
+const tick = 10 * time.Millisecond
+
+// pace decides how much of one processor the audit takes: all of it while other work leaves a third of
+// the machine free, and down to a fiftieth while it does not. It begins with a fiftieth.
 type pace struct {
 	machine   func() ticks
 	before    ticks         // at the end of the last stint
@@ -30,7 +33,10 @@ func (p *pace) rest(wall, cpu time.Duration, known bool) time.Duration {
 		return 0
 	}
 	now, times := p.machine(), mostRest-p.less
-	full := 3*(now.idle-p.before.idle) < now.all-p.before.all
+	// The audit's own time is free too: one processor is half of a small machine. It counts only up
+	// to the idle time, because on a full machine the audit has taken it from other work.
+	idle := now.idle - p.before.idle
+	full := 3*(idle+min(idle, uint64(p.cpu/tick))) < now.all-p.before.all
 	if held := p.wall > 4*p.cpu; full || held { // held back on an idle machine: by a container's limit, or by the disk
 		times = min(mostRest, 2*times+1)
 	} else {

@@ -33,3 +33,26 @@ func TestPace(t *testing.T) {
 		}
 	}
 }
+
+// TestPaceOnTwoProcessors runs the pace beside other work that wants a fixed share of the machine.
+func TestPaceOnTwoProcessors(t *testing.T) {
+	for _, c := range []struct{ load, least, most float64 }{ // in processors
+		{0.5, 0.95, 1},
+		{1, 0.4, 1},
+		{1.2, 0.3, 0.8},
+		{1.4, 0, 0.03},
+		{2, 0, 0.03},
+	} {
+		var wall, idle, used, rest time.Duration
+		p := pace{machine: func() ticks { return ticks{all: uint64(2 * wall / tick), idle: uint64(idle / tick)} }}
+		for range 2000 {
+			wall, used = wall+rest+stint, used+stint
+			idle += time.Duration(float64(rest)*(2-c.load) + float64(stint)*max(0, 1-c.load))
+			rest = p.rest(stint, stint, true)
+		}
+		got := float64(used) / float64(wall)
+		if got < c.least || got > c.most {
+			t.Errorf("load of %v processors: got a share of %.2f, want %v to %v", c.load, got, c.least, c.most)
+		}
+	}
+}
