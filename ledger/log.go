@@ -142,6 +142,7 @@ type Log struct {
 
 	tiles    *store.TileCache
 	rowCache *store.RowCache
+	scans    store.ScanLimit
 
 	reclaimedBytes atomic.Uint64
 
@@ -199,7 +200,7 @@ func Open(cfg Config) (*Log, error) {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
 	o := cfg.Store()
-	o.Failure = l.failure
+	o.Failure, o.Scans = l.failure, &l.scans
 	db, err := store.Open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open ledger: open state store: %w", err)

@@ -326,6 +326,7 @@ func (s *Snapshot) Leaf(slot uint32, index uint64) ([]byte, error) {
 // during the call only. The error is a *PrunedError if one of them was pruned, and matches ErrRange if the log has not all of them.
 func (s *Snapshot) Leaves(slot uint32, from, to uint64, fn func(index uint64, leaf []byte) error) (err error) {
 	defer store.Recover(&err)
+	defer s.log.scans.Begin(s.log.db, max(from, to)-from)()
 	next := from
 	s.rows.Scan(store.RowKey(nil, store.TableLeaves, slot, nil), store.IndexKey(nil, store.TableLeaves, slot, from), false, func(raw, leaf []byte) bool {
 		if next >= to {

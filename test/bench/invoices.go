@@ -47,7 +47,7 @@ func (b *bench) invoices(ctx context.Context) error {
 		return err
 	}
 	return withIdleDev(ctx, b.bin, dir, func(d *devCluster) error {
-		// The pass fills the store's block cache, as on any node in use. It builds no invoice index.
+		// The pass builds no invoice index.
 		pass, err := onePass(ctx, d, amounts)
 		if err != nil {
 			return err

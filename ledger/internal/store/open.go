@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Options say which store is opened and how. All fields but Damaged, Failure and ReadOnly must be set.
+// Options say which store is opened and how. All fields but Damaged, Failure, Scans and ReadOnly must be set.
 type Options struct {
 	Dir          string
 	FS           vfs.FS
@@ -21,6 +21,7 @@ type Options struct {
 	ReadOnly     bool
 	Damaged      func(error) // is told when the files are not what was written
 	Failure      *Failure    // learns when files cannot be written
+	Scans        *ScanLimit  // is attached to the block cache
 }
 
 // Open opens the state store, or makes an empty one.
@@ -59,6 +60,9 @@ func (o *Options) pebble() *pebble.Options {
 	}
 	if o.Failure != nil {
 		o.Failure.listen(p.EventListener)
+	}
+	if o.Scans != nil {
+		o.Scans.attach(p)
 	}
 	p.Experimental.ValueSeparationPolicy = separation
 	p.Experimental.SpanPolicyFunc = separated
