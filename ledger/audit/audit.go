@@ -25,6 +25,7 @@ const (
 	DefaultInterval = time.Second
 	Level           = level.Disputes // feature level from which leaves can be disputed
 	maxEpochs       = 1024           // epochs of one step
+	maxUnpaced      = 16             // epochs of one step with Config.Unpaced, so that progress shows sooner
 	chunk           = 64             // leaves that are read from one snapshot
 )
 
@@ -44,6 +45,8 @@ type Config struct {
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Interval time.Duration // optional
+	// Unpaced lets the audit use a whole processor on a busy machine, for when writes wait for it.
+	Unpaced bool
 }
 
 // Auditor is one node's audit. Its methods are safe for concurrent use.
@@ -196,6 +199,9 @@ func (a *Auditor) next() (from, to uint64, slots uint32, err error) {
 		a.state.From = 1
 	}
 	from = a.state.To
+	if a.cfg.Unpaced {
+		published = min(published, from+maxUnpaced)
+	}
 	return from, min(published, from+maxEpochs), snap.Slots(), nil
 }
 
@@ -218,6 +224,9 @@ func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uin
 		if len(st.Bad)+chunk > verify.MaxAuditBad {
 			return errTooMany
 		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		if rest == 0 || a.cfg.Log.AppliedIndex() == applied {
 			continue // the stint goes on, or the log stands still
 		}
@@ -235,6 +244,9 @@ func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uin
 
 // timed does a piece of work, and says for how long to rest after it while the log grows.
 func (a *Auditor) timed(work func() error) (rest time.Duration, err error) {
+	if a.cfg.Unpaced {
+		return 0, work()
+	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cpu, known := threadTime()

@@ -250,3 +250,20 @@ func TestRun(t *testing.T) {
 		}
 	})
 }
+
+// TestUnpaced shows that an unpaced audit never rests, and reports its progress in short steps.
+func TestUnpaced(t *testing.T) {
+	w := newWorld(t)
+	w.cfg.Unpaced = true
+	for range maxUnpaced + 1 {
+		w.Accepted(w.Submit(w.usage())...)
+		w.Seal()
+	}
+	if more, err := w.Step(t.Context()); err != nil || !more || w.Status().To != maxUnpaced {
+		t.Errorf("first step: got epoch %d, more %t, %v, want epoch %d and more", w.Status().To, more, err, maxUnpaced)
+	}
+	w.pace.cpu = stint
+	if rest, err := w.timed(func() error { return nil }); rest != 0 || err != nil {
+		t.Errorf("after a stint: got a rest of %v, %v, want none", rest, err)
+	}
+}

@@ -8,7 +8,7 @@
 //   - A statement covers whole epochs, without a gap, from the first one that this node has looked at: an epoch counts once every
 //     signed leaf that it sealed, in every log, was verified by this node.
 //   - A leaf whose signature does not hold is disputed until a leaf voids it, and stands in every statement until then.
-//   - It lags freely: while the log grows it takes at most half a processor, and next to nothing where none is free; nothing waits for it.
+//   - It uses at most one processor. Unless Config.Unpaced is set, it uses a fiftieth of one while the log grows on a busy machine.
 //
 // It says nothing about what events mean, and decides nothing: Apply verifies a disputed signature itself.
 package audit
