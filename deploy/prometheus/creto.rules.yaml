@@ -265,6 +265,21 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.instance }} has found {{ $value }} leaves with invalid signatures"
           runbook_url: docs/runbooks/bad-signature.md
 
+      # One follower's audit is enough. The leader's counts only if there is no follower.
+      - alert: CretoAuditBehind
+        expr: |
+          (
+            min by (cluster) (creto_audit_lag unless creto_consensus_leading == 1)
+            or
+            min by (cluster) (creto_audit_lag)
+          ) > 1200
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: the signature audit is {{ $value }} epochs behind"
+          runbook_url: docs/runbooks/audit-behind.md
+
       - alert: CretoErasureOverdue
         expr: max by (cluster) (creto_erasures_overdue) > 0
         for: 5m

@@ -373,6 +373,39 @@ tests:
             exp_annotations:
               summary: "c: the certificate of n1 expires in 23h 55m 0s"
               runbook_url: docs/runbooks/certificate-expires.md
+  - name: the signature audit is behind on all followers, or on a single node
+    interval: 1m
+    input_series:
+      - series: 'creto_consensus_leading{job="creto", cluster="c", instance="n1"}'
+        values: '1x60'
+      - series: 'creto_audit_lag{job="creto", cluster="c", instance="n1"}'
+        values: '0x60'
+      - series: 'creto_consensus_leading{job="creto", cluster="c", instance="n2"}'
+        values: '0x60'
+      - series: 'creto_audit_lag{job="creto", cluster="c", instance="n2"}'
+        values: '5000x60'
+      - series: 'creto_consensus_leading{job="creto", cluster="c", instance="n3"}'
+        values: '0x60'
+      - series: 'creto_audit_lag{job="creto", cluster="c", instance="n3"}'
+        values: '2x4 3000x15 2x40'
+      - series: 'creto_consensus_leading{job="creto", cluster="single", instance="n1"}'
+        values: '1x60'
+      - series: 'creto_audit_lag{job="creto", cluster="single", instance="n1"}'
+        values: '2x4 2000x15 2x40'
+    alert_rule_test:
+      - {alertname: CretoAuditBehind, eval_time: 14m}
+      - alertname: CretoAuditBehind
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: "c: the signature audit is 3000 epochs behind"
+              runbook_url: docs/runbooks/audit-behind.md
+          - exp_labels: {severity: warning, cluster: single}
+            exp_annotations:
+              summary: "single: the signature audit is 2000 epochs behind"
+              runbook_url: docs/runbooks/audit-behind.md
+      - {alertname: CretoAuditBehind, eval_time: 22m}
   - name: calls are turned away
     interval: 15s
     input_series:

@@ -16,16 +16,21 @@ import (
 const auditFile = datadir.LocalDir + "/audit.cbor"
 
 func (s *Server) openAudit() (err error) {
-	s.audit, err = audit.New(audit.Config{
+	cfg := audit.Config{
 		Log: s.ledger, Node: s.identity.ID, Key: s.identity.Key, Path: s.cfg.Path(auditFile), Published: func() uint64 { return s.publisher.Published().Epoch },
-		Paused: s.busyLeading, Dispute: s.dispute, Now: s.clock.Now, Logger: s.log,
-	})
+		Paused: s.busyLeading, Dispute: s.dispute, Now: s.clock.Now, Logger: s.log, Unpaced: s.cfg.Limits.AuditLag > 0,
+	}
+	if s.opt.editAudit != nil {
+		s.opt.editAudit(&cfg)
+	}
+	s.audit, err = audit.New(cfg)
 	return err
 }
 
-// busyLeading says whether this node leads others, who audit what it lets in.
+// busyLeading reports whether this node leads others, who audit what it admits. With a limit on the
+// lag, a leader audits too: after an election, it may be the only follower left.
 func (s *Server) busyLeading() bool {
-	return s.raft.Leading() && len(s.raft.State().Servers) > 1
+	return s.cfg.Limits.AuditLag == 0 && s.raft.Leading() && len(s.raft.State().Servers) > 1
 }
 
 // dispute has a leaf voided: by the log if this node leads, otherwise by asking the leader.

@@ -79,6 +79,8 @@ type Options struct {
 	transferStage func(stage string) error
 	// editLedger changes how the ledger is opened, for tests in which its disk fails.
 	editLedger func(*ledger.Config)
+	// editAudit lets tests stall the signature audit.
+	editAudit func(*audit.Config)
 }
 
 // Listeners are open listeners; nil ones are opened from the configuration.
@@ -176,6 +178,7 @@ type Server struct {
 	closeErr error
 
 	equivocations atomic.Int64 // voters against which there is evidence
+	auditBehind   atomic.Bool  // the signature audit lags by more than limits.audit_lag
 
 	clockChange  sync.Mutex // one SetClock call at a time
 	memberChange sync.Mutex // on the leader: one change of membership or of the active level at a time

@@ -30,6 +30,9 @@ const (
 	maxAnchors = 8
 )
 
+// minAuditLag leaves time to publish an epoch, audit it and tell the other nodes.
+const minAuditLag = 10 * time.Second
+
 // maxConfigSize bounds a configuration file, in bytes.
 const maxConfigSize = 1 << 20
 
@@ -512,6 +515,10 @@ type LimitsConfig struct {
 	Streams int `yaml:"streams,omitempty"`
 	// Maximum total size of in-flight client requests. Default: 256 MiB.
 	RequestBytes int `yaml:"request_bytes,omitempty"`
+	// Refuse new writes while every follower's signature audit is further behind than this. At least
+	// 10s. The audit then runs at full speed, also on the leader. Use the same value on every node.
+	// Default: no limit.
+	AuditLag time.Duration `yaml:"audit_lag,omitempty"`
 	// Limits for each tenant without an entry in `tenants`. 0 selects the default and -1 means
 	// unlimited. Values set with `creto tenant limits set` take precedence, field by field.
 	Tenant TenantLimits `yaml:"tenant,omitempty"`

@@ -48,13 +48,13 @@ func TestConfig(t *testing.T) {
 		Peers: []PeerConfig{{}}, SPIFFE: SPIFFEConfig{EndpointSocket: "/run/x"}, CADir: "ca",
 		Inference: InferenceConfig{Config: "gateway.yaml"},
 	}
-	bad.Limits.Tenant.Calls = -2
+	bad.Limits.Tenant.Calls, bad.Limits.AuditLag = -2, 1
 	bad.EnsureDefaults()
 	err = bad.Validate()
 	if err == nil {
 		t.Fatal("bad configuration accepted")
 	}
-	for _, want := range []string{"data_dir", "listen.peer", "listen.grpc", "listen.admin", "plain_read", "log.level", "log.format", "raft timers", "peers[0]", "spiffe.endpoint_socket", "ca_dir", "inference.tenant", "inference needs listen.api", "limits.tenant"} {
+	for _, want := range []string{"data_dir", "listen.peer", "listen.grpc", "listen.admin", "plain_read", "log.level", "log.format", "raft timers", "peers[0]", "spiffe.endpoint_socket", "ca_dir", "inference.tenant", "inference needs listen.api", "limits.tenant", "limits.audit_lag"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to name %s too", err, want)
 		}

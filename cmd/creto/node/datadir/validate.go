@@ -169,6 +169,9 @@ func (c *Config) Validate() error {
 			break
 		}
 	}
+	if lag := c.Limits.AuditLag; lag != 0 && lag < minAuditLag {
+		bad("limits.audit_lag is %v, but must be at least %v; omit it for no limit", lag, minAuditLag)
+	}
 	if c.Limits.RequestBytes < LargestRequest {
 		bad("limits.request_bytes must be at least %d, the maximum request size", LargestRequest)
 	}
