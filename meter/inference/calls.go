@@ -207,6 +207,10 @@ func (h Calls) resolve(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *C
 	if len(b.Counts) > 0 || b.OutputLimit > 0 {
 		return meter.Refuse(verify.OutcomeInvalid, "only the gateway can report token counts or an output limit")
 	}
+	// Its gateway would not notice, and would send a call that no budget holds.
+	if call.Reservation.Spare > 0 && !call.Unresolved && at.Time < call.Reserved+int64(kind.SpareLifetime) {
+		return meter.Refuse(verify.OutcomeConflict, "a gateway may still use this spare reservation; resolve it when it is a minute old")
+	}
 	d, _ := h.end(v, at, call, b)
 	usage := ledger.SystemLeaf{
 		Kind: kind.CallResolved, Body: canon.MustMarshal(b), Agent: call.Agent, Link: call.Link, Account: call.Account, Quantities: d.Quantities,

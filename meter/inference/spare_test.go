@@ -76,3 +76,16 @@ func TestLevel4RefusesSparesAsUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestUsableSpareCannotBeResolved(t *testing.T) {
+	w := newWorldAt(t, level.SpareCalls)
+	resolve := func(id uint64) ledger.EventResult {
+		return w.Submit(w.Event(w.Authority, kind.CallResolve, kind.CallSettleBody{Call: id}))[0]
+	}
+	usable, unresolved := w.Accepted(w.reserveSpare(1, 1)).Index, w.Accepted(w.reserveSpare(1, 2)).Index
+	w.settle(kind.CallSettleBody{Call: unresolved, Unresolved: true})
+	w.Accepted(resolve(unresolved))
+	w.Want(verify.OutcomeConflict, resolve(usable))
+	w.Advance(kind.SpareLifetime)
+	w.Accepted(resolve(usable))
+}
