@@ -36,10 +36,10 @@ type inferenceService struct {
 func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCallsRequest) (*cretov1.ListCallsResponse, error) {
 	size := cmp.Or(int(req.GetPageSize()), 100)
 	resp := new(cretov1.ListCallsResponse)
-	list := func(v ledger.View, info *cretov1.ReadInfo, selected func(*inference.Call) bool) {
+	list := func(v ledger.View, info *cretov1.ReadInfo, selected func(uint64, *inference.Call) bool) {
 		now, stable := max(info.GetTimeNs(), s.now()), s.stableFor()
 		inference.EachCall(v, req.GetFromId(), func(id uint64, c *inference.Call) bool {
-			if q := req.GetHolding(); q != nil && !holds(c, q, info.GetTimeNs()) || !selected(c) {
+			if q := req.GetHolding(); q != nil && !holds(c, q, info.GetTimeNs()) || !selected(id, c) {
 				return true
 			}
 			if len(resp.Calls) == size {
@@ -54,7 +54,7 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 	if q := req.GetOutdatedSpares(); q == nil {
 		err = s.reads.View(ctx, nhi.ID(req.GetTenant()), req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
 			resp.Read = info
-			list(v, info, func(*inference.Call) bool { return true })
+			list(v, info, func(uint64, *inference.Call) bool { return true })
 			return nil
 		})
 	} else {
@@ -65,8 +65,8 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 			}
 			return ledger.Guard(func() error {
 				if changes := spares.ChangesSince(snap, v, q.GetFromIndex()); changes.Any() {
-					list(v, info, func(c *inference.Call) bool {
-						return c.Reservation.Replica == [8]byte(q.GetReplica()) && changes.Affect(c)
+					list(v, info, func(id uint64, c *inference.Call) bool {
+						return c.Reservation.Replica == [8]byte(q.GetReplica()) && changes.Affect(id, c)
 					})
 				}
 				return nil

@@ -2,7 +2,6 @@
 package spares
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ import (
 const maxEvents = 20_000
 
 // harmless has the frequent kinds that cannot stop a model call, unless they raise an epoch. A name
-// that ends in a dot is a prefix. Any other kind outdates all spares, which only costs a commit.
+// that ends in a dot is a prefix. Any other kind outdates all earlier spares, which only costs a commit.
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
 	"access.person", "access.token", "approver.session", "token.create", "workload.exchange", "sandbox.sample", "sandbox.usage",
@@ -28,7 +27,7 @@ var harmless = []string{
 
 // Changes is the effect of a range of events on spare reservations.
 type Changes struct {
-	all      bool
+	before   uint64          // every spare with a lower ID is outdated
 	accounts []nhi.ID        // whose budgets a sign-in can have changed
 	refusals []*kind.Refusal // of requests that holds have blocked
 	now      int64
@@ -37,7 +36,10 @@ type Changes struct {
 // ChangesSince reads a tenant's events from an index on. If it cannot, all spares are outdated.
 func ChangesSince(snap *ledger.Snapshot, v ledger.View, from uint64) *Changes {
 	c, end := &Changes{now: snap.Time()}, v.NextIndex()
-	if c.all = from == 0 || from > end || end-from > maxEvents; c.all || from == end {
+	if from == 0 || from > end || end-from > maxEvents {
+		c.before = end
+	}
+	if c.before > 0 || from == end {
 		return c
 	}
 	needsDetail := func(leaf *verify.Leaf) bool {
@@ -46,15 +48,15 @@ func ChangesSince(snap *ledger.Snapshot, v ledger.View, from uint64) *Changes {
 	epochs := v.Epochs()
 	err := snap.Walk(v.Tenant().Slot, from, end, needsDetail, func(leaf *verify.Leaf, _, detail []byte) error {
 		if leaf.Epochs != epochs || !c.add(leaf, detail) {
-			return errAll
+			c.before = leaf.Index + 1
 		}
 		return nil
 	})
-	c.all = err != nil
+	if err != nil {
+		c.before = end
+	}
 	return c
 }
-
-var errAll = errors.New("the event may affect every spare")
 
 // add reports false if the event's effect cannot be narrowed down.
 func (c *Changes) add(leaf *verify.Leaf, detail []byte) bool {
@@ -81,14 +83,14 @@ func (c *Changes) add(leaf *verify.Leaf, detail []byte) bool {
 }
 
 // Any reports whether the changes can affect a spare.
-func (c *Changes) Any() bool { return c.all || len(c.accounts)+len(c.refusals) > 0 }
+func (c *Changes) Any() bool { return c.before > 0 || len(c.accounts)+len(c.refusals) > 0 }
 
 // Affect reports whether a call is a spare that its gateway must stop using.
-func (c *Changes) Affect(call *inference.Call) bool {
+func (c *Changes) Affect(id uint64, call *inference.Call) bool {
 	if call.Reservation.Spare == 0 || call.Unresolved {
 		return false
 	}
-	return c.all || slices.Contains(c.accounts, call.Account) || slices.ContainsFunc(c.refusals, func(r *kind.Refusal) bool {
+	return id < c.before || slices.Contains(c.accounts, call.Account) || slices.ContainsFunc(c.refusals, func(r *kind.Refusal) bool {
 		return call.Hold.Holds(r.Account, r.Link, r.Meter, r.Period, c.now)
 	})
 }
