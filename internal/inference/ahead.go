@@ -52,7 +52,7 @@ func (g *Gateway) useSpare(ctx context.Context, x *exchange, p *sparePool, limit
 // should have none.
 func (g *grant) nextCall() *kind.CallReserveBody {
 	q, next := g.quote, *g.quote.reservation
-	if g.pool == nil || g.tight || next.Estimated || g.limits.MaxOutput > 0 {
+	if g.pool == nil || g.tight || next.Estimated { // a lowered output limit means a tight budget
 		return nil
 	}
 	input := q.bounds.Input
@@ -67,10 +67,10 @@ func (g *grant) nextCall() *kind.CallReserveBody {
 
 // checkSpares asks the ledger which spares the events since the last check have outdated.
 func (g *Gateway) checkSpares(ctx context.Context) {
+	defer g.spares.sweep() // calls open pools at every level
 	if g.featureLevel.Load() < level.SpareCalls {
 		return
 	}
-	defer g.spares.sweep()
 	ctx, cancel := context.WithTimeout(ctx, spareCheckTimeout)
 	defer cancel()
 	check := spareCheck{asked: time.Now(), outdated: map[uint64]bool{}}

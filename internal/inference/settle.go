@@ -137,7 +137,8 @@ func (a *attempt) finish(outcome string) {
 	if s.Sent = a.grant.sent; s.Sent != 0 && s.Unresolved && s.HoldCost == 0 { // a spare holds more than the call can cost
 		s.HoldCost, s.HoldBounds = a.grant.maxCost, a.grant.quote.reservation.Bounds
 	}
-	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: s, Urgent: a.grant.tight, Linger: a.g.spares.linger(pool), Answered: a.answered})
+	urgent := a.grant.tight || outcome == "overrun" // spares stay usable until the ledger has the overrun
+	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: s, Urgent: urgent, Linger: a.g.spares.linger(pool), Answered: a.answered})
 	if outcome == "settled" {
 		a.g.spares.finish(pool, a.grant.nextCall(), s.Counts)
 	}

@@ -274,9 +274,9 @@ func (s *spares) checkedSize() uint64 {
 func (s *spares) confirm(check spareCheck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// After a long gap, a restore may have replaced the log that had the spares.
+	// A restore may have replaced the log that had the spares, and the new one cannot list them.
 	now := time.Now()
-	all := !s.confirmed(now)
+	all := !s.confirmed(now) || check.logSize < s.checked.logSize
 	if s.checked = check; !all && len(check.outdated) == 0 {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/accounting"
+	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -112,6 +113,11 @@ func TestSpareIsUsedOnlyWhileValid(t *testing.T) {
 			r.decide(verify.OutcomeAccepted, canon.MustMarshal(kind.CallGrant{Until: time.Now().Add(time.Second).UnixNano()}))
 			time.Sleep(time.Second)
 		}, false},
+		"log gets shorter": {func(r *spareRig) {
+			r.confirm(spareCheck{asked: time.Now(), logSize: 9})
+			r.grant()
+			r.check()
+		}, false},
 		"ledger's clock jumps": {func(r *spareRig) {
 			r.grant()
 			r.confirm(spareCheck{asked: time.Now(), ledgerTime: time.Now().Add(time.Hour).UnixNano()})
@@ -198,4 +204,26 @@ func TestRefusedSpareIsNotAskedForAgain(t *testing.T) {
 			t.Error("did not ask again after a minute")
 		}
 	})
+}
+
+func TestPoolsEndBelowTheFeatureLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Gateway{spares: newSpares(&spareRig{t: t}, func(string) {})}
+		g.spares.finish(g.spares.open(spareKey{caller: &caller{spender: new(spender)}}), callOf(1), nil)
+		time.Sleep(2 * kind.SpareLifetime)
+		if g.checkSpares(t.Context()); len(g.spares.pools) != 0 {
+			t.Errorf("got %d idle pools, want none", len(g.spares.pools))
+		}
+	})
+}
+
+// Reading a large budget sets MaxOutput to the call's own limit.
+func TestCallThatReadItsBudgetGetsASpare(t *testing.T) {
+	g := &grant{pool: new(sparePool), quote: &quote{reservation: callOf(1)}, limits: wire.Limits{MaxOutput: 128_000}}
+	if g.nextCall() == nil {
+		t.Error("got no spare on a large budget")
+	}
+	if g.tight = true; g.nextCall() != nil {
+		t.Error("got a spare on a tight budget")
+	}
 }
