@@ -12,6 +12,7 @@ import (
 type openCall struct {
 	reserve  *verify.Leaf
 	currency string
+	spare    bool
 	holds    map[string]*lease // by meter
 }
 
@@ -24,7 +25,7 @@ func (q *quotas) reserveCall(body []byte, l *verify.Leaf) error {
 	if err := q.open(l.Account); err != nil {
 		return err
 	}
-	call := &openCall{reserve: l, currency: b.Currency, holds: make(map[string]*lease)}
+	call := &openCall{reserve: l, currency: b.Currency, spare: b.Spare > 0, holds: make(map[string]*lease)}
 	for _, n := range kind.CallQuantities(b.Bounds, b.Currency, b.MaxCost) {
 		list, err := q.list(l.Account, l.Link, n.Meter, l.Time)
 		if err != nil {
@@ -32,6 +33,9 @@ func (q *quotas) reserveCall(body []byte, l *verify.Leaf) error {
 		}
 		for _, c := range list {
 			if k := q.counter(c); c.holds {
+				if margin := kind.SpareRoom * uint64(b.Spare); margin > 0 && !c.loose && k.room(c.limit)/margin < n.N {
+					return fmt.Errorf("spare %d holds %d of %s, but the room is only %d", b.Spare, n.N, n.Meter, k.room(c.limit))
+				}
 				k.open += n.N
 				if err := hold(c, k, n.N); err != nil {
 					return err
@@ -77,6 +81,8 @@ func (q *quotas) endCall(body []byte, l *verify.Leaf) error {
 		return fmt.Errorf("call %d was reserved for another agent, link or account", b.Call)
 	case !slices.Equal(l.Quantities, kind.CallQuantities(b.Quantities, call.currency, b.Cost)):
 		return fmt.Errorf("the leaf has quantities %v, which are not those of its body", l.Quantities)
+	case (b.Unused || b.Sent != 0) && !call.spare:
+		return fmt.Errorf("call %d is settled as a spare, but was not reserved as one", b.Call)
 	case b.Unresolved:
 		q.shrinkCall(call, b)
 		return nil

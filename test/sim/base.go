@@ -47,6 +47,7 @@ type base struct {
 	leases   nhi.ID // account with leases of seconds
 	funds    nhi.ID // account that claims reserve from
 	commands [][]byte
+	gateway  *gateway
 	kek      keyring.KEK
 
 	// publishers are members with their keys parsed, which takes longer than all else that is asked of them.
@@ -211,6 +212,7 @@ func buildBase(tb testing.TB) *base {
 	for _, e := range f.Entries {
 		b.commands = append(b.commands, e.Data)
 	}
+	b.gateway = buildGateway(f, b.agents[0], alice)
 	b.kek, err = keyring.NewFileKEK(make([]byte, 32), ledgertest.Random("kek"))
 	must(err)
 	return b

@@ -37,9 +37,9 @@ var allRuns = total{began: time.Now()}
 // again is how often a seed that failed is run once more: the order of goroutines is not the seed's.
 const again = 3
 
-// options are what a seed alone decides: every fourth run has its clocks certified.
+// options are what a seed alone decides: every fourth run has its clocks certified, and every second has model calls.
 func options(seed uint64) Options {
-	o := Options{Seed: seed, Steps: fixedStep, Time: seed%4 == 3}
+	o := Options{Seed: seed, Steps: fixedStep, Time: seed%4 == 3, Calls: seed%2 == 0}
 	if os.Getenv("CRETO_SIM_TRACE") != "" {
 		o.Trace = os.Stderr
 	}
@@ -147,6 +147,9 @@ func runSeeds(t *testing.T, from, to uint64) {
 	t.Log(s.summary())
 	if s.deaths == 0 || s.reads == 0 || from != to && s.unsure == 0 {
 		t.Errorf("%d deaths, %d reads, %d events without an answer: too little has happened to show anything", s.deaths, s.reads, s.unsure)
+	}
+	if from != to && s.looked["calls"] == 0 {
+		t.Error("no model call was settled")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,6 +41,8 @@ type Options struct {
 	Think   time.Duration
 	// Time has the nodes' clocks certified, as servers do. It costs signatures every second; without it all stamps are CARRIED.
 	Time bool
+	// Calls adds a gateway that reserves and settles model calls and spares.
+	Calls bool
 	// Break plants a bug, to see whether it is found.
 	Break Break
 	// Trace receives the trace line by line; nil: it is only kept.
@@ -249,6 +252,9 @@ func (w *world) play() {
 	clients.Go(func() { asker.ask(cctx) })
 	clients.Go(func() { watcher.watch(cctx) })
 	clients.Go(func() { w.client(w.opt.Clients + 2).rotateTokens(cctx) })
+	if w.opt.Calls {
+		clients.Go(func() { w.client(w.opt.Clients + 3).callModels(cctx) })
+	}
 	if w.opt.Script != nil {
 		w.opt.Script(w)
 	} else {
@@ -286,7 +292,11 @@ func (w *world) lay() {
 	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
 	defer cancel()
 	p := w.leaderWithin(ctx)
-	for i, data := range w.base.commands {
+	commands := w.base.commands
+	if w.opt.Calls {
+		commands = slices.Concat(commands, w.base.gateway.commands)
+	}
+	for i, data := range commands {
 		if _, _, err := p.raft.Propose(ctx, data); err != nil {
 			w.t.Fatalf("lay command %d: %v", i, err)
 		}
