@@ -134,16 +134,26 @@ func TestCodingAgents(t *testing.T) {
 					s.checkFinished(t, out, err)
 				})
 			}
-			t.Run(a.name+"/"+sc.name+"/creto", func(t *testing.T) {
-				t.Parallel()
-				testThroughGateway(t, a, startSession(t, sc, a.tool))
-			})
+			for _, admission := range []string{"commit", "ahead"} {
+				t.Run(a.name+"/"+sc.name+"/creto-"+admission, func(t *testing.T) {
+					t.Parallel()
+					testThroughGateway(t, a, startSession(t, sc, a.tool), admission)
+				})
+			}
 		}
 		if a.name == "claude" {
 			t.Run(a.name+"/subagents/creto", func(t *testing.T) {
 				t.Parallel()
 				testSubagents(t, a, startSession(t, scenario{}, a.tool))
 			})
+		}
+		if a.listedModel != nil {
+			for name, flags := range map[string][]string{"plain": nil, "supervised": {"--supervised"}} {
+				t.Run(a.name+"/spares/"+name, func(t *testing.T) {
+					t.Parallel()
+					testSpares(t, a, flags...)
+				})
+			}
 		}
 		t.Run(a.name+"/refusal/creto", func(t *testing.T) {
 			t.Parallel()
@@ -200,8 +210,8 @@ func (a codingAgent) start(t *testing.T, s *session, prefix ...string) (wait fun
 // clusters counts the clusters of this namespace, which get fixed ports so that they can restart.
 var clusters atomic.Int32
 
-func testThroughGateway(t *testing.T, a codingAgent, s *session) {
-	g, run := s.startGateway(t, "--port", strconv.Itoa(20000+100*int(clusters.Add(1))))
+func testThroughGateway(t *testing.T, a codingAgent, s *session, admission string) {
+	g, run := s.startGateway(t, "--admission", admission, "--port", strconv.Itoa(20000+100*int(clusters.Add(1))))
 	release := func(func()) {}
 	if s.restart {
 		release = s.holdSecondFile(t)

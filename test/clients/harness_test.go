@@ -224,7 +224,7 @@ func (r record) output() uint64 {
 }
 
 // settled returns the calls since its last use, in order. It waits until there are at least n and
-// each has a settlement.
+// each has a settlement, which takes a minute for a spare that stays unused. It leaves those out.
 func (g *gateway) settled(t *testing.T, n int) (records []record) {
 	t.Helper()
 	var next uint64
@@ -242,8 +242,11 @@ func (g *gateway) settled(t *testing.T, n int) (records []record) {
 			return err
 		}
 		err = g.ledger.EachAccepted(ctx, g.tenant, kind.CallReserve, g.next, 0, func(leaf *verify.Leaf, payload []byte) error {
-			if settlements[leaf.Index] == nil {
+			switch settlement := settlements[leaf.Index]; {
+			case settlement == nil:
 				return fmt.Errorf("call %d has no settlement", leaf.Index)
+			case settlement.Unused:
+				return nil
 			}
 			event, err := nhi.DecodeEvent(payload)
 			if err != nil {

@@ -4,6 +4,7 @@ package clients
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -35,6 +36,7 @@ const (
 // A scenario is what happens in a session besides its tool calls.
 type scenario struct {
 	name     string
+	steps    int   // files to read, if not sessionSteps
 	longTurn int64 // output tokens of the second turn
 	compact  bool  // the client must compact its history after that turn
 	errors   int   // answers with status 500, from the second turn on
@@ -68,7 +70,7 @@ func startSession(t *testing.T, sc scenario, tool func(body []byte, file string)
 func newSession(t *testing.T, sc scenario, tool func(body []byte, file string) provider.Script, o provider.Options) *session {
 	t.Helper()
 	s := &session{scenario: sc, dir: t.TempDir(), tool: tool}
-	for step := range sessionSteps {
+	for step := range cmp.Or(sc.steps, sessionSteps) {
 		s.contents = append(s.contents, "content-"+rand.Text())
 		check(t, os.WriteFile(filepath.Join(s.dir, stepFile(step)), []byte(s.contents[step]+"\n"), 0o600))
 	}
@@ -87,7 +89,7 @@ func (s *session) next(_ string, body []byte) provider.Script {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	has := func(text string) bool { return bytes.Contains(body, []byte(text)) }
-	if s.read < sessionSteps && has(s.contents[s.read]) {
+	if s.read < len(s.contents) && has(s.contents[s.read]) {
 		s.read++
 	}
 	if s.compact && s.read > 0 && !has(summaryText) && asksForSummary(body) {
@@ -103,7 +105,7 @@ func (s *session) next(_ string, body []byte) provider.Script {
 		s.failed++
 		return provider.Script{Status: http.StatusInternalServerError}
 	}
-	if s.read == sessionSteps {
+	if s.read == len(s.contents) {
 		s.finished, script = true, provider.Script{Text: finalAnswer}
 	}
 	const visible = 100 // output tokens besides the reasoning
