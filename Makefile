@@ -361,9 +361,9 @@ bench-audit: build ## measure the time and memory of creto audit on 50,000 and 5
 
 .PHONY: bench-inference bench-gateways
 bench-inference: build bin/peers bench-gateways ## run only the model call rows of `make bench`
-	$(GO) run ./test/bench -time $(ROUNDTIME) -only inference,prompt,disk
+	$(GO) run ./test/bench -time $(ROUNDTIME) -only inference,limit,supervised,prompt,disk
 
-# The gateways of LiteLLM and Portkey.
+# LiteLLM looks for its Rust gateway in a virtual environment.
 bench-gateways:
-	-@tools/pinned.sh pip bin/clients/litellm-proxy test/bench/testdata/litellm-proxy.txt
-	-@tools/pinned.sh npm bin/portkey test/bench/testdata/portkey --ignore-scripts
+	-@tools/pinned.sh pip bin/clients/uv test/python/testdata/uv.txt
+	-@tools/pinned.sh uv bin/clients/litellm-proxy test/bench/testdata/litellm-proxy.txt

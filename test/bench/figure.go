@@ -38,7 +38,7 @@ func median(values []float64) float64 { return slices.Sorted(slices.Values(value
 
 func (b *bench) add(f Figure) {
 	b.report.Figures = append(b.report.Figures, f)
-	fmt.Fprintf(b.out, "  %-44s %12.3f %-10s", f.Name, f.Value, f.Unit)
+	fmt.Fprintf(b.out, "  %-50s %12.3f %-10s", f.Name, f.Value, f.Unit)
 	for _, k := range slices.Sorted(maps.Keys(f.More)) {
 		fmt.Fprintf(b.out, "  %s=%.3f", k, f.More[k])
 	}

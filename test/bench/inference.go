@@ -2,216 +2,178 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/nhi"
-	creto "github.com/creto-systems/creto/sdk/go"
-	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
 )
 
 const openStreams = 1000
 
-var singleCalls = callLoad{name: "call, 1 at a time", concurrency: 1, chunks: 16}
+var singleCalls = callLoad{key: "small", name: "1 KiB", concurrency: 1, chunks: 16}
 
-// callLoads are measured in this order.
-var callLoads = []callLoad{
-	singleCalls,
-	{name: "call, 32 at a time", concurrency: 32, chunks: 16},
-	{name: "stream, 32 at a time", concurrency: 32, chunks: 100, stream: true, script: "delay=5ms"},
+// callLoads returns the loads of the inference row, in the order of measurement.
+func callLoads() []callLoad {
+	return []callLoad{
+		singleCalls,
+		{key: "large", name: "200 KiB, 50 calls/s", concurrency: 1, rate: 50, chunks: 16, next: conversations(turnBytes)},
+		{key: "callers", name: "32 callers", concurrency: 32, chunks: 16},
+		{key: "streams", name: "32 streams", concurrency: 32, chunks: 100, stream: true, script: "delay=5ms"},
+	}
 }
 
-// comparison has several ways to call one provider.
+// chooseLoads returns the loads that names select. Their keys in names become the row's name.
+func chooseLoads(names []string) []callLoad {
+	all := slices.Contains(names, "rows") || slices.Contains(names, "inference")
+	loads := slices.DeleteFunc(callLoads(), func(l callLoad) bool { return !all && !slices.Contains(names, l.key) })
+	for i, name := range names {
+		if slices.ContainsFunc(loads, func(l callLoad) bool { return l.key == name }) {
+			names[i] = "inference"
+		}
+	}
+	return loads
+}
+
+// comparison has several ways to call a provider.
 type comparison struct {
 	*bench
-	upstream               *provider.Server
-	ledger                 *devCluster
-	servers                []*server
-	direct, creto          *endpoint
-	litellm, portkey, bare *endpoint // started by the rows that need them
-	idleCores              float64   // used by the ledger without calls
-	billed                 int64     // by the provider for calls through Creto, in billionths of a dollar
+	direct        *endpoint
+	commit, ahead *gateway
+	servers       []*server // of other proxies
 }
 
-// withGateway runs fn with a new provider, ledger and gateway.
-func (b *bench) withGateway(ctx context.Context, fn func(*comparison) error) (err error) {
-	dir, err := os.MkdirTemp(b.dir, "inference-")
-	if err != nil {
-		return err
-	}
-	c := &comparison{bench: b}
-	if c.upstream, err = provider.Start(provider.Options{}); err != nil {
-		return err
-	}
-	defer c.upstream.Close()
-	c.direct = newEndpoint(c.upstream.URL, "unused")
-	if err := c.startLedger(ctx, dir); err != nil {
-		return err
-	}
-	defer func() {
-		for _, s := range c.servers {
-			s.stop()
-		}
-		err = errors.Join(err, c.ledger.stop())
-	}()
-	gateway, err := c.startGateway(ctx)
-	if err != nil {
-		return err
-	}
-	c.servers = append(c.servers, gateway)
-	return fn(c)
-}
+func (c *comparison) gateways() []*gateway { return []*gateway{c.commit, c.ahead} }
 
-// inference compares Creto's gateway with those of LiteLLM and Portkey.
-func (b *bench) inference(ctx context.Context) error {
-	return b.withGateway(ctx, func(c *comparison) error { return c.compareGateways(ctx) })
-}
-
-func (c *comparison) compareGateways(ctx context.Context) (err error) {
-	if c.portkey, err = c.startPortkey(ctx); err != nil {
+// withGateways runs fn with a new gateway in each admission mode. Each has its own cluster, so that
+// the nodes' deferred work counts for the gateway that caused it.
+func (b *bench) withGateways(ctx context.Context, agents agentSet, fn func(*comparison) error) error {
+	_, err := b.withGateway(ctx, "commit", agents, func(commit *gateway) error {
+		_, err := b.withGateway(ctx, "ahead", agents, func(ahead *gateway) error {
+			upstream, err := provider.Start(provider.Options{})
+			if err != nil {
+				return err
+			}
+			defer upstream.Close()
+			c := &comparison{bench: b, direct: newEndpoint("direct", upstream.URL, "unused"), commit: commit, ahead: ahead}
+			defer func() {
+				for _, s := range c.servers {
+					s.stop()
+				}
+			}()
+			return fn(c)
+		})
 		return err
-	}
-	if c.litellm, err = c.startLiteLLM(ctx); err != nil {
-		return err
-	}
-	if c.bare, err = c.startBareProxy(ctx); err != nil {
-		return err
-	}
-	// LiteLLM imports modules during its first calls, and Node.js optimizes only code that has run.
-	for _, e := range []*endpoint{c.litellm, c.portkey, c.creto} {
-		if _, err := c.send(ctx, e, singleCalls, 3*time.Second); err != nil {
-			return err
-		}
-	}
-	if err := c.measureIdle(); err != nil {
-		return err
-	}
-	for _, load := range callLoads {
-		if err := c.compare(ctx, load); err != nil {
-			return fmt.Errorf("%s: %w", load.name, err)
-		}
-	}
-	c.add(Figure{
-		Name: "gateway peak memory", Value: memoryMiB(c.creto.pid, "VmHWM"), Unit: "MiB",
-		More: map[string]float64{
-			"litellm_MiB": memoryMiB(c.litellm.pid, "VmHWM"), "portkey_MiB": memoryMiB(c.portkey.pid, "VmHWM"),
-			"ledger_MiB": memoryMiB(c.ledger.ready.PID, "VmHWM"),
-		},
 	})
-	if err := c.holdStreams(ctx); err != nil {
-		return fmt.Errorf("open streams: %w", err)
-	}
-	return c.checkBill(ctx)
-}
-
-func (c *comparison) measureIdle() error {
-	const window = 5 * time.Second
-	time.Sleep(time.Second) // for the publication of the setup's events
-	before, err := processCPU(c.ledger.ready.PID)
-	if err != nil {
-		return err
-	}
-	time.Sleep(window)
-	after, err := processCPU(c.ledger.ready.PID)
-	c.idleCores = (after - before).Seconds() / window.Seconds()
 	return err
 }
 
-// send runs a load against one endpoint and tracks the provider's bill for Creto's calls.
-func (c *comparison) send(ctx context.Context, e *endpoint, load callLoad, d time.Duration) (latencies, error) {
-	if e == c.creto {
-		before := c.upstream.Bill().Total
-		defer func() { c.billed += c.upstream.Bill().Total - before }()
-	}
-	return e.run(ctx, load, d, nil)
-}
-
-// holdStreams reports the gateway's memory while many streams wait for the provider.
-func (c *comparison) holdStreams(ctx context.Context) error {
-	load := callLoad{concurrency: openStreams, chunks: 100, stream: true, script: "pause=hold"}
-	before := c.upstream.Bill().Total
-	var resident float64
-	_, err := c.creto.run(ctx, load, 0, func() {
-		resident = residentMiB(c.creto.pid)
-		c.upstream.Release("hold")
-	})
-	if err != nil {
-		return err
-	}
-	c.billed += c.upstream.Bill().Total - before
-	c.add(Figure{
-		Name: fmt.Sprintf("gateway memory, %d open streams", openStreams), Value: resident, Unit: "MiB",
-		More: map[string]float64{"peak_MiB": memoryMiB(c.creto.pid, "VmHWM")},
-	})
-	return nil
-}
-
-// checkBill fails unless Creto settled every call at the provider's price.
-func (c *comparison) checkBill(ctx context.Context) error {
-	ready := c.ledger.ready
-	var tenant nhi.ID
-	if err := tenant.UnmarshalText([]byte(ready.Tenant)); err != nil {
-		return err
-	}
-	client, err := creto.Dial(ctx, creto.Options{Addrs: ready.GRPC, CA: ready.CA, Token: ready.ReadToken})
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	err = cluster.Eventually(ctx, time.Minute, "the settlements", func(ctx context.Context) error {
-		for call, err := range modelcall.ListOpen(ctx, client, tenant, modelcall.Filter{}) {
-			return errors.Join(err, fmt.Errorf("call %d is open", call.GetId()))
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	out, _, err := c.ledger.run(ctx, "usage", "cost", "-o", "json")
-	if err != nil {
-		return err
-	}
-	var cost struct{ Amount string }
-	if err := json.Unmarshal(out, &cost); err != nil {
-		return err
-	}
-	if want := money.Amount(uint64(c.billed)).String(); cost.Amount != want {
-		return fmt.Errorf("the ledger charged %s USD, but the provider billed %s", cost.Amount, want)
-	}
-	fmt.Fprintf(c.out, "  the ledger and the provider both billed %s USD\n", cost.Amount)
-	return nil
-}
-
-// cpuMillis returns the CPU time that each process used while fn ran.
-func cpuMillis(pids []int, fn func() error) ([]float64, error) {
-	before, err := cpuSeconds(pids)
-	if err != nil {
-		return nil, err
-	}
-	if err := fn(); err != nil {
-		return nil, err
-	}
-	used, err := cpuSeconds(pids)
-	for i := range used {
-		used[i] = 1000 * (used[i] - before[i])
-	}
-	return used, err
-}
-
-func cpuSeconds(pids []int) ([]float64, error) {
-	var seconds []float64
-	for _, pid := range pids {
-		cpu, err := processCPU(pid)
+// inference compares both admission modes with LiteLLM's Rust gateway.
+func (b *bench) inference(ctx context.Context) error {
+	return b.withGateways(ctx, budgetedAgents, func(c *comparison) error {
+		litellm, err := c.startLiteLLM(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		seconds = append(seconds, cpu.Seconds())
+		sides := []*endpoint{litellm, c.commit.endpoint, c.ahead.endpoint}
+		for _, e := range sides {
+			if _, err := e.run(ctx, singleCalls, time.Second, nil); err != nil {
+				return err
+			}
+		}
+		if err := measureIdle(ctx, sides); err != nil {
+			return err
+		}
+		for _, load := range b.callLoads {
+			if err := c.compare(ctx, load, litellm); err != nil {
+				return fmt.Errorf("%s: %w", load.name, err)
+			}
+		}
+		for _, e := range sides {
+			b.add(e.peakMemory())
+		}
+		if !slices.ContainsFunc(b.callLoads, func(l callLoad) bool { return l.stream }) {
+			return nil
+		}
+		return errors.Join(c.holdStreams(ctx, c.commit), c.holdStreams(ctx, c.ahead))
+	})
+}
+
+// compare reports both modes' CPU time and added latency under a load, as ratios to LiteLLM's.
+func (c *comparison) compare(ctx context.Context, load callLoad, litellm *endpoint) error {
+	rounds, err := c.takeTurns(ctx, load, litellm, c.commit.endpoint, c.ahead.endpoint)
+	if err != nil {
+		return err
 	}
-	return seconds, nil
+	for _, g := range c.gateways() {
+		name, turns := load.name+", "+g.name, rounds[g.endpoint]
+		cpu := ratioFigure(name+", CPU / LiteLLM", "ms", column(turns, turn.cpu), column(rounds[litellm], turn.cpu))
+		cpu.More["gateway_ms"] = median(column(turns, func(t turn) float64 { return t.proxyCPU }))
+		cpu.More["ledger_ms"] = median(column(turns, func(t turn) float64 { return t.ledgerCPU }))
+		cpu.More["calls/s"] = median(column(turns, turn.calls)) / c.turnLength().Seconds()
+		cpu.More["idle_cores"] = g.idleProxy + g.idleLedger
+		c.add(cpu)
+		for _, p := range []float64{0.5, 0.99} {
+			c.add(ratioFigure(fmt.Sprintf("%s, added p%.0f / LiteLLM", name, 100*p), "ms", rounds.added(g.endpoint, c.direct, p), rounds.added(litellm, c.direct, p)))
+		}
+	}
+	c.add(spareShare(load.name, rounds[c.ahead.endpoint]...))
+	for _, g := range c.gateways() {
+		if err := c.profileCalls(ctx, g, load); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// holdStreams reports a gateway's memory while many streams wait for the provider.
+func (c *comparison) holdStreams(ctx context.Context, g *gateway) error {
+	load := callLoad{concurrency: openStreams, chunks: 100, stream: true, script: "pause=hold"}
+	var resident float64
+	_, err := g.run(ctx, load, 0, func() {
+		resident = residentMiB(g.pids[0])
+		g.upstream.Release("hold")
+	})
+	if err != nil {
+		return err
+	}
+	c.add(Figure{
+		Name: fmt.Sprintf("%s, memory with %d open streams", g.name, openStreams), Value: resident, Unit: "MiB",
+		More: map[string]float64{"peak_MiB": memoryMiB(g.pids[0], "VmHWM")},
+	})
+	return nil
+}
+
+// callLimit reports the least that a call can cost if it waits for a replicated reservation: a bare
+// reverse proxy plus one commit of the bare Raft cluster.
+func (b *bench) callLimit(ctx context.Context) error {
+	upstream, err := provider.Start(provider.Options{})
+	if err != nil {
+		return err
+	}
+	defer upstream.Close()
+	c := &comparison{bench: b, direct: newEndpoint("direct", upstream.URL, "unused")}
+	bare, err := c.startBareProxy(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.servers[0].stop()
+	rounds, err := c.takeTurns(ctx, singleCalls, bare)
+	if err != nil {
+		return err
+	}
+	commit, err := b.peer(ctx, "raft", "-batch", "1", "-flight", "1", "-time", b.turnLength().String())
+	if err != nil {
+		return err
+	}
+	add := func(name string, proxy []float64, commit float64) {
+		b.add(Figure{
+			Name: "bare proxy and commit, " + name, Value: median(proxy) + commit, Unit: "ms",
+			More: map[string]float64{"proxy_ms": median(proxy), "commit_ms": commit},
+		})
+	}
+	add("CPU", column(rounds[bare], turn.cpu), commit.CPU/1000)
+	add("added p50", rounds.added(bare, c.direct, 0.5), commit.P50)
+	return nil
 }

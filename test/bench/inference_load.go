@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,73 +15,106 @@ import (
 	"github.com/creto-systems/creto/test/fakes/provider"
 )
 
-// callLoad is a closed loop of Chat Completions requests with a prompt of about 1 KiB.
+// callLoad is a closed loop of Messages requests, by default with a prompt of about 1 KiB.
 type callLoad struct {
-	name        string
+	key, name   string // for -only, and for figures
 	concurrency int
-	chunks      int // output tokens, one per event of a stream
+	rate        float64 // most calls per second; 0: no limit
+	chunks      int     // output tokens, one per event of a stream
 	stream      bool
+	chat        bool   // use Chat Completions instead
 	script      string // more settings for the provider
-
-	next func() []byte // if set, returns each request's body instead; for one caller only
+	next        nextBody
 }
 
+// nextBody returns the body of a single caller's next request. The response to its last one can be nil.
+type nextBody func(ctx context.Context, e *endpoint, response []byte) ([]byte, error)
+
+// body is valid in both APIs.
 func (l callLoad) body() []byte {
 	prompt := strings.Repeat("Summarize this line in plain words. ", 28) + fmt.Sprintf("[[fake output=%d %s]]", l.chunks, l.script)
 	return fmt.Appendf(nil, `{"model":%q,"max_tokens":256,"stream":%t,"messages":[{"role":"user","content":%q}]}`, provider.Large, l.stream, prompt)
 }
 
-// endpoint is a server with the OpenAI API.
+// endpoint is a server with the model APIs.
 type endpoint struct {
-	url    string
-	keys   []string          // shared among the callers
-	header map[string]string // added to each request
-	pid    int
-	client *http.Client
+	name, url string
+	keys      []string          // shared among the callers
+	require   map[string]string // headers of every response
+	client    *http.Client
+
+	pids                  []int   // of the proxy
+	ledgerPID             int     // only for Creto
+	metricsURL            string  // only for Creto
+	idleProxy, idleLedger float64 // cores that they use without calls
 }
 
-func newEndpoint(url string, keys ...string) *endpoint {
-	// uvicorn closes idle connections after 5 s, which would race with a new request.
+func newEndpoint(name, url string, keys ...string) *endpoint {
+	// A server that closes an idle connection would race with a new request.
 	transport := &http.Transport{MaxIdleConnsPerHost: 32, IdleConnTimeout: 2 * time.Second}
-	return &endpoint{url: url, keys: keys, client: &http.Client{Transport: transport, Timeout: 2 * time.Minute}}
+	return &endpoint{name: name, url: url, keys: keys, client: &http.Client{Transport: transport, Timeout: 2 * time.Minute}}
+}
+
+func (e *endpoint) peakMemory() Figure {
+	f := Figure{Name: e.name + ", peak memory", Unit: "MiB"}
+	for _, pid := range e.pids {
+		f.Value += memoryMiB(pid, "VmHWM")
+	}
+	if e.ledgerPID != 0 {
+		f.More = map[string]float64{"ledger_MiB": memoryMiB(e.ledgerPID, "VmHWM")}
+	}
+	return f
 }
 
 // run lets each caller make one call, and more until d has passed. If allStarted is not nil, it is
-// called once when as many responses have begun as there are callers.
-func (e *endpoint) run(ctx context.Context, load callLoad, d time.Duration, allStarted func()) (latencies, error) {
+// called once when as many responses have begun as there are callers. Latency leaves out pacing and
+// the time to prepare a body.
+func (e *endpoint) run(ctx context.Context, load callLoad, d time.Duration, allStarted func()) (_ latencies, err error) {
 	body := load.body()
+	if load.next != nil {
+		if body, err = load.next(ctx, e, nil); err != nil {
+			return nil, err
+		}
+	}
 	var responses atomic.Int64
 	started := func() {
 		if allStarted != nil && responses.Add(1) == int64(load.concurrency) {
 			allStarted()
 		}
 	}
-	return generator{callers: load.concurrency, length: d}.run(ctx, func(ctx context.Context, caller, _ int) error {
-		body := body
-		if load.next != nil {
-			body = load.next()
+	took := make([]latencies, load.concurrency)
+	_, err = generator{callers: load.concurrency, length: d, rate: load.rate}.run(ctx, func(ctx context.Context, caller, _ int) error {
+		start := time.Now()
+		response, err := e.call(ctx, e.keys[caller%len(e.keys)], load, body, started)
+		if err != nil {
+			return fmt.Errorf("%s: %w", e.name, err)
 		}
-		if err := e.call(ctx, e.keys[caller%len(e.keys)], body, load.chunks, started); err != nil {
-			return fmt.Errorf("%s: %w", e.url, err)
+		if took[caller] = append(took[caller], time.Since(start)); load.next != nil {
+			body, err = load.next(ctx, e, response)
 		}
-		return nil
+		return err
 	})
+	return slices.Concat(took...), err
 }
 
 // call reads a whole response and checks that it has all of the provider's text.
-func (e *endpoint) call(ctx context.Context, key string, body []byte, chunks int, started func()) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url+"/chat/completions", bytes.NewReader(body))
+func (e *endpoint) call(ctx context.Context, key string, load callLoad, body []byte, started func()) ([]byte, error) {
+	path := "/messages"
+	if load.chat {
+		path = "/chat/completions"
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url+path, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
-	for name, value := range e.header {
-		req.Header.Set(name, value)
+	if !load.chat {
+		req.Header.Set("Anthropic-Version", "2023-06-01")
 	}
 	resp, err := e.client.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	r := bufio.NewReader(resp.Body)
@@ -89,10 +123,15 @@ func (e *endpoint) call(ctx context.Context, key string, body []byte, chunks int
 	}
 	text, err := io.ReadAll(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if got := bytes.Count(text, []byte(provider.Word)); resp.StatusCode != http.StatusOK || got != chunks {
-		return fmt.Errorf("got %s with %d of %d words: %.500s", resp.Status, got, chunks, text)
+	if got := bytes.Count(text, []byte(provider.Word)); resp.StatusCode != http.StatusOK || got != load.chunks {
+		return nil, fmt.Errorf("got %s with %d of %d words: %.500s", resp.Status, got, load.chunks, text)
 	}
-	return nil
+	for name, want := range e.require {
+		if got := resp.Header.Get(name); got != want {
+			return nil, fmt.Errorf("the response header %s is %q, want %q", name, got, want)
+		}
+	}
+	return text, nil
 }

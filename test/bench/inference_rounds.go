@@ -2,151 +2,154 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"slices"
 	"time"
 )
 
+// deferredWork is how long a gateway can take after its last call to settle it and to return all
+// but one of the caller's spares.
+const deferredWork = 4 * time.Second
+
 // turn is one endpoint's part of a round.
 type turn struct {
-	times latencies // sorted
-	cpu   float64   // of the endpoint's process, in ms per call
+	times               latencies // sorted
+	length              time.Duration
+	proxyCPU, ledgerCPU float64 // in ms per call
+	spares              spareCounts
 }
 
-// callRound has a turn of each endpoint.
-type callRound struct {
-	turns      map[*endpoint]turn
-	ledgerCPU  float64 // in ms per call
-	otherCores float64 // used by unrelated processes
-}
+func (t turn) calls() float64 { return float64(len(t.times)) }
+func (t turn) cpu() float64   { return t.proxyCPU + t.ledgerCPU }
 
-type callRounds []callRound
-
-func (rounds callRounds) cpu(e *endpoint) []float64 {
-	return column(rounds, func(r callRound) float64 { return r.turns[e].cpu })
-}
+// callRounds has each endpoint's turn in each round.
+type callRounds map[*endpoint][]turn
 
 // added returns by how many ms a percentile of e exceeds that of direct calls, in each round.
 func (rounds callRounds) added(e, direct *endpoint, p float64) []float64 {
-	return column(rounds, func(r callRound) float64 { return r.turns[e].times.at(p) - r.turns[direct].times.at(p) })
-}
-
-func (c *comparison) turnLength() time.Duration { return c.seconds * 3 / 10 }
-
-// takeTurn runs a load against one endpoint that has a process of its own.
-func (c *comparison) takeTurn(ctx context.Context, e *endpoint, load callLoad, d time.Duration) (t turn, err error) {
-	cpu, err := cpuMillis([]int{e.pid}, func() (err error) {
-		t.times, err = c.send(ctx, e, load, d)
-		return err
-	})
-	if err != nil {
-		return t, err
+	var added []float64
+	for i, t := range rounds[e] {
+		added = append(added, t.times.at(p)-rounds[direct][i].times.at(p))
 	}
-	slices.Sort(t.times)
-	t.cpu = cpu[0] / float64(len(t.times))
-	return t, nil
+	return added
 }
 
-// round gives each endpoint a turn. The CPU times of Creto and LiteLLM cover the first three turns,
-// so they include deferred and idle work.
-func (c *comparison) round(ctx context.Context, load callLoad, others []*endpoint) (callRound, error) {
-	r := callRound{turns: map[*endpoint]turn{}}
-	busyBefore, _ := busy()
-	start := time.Now()
-	cpu, err := cpuMillis([]int{c.creto.pid, c.ledger.ready.PID, c.litellm.pid, os.Getpid()}, func() error {
-		for _, e := range []*endpoint{c.direct, c.creto, c.litellm} {
+// usage is what an endpoint has used so far.
+type usage struct {
+	at            time.Time
+	proxy, ledger time.Duration // of CPU
+	spares        spareCounts
+}
+
+func (e *endpoint) usage(ctx context.Context) (u usage, err error) {
+	if e.metricsURL != "" {
+		if u.spares, err = readSpares(ctx, e.metricsURL); err != nil {
+			return u, err
+		}
+	}
+	u.at = time.Now()
+	for _, pid := range e.pids {
+		cpu, err := processCPU(pid)
+		if err != nil {
+			return u, err
+		}
+		u.proxy += cpu
+	}
+	if e.ledgerPID != 0 {
+		u.ledger, err = processCPU(e.ledgerPID)
+	}
+	return u, err
+}
+
+// charge gives a turn all that its endpoint has used since before, except for what an idle endpoint
+// would have used after the turn.
+func (e *endpoint) charge(ctx context.Context, t *turn, before usage) error {
+	now, err := e.usage(ctx)
+	rest := (now.at.Sub(before.at) - t.length).Seconds()
+	t.proxyCPU = 1000 * ((now.proxy - before.proxy).Seconds() - e.idleProxy*rest) / t.calls()
+	t.ledgerCPU = 1000 * ((now.ledger - before.ledger).Seconds() - e.idleLedger*rest) / t.calls()
+	t.spares = spareCounts{now.spares.used - before.spares.used, now.spares.unused - before.spares.unused}
+	return err
+}
+
+// measureIdle records the cores that each endpoint uses without calls.
+func measureIdle(ctx context.Context, endpoints []*endpoint) (err error) {
+	time.Sleep(deferredWork)
+	before := make([]usage, len(endpoints))
+	for i, e := range endpoints {
+		if before[i], err = e.usage(ctx); err != nil {
+			return err
+		}
+	}
+	time.Sleep(5 * time.Second)
+	for i, e := range endpoints {
+		now, err := e.usage(ctx)
+		if err != nil {
+			return err
+		}
+		window := now.at.Sub(before[i].at).Seconds()
+		e.idleProxy, e.idleLedger = (now.proxy-before[i].proxy).Seconds()/window, (now.ledger-before[i].ledger).Seconds()/window
+	}
+	return nil
+}
+
+func (b *bench) turnLength() time.Duration { return b.seconds * 3 / 10 }
+
+// takeTurn runs a load against one endpoint, and returns the usage from before it.
+func (e *endpoint) takeTurn(ctx context.Context, load callLoad, d time.Duration) (t turn, before usage, err error) {
+	if before, err = e.usage(ctx); err != nil {
+		return t, before, err
+	}
+	t.times, err = e.run(ctx, load, d, nil)
+	t.length = time.Since(before.at)
+	slices.Sort(t.times)
+	return t, before, err
+}
+
+// takeTurns runs a load directly and against each endpoint, several times, so that all meet the same
+// noise. A turn is charged until its endpoint's next one, so it includes deferred work.
+func (c *comparison) takeTurns(ctx context.Context, load callLoad, endpoints ...*endpoint) (callRounds, error) {
+	endpoints = append([]*endpoint{c.direct}, endpoints...)
+	for _, e := range endpoints {
+		if _, err := e.run(ctx, load, 0, nil); err != nil { // opens the connections
+			return nil, err
+		}
+	}
+	rounds, before := callRounds{}, map[*endpoint]usage{}
+	for round := 0; round <= c.rounds; round++ {
+		if round == c.rounds {
+			time.Sleep(deferredWork)
+		}
+		for _, e := range endpoints {
+			if round > 0 {
+				if err := e.charge(ctx, &rounds[e][round-1], before[e]); err != nil {
+					return nil, err
+				}
+			}
+			if round == c.rounds {
+				continue
+			}
 			length := c.turnLength()
-			if e == c.direct {
+			if e == c.direct && load.rate == 0 {
 				length /= 3
 			}
-			times, err := c.send(ctx, e, load, length)
+			t, start, err := e.takeTurn(ctx, load, length)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			slices.Sort(times)
-			r.turns[e] = turn{times: times}
-		}
-		return nil
-	})
-	if err != nil {
-		return r, err
-	}
-	busyAfter, _ := busy()
-	gateway, ledger, litellm, client := cpu[0], cpu[1], cpu[2], cpu[3]
-	r.otherCores = max(0, (busyAfter-busyBefore)/100-(gateway+ledger+litellm+client)/1000) / time.Since(start).Seconds()
-	ours, theirs := r.turns[c.creto].times, r.turns[c.litellm].times
-	r.turns[c.creto], r.ledgerCPU = turn{ours, gateway / float64(len(ours))}, ledger/float64(len(ours))
-	r.turns[c.litellm] = turn{theirs, litellm / float64(len(theirs))}
-	for _, e := range others {
-		if r.turns[e], err = c.takeTurn(ctx, e, load, c.turnLength()/2); err != nil {
-			return r, err
+			rounds[e], before[e] = append(rounds[e], t), start
 		}
 	}
-	return r, nil
+	return rounds, nil
 }
 
-// compare runs a load against each endpoint in turn, several times, so that all meet the same noise.
-func (c *comparison) compare(ctx context.Context, load callLoad) (err error) {
-	var others []*endpoint
-	if !load.stream { // Portkey 1.15.2 on Node.js 20 answers streams with status 500
-		others = append(others, c.portkey)
+// spareShare reports how many calls of some turns used a spare.
+func spareShare(load string, turns ...turn) Figure {
+	var calls, used, unused float64
+	for _, t := range turns {
+		calls, used, unused = calls+t.calls(), used+t.spares.used, unused+t.spares.unused
 	}
-	if load.concurrency == 1 {
-		others = append(others, c.bare)
+	return Figure{
+		Name: load + ", ahead, calls with a spare", Value: 100 * used / calls, Unit: "%",
+		More: map[string]float64{"calls": calls, "unused_spares": unused},
 	}
-	// The first calls open connections, and let LiteLLM finish its lazy imports.
-	for _, e := range append([]*endpoint{c.direct, c.creto, c.litellm}, others...) {
-		if _, err := c.send(ctx, e, load, 0); err != nil {
-			return err
-		}
-	}
-	rounds := make(callRounds, c.rounds)
-	for i := range rounds {
-		if rounds[i], err = c.round(ctx, load, others); err != nil {
-			return err
-		}
-	}
-
-	total := column(rounds, func(r callRound) float64 { return r.turns[c.creto].cpu + r.ledgerCPU })
-	cpu := ratioFigure(load.name+", CPU / LiteLLM", "ms", total, rounds.cpu(c.litellm))
-	cpu.More["gateway_ms"] = median(rounds.cpu(c.creto))
-	cpu.More["ledger_ms"] = median(column(rounds, func(r callRound) float64 { return r.ledgerCPU }))
-	cpu.More["calls/s"] = median(column(rounds, func(r callRound) float64 { return float64(len(r.turns[c.creto].times)) })) / c.turnLength().Seconds()
-	cpu.More["ledger_idle_cores"] = c.idleCores
-	cpu.More["others_cores"] = median(column(rounds, func(r callRound) float64 { return r.otherCores }))
-	latency := func(name string, peer *endpoint, p float64) Figure {
-		return ratioFigure(fmt.Sprintf("%s, added p%.0f / %s", load.name, 100*p, name), "ms", rounds.added(c.creto, c.direct, p), rounds.added(peer, c.direct, p))
-	}
-	c.add(cpu)
-	c.add(latency("LiteLLM", c.litellm, 0.5))
-	c.add(latency("LiteLLM", c.litellm, 0.99))
-	if slices.Contains(others, c.portkey) {
-		c.add(ratioFigure(load.name+", CPU / Portkey", "ms", total, rounds.cpu(c.portkey)))
-		c.add(latency("Portkey", c.portkey, 0.5))
-		c.add(latency("Portkey", c.portkey, 0.99))
-	}
-	if slices.Contains(others, c.bare) {
-		return c.callLimit(ctx, rounds)
-	}
-	return nil
-}
-
-// callLimit reports the least that a call with a replicated reservation can cost: a bare reverse
-// proxy plus one commit of the bare Raft cluster.
-func (c *comparison) callLimit(ctx context.Context, rounds callRounds) error {
-	commit, err := c.peer(ctx, "raft", "-batch", "1", "-flight", "1", "-time", c.turnLength().String())
-	if err != nil {
-		return err
-	}
-	add := func(name string, proxy, litellm []float64, commit float64) {
-		sum := median(proxy) + commit
-		c.add(Figure{
-			Name: "limit: bare proxy and commit, " + name, Value: sum, Unit: "ms",
-			More: map[string]float64{"proxy_ms": median(proxy), "commit_ms": commit, "of_litellm": sum / median(litellm)},
-		})
-	}
-	add("CPU", rounds.cpu(c.bare), rounds.cpu(c.litellm), commit.CPU/1000)
-	add("added p50", rounds.added(c.bare, c.direct, 0.5), rounds.added(c.litellm, c.direct, 0.5), commit.P50)
-	return nil
 }

@@ -2,43 +2,40 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/ports"
 )
 
-const (
-	budgetedAgents = 8
-	proxyKey       = "sk-benchmark-on-loopback-only"
-)
+const proxyKey = "sk-benchmark-on-loopback-only"
 
-// litellmConfig has prices, so that LiteLLM computes each call's cost. It has no database, and
-// therefore no budgets or spend records.
+// litellmConfig names a model of LiteLLM's built-in price list, so that it computes each call's cost.
+// With custom prices, Python would serve the calls. It has no database, and therefore no budgets or
+// spend records.
 const litellmConfig = `model_list:
   - model_name: %[1]s
     litellm_params:
-      model: openai/%[1]s
+      model: anthropic/%[4]s
       api_base: %[2]s
       api_key: unused
-      input_cost_per_token: 0.000003
-      output_cost_per_token: 0.000015
 general_settings:
   master_key: %[3]s
 `
 
-// litellmEnv selects production settings, and turns off telemetry and downloads.
+// litellmEnv selects the Rust gateway and production settings, and turns off telemetry and downloads.
 var litellmEnv = []string{
-	"LITELLM_MODE=PRODUCTION", "LITELLM_LOG=ERROR", "LITELLM_TELEMETRY_DISABLED=True",
+	"LITELLM_RUST_FIRST=true", "LITELLM_MODE=PRODUCTION", "LITELLM_LOG=ERROR", "RUST_LOG=error",
+	"LITELLM_TELEMETRY_DISABLED=True",
 	"LITELLM_LOCAL_MODEL_COST_MAP=True", "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS=True",
 	"LITELLM_LOCAL_AUTOROUTER_PRESETS=True", "LITELLM_LOCAL_BLOG_POSTS=True", "LITELLM_LOCAL_POLICY_TEMPLATES=True",
 }
@@ -78,14 +75,39 @@ func startServer(ctx context.Context, cmd *exec.Cmd, log string, ready func(cont
 
 func (s *server) pid() int { return s.cmd.Process.Pid }
 
+// stop asks the process to end, and kills it after a minute.
 func (s *server) stop() {
-	_ = s.cmd.Process.Kill() // fails only if the process has ended
+	_ = s.cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has ended
+	defer time.AfterFunc(time.Minute, func() { _ = s.cmd.Process.Kill() }).Stop()
 	<-s.exited
+}
+
+// processTree returns a process and its descendants.
+func processTree(pid int) []int {
+	pids := []int{pid}
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
+	for _, list := range lists {
+		text, _ := os.ReadFile(list) // the thread can have ended
+		for field := range strings.FieldsSeq(string(text)) {
+			if child, err := strconv.Atoi(field); err == nil {
+				pids = append(pids, processTree(child)...)
+			}
+		}
+	}
+	return pids
+}
+
+// selfCommand runs this program in the role that an environment variable selects.
+func selfCommand(ctx context.Context, variable string, args ...string) (*exec.Cmd, error) {
+	self, err := os.Executable()
+	cmd := exec.CommandContext(ctx, self, args...)
+	cmd.Env = []string{variable}
+	return cmd, err
 }
 
 // startProxy starts a server on a free port, and waits until it answers GET path. The server gets
 // PATH, a new HOME and the command's own variables. It runs until the comparison ends.
-func (c *comparison) startProxy(ctx context.Context, name, path string, command func(host, port string) *exec.Cmd) (*endpoint, error) {
+func (c *comparison) startProxy(ctx context.Context, name, path string, command func(host, port string) (*exec.Cmd, error)) (*endpoint, error) {
 	var pool ports.Pool
 	defer pool.Close()
 	addr, err := pool.Take()
@@ -96,9 +118,12 @@ func (c *comparison) startProxy(ctx context.Context, name, path string, command 
 	if err != nil {
 		return nil, err
 	}
-	cmd := command(host, port)
-	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"), "HOME="+c.ledger.dir)
-	s, err := startServer(ctx, cmd, filepath.Join(c.ledger.dir, name+".log"), func(ctx context.Context) error {
+	cmd, err := command(host, port)
+	if err != nil {
+		return nil, err
+	}
+	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"), "HOME="+c.dir)
+	s, err := startServer(ctx, cmd, filepath.Join(c.dir, name+".log"), func(ctx context.Context) error {
 		_, err := cluster.Get(ctx, "http://"+addr+path, "")
 		return err
 	})
@@ -106,126 +131,39 @@ func (c *comparison) startProxy(ctx context.Context, name, path string, command 
 		return nil, err
 	}
 	c.servers = append(c.servers, s)
-	e := newEndpoint("http://"+addr+"/v1", proxyKey)
-	e.pid = s.pid()
+	e := newEndpoint(name, "http://"+addr+"/v1", proxyKey)
+	e.pids = processTree(s.pid())
 	return e, nil
 }
 
+// startLiteLLM starts a supervisor, which runs the Rust gateway in front of a Python server.
 func (c *comparison) startLiteLLM(ctx context.Context) (*endpoint, error) {
-	packages, err := filepath.Abs(c.litellmDir)
-	if err != nil {
+	program := filepath.Join(c.litellmDir, "bin", "litellm")
+	if _, err := os.Stat(program + "-gateway"); err != nil {
+		return nil, fmt.Errorf("find LiteLLM's Rust gateway (installed by `make bench-gateways`): %w", err)
+	}
+	config := filepath.Join(c.dir, "litellm.yaml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, litellmConfig, provider.Large, strings.TrimSuffix(c.direct.url, "/v1"), proxyKey, provider.Claude), 0o600); err != nil {
 		return nil, err
 	}
-	program := filepath.Join(packages, "bin", "litellm")
-	if _, err := os.Stat(program); err != nil {
-		return nil, fmt.Errorf("find LiteLLM (installed by `make bench-gateways`): %w", err)
-	}
-	config := filepath.Join(c.ledger.dir, "litellm.yaml")
-	if err := os.WriteFile(config, fmt.Appendf(nil, litellmConfig, provider.Large, c.upstream.URL, proxyKey), 0o600); err != nil {
-		return nil, err
-	}
-	return c.startProxy(ctx, "litellm", "/health/liveliness", func(host, port string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, "python3", "-S", program, "--config", config, "--host", host, "--port", port, "--num_workers", "1")
-		cmd.Env = append([]string{"PYTHONPATH=" + packages}, litellmEnv...)
-		return cmd
-	})
-}
-
-// startPortkey starts Portkey's gateway without its console. It listens on every interface, which
-// in the benchmark's namespace is only loopback.
-func (c *comparison) startPortkey(ctx context.Context) (*endpoint, error) {
-	program := filepath.Join(c.portkeyDir, "node_modules", "@portkey-ai", "gateway", "build", "start-server.js")
-	if _, err := os.Stat(program); err != nil {
-		return nil, fmt.Errorf("find Portkey (installed by `make bench-gateways`): %w", err)
-	}
-	e, err := c.startProxy(ctx, "portkey", "/", func(_, port string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, "node", program, "--headless", "--port="+port)
-		cmd.Env = []string{"NODE_ENV=production"}
-		return cmd
+	e, err := c.startProxy(ctx, "LiteLLM", "/health/liveliness", func(host, port string) (*exec.Cmd, error) {
+		cmd := exec.CommandContext(ctx, program, "--config", config, "--host", host, "--port", port, "--num_workers", "1")
+		cmd.Env = litellmEnv
+		return cmd, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	e.header = map[string]string{"X-Portkey-Provider": "openai", "X-Portkey-Custom-Host": c.upstream.URL}
+	if len(e.pids) == 1 {
+		return nil, fmt.Errorf("found no child of LiteLLM's supervisor in /proc/%d/task; see LiteLLM.log with -dir", e.pids[0])
+	}
+	// Without this header, the gateway has passed the request on to Python.
+	e.require = map[string]string{"X-Litellm-Gateway": "rust"}
 	return e, nil
 }
 
 func (c *comparison) startBareProxy(ctx context.Context) (*endpoint, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	return c.startProxy(ctx, "proxy", "/prices", func(host, port string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, self, net.JoinHostPort(host, port))
-		cmd.Env = []string{proxyEnv + "=" + c.upstream.URL}
-		return cmd
+	return c.startProxy(ctx, "proxy", "/prices", func(host, port string) (*exec.Cmd, error) {
+		return selfCommand(ctx, proxyEnv+"="+c.direct.url, net.JoinHostPort(host, port))
 	})
-}
-
-func (c *comparison) startLedger(ctx context.Context, dir string) (err error) {
-	prices := filepath.Join(dir, "prices.json")
-	if err := os.WriteFile(prices, provider.PriceList(), 0o600); err != nil {
-		return err
-	}
-	c.ledger, err = startDev(ctx, c.bin, dir, "--prices", prices)
-	return err
-}
-
-// startGateway registers and starts a gateway, and creates the agents that call it.
-func (c *comparison) startGateway(ctx context.Context) (*server, error) {
-	var keys []string
-	for i := range budgetedAgents {
-		out, _, err := c.ledger.run(ctx, "agent", "create", fmt.Sprint("bot", i), "--budget", "1000000USD/day", "-o", "json")
-		if err != nil {
-			return nil, err
-		}
-		var agent struct{ Token string }
-		if err := json.Unmarshal(out, &agent); err != nil {
-			return nil, err
-		}
-		keys = append(keys, agent.Token)
-	}
-	dir := filepath.Join(c.ledger.dir, "gateway")
-	if out, err := c.ledger.command(ctx, "inference", "register", "--name", "gateway", "--dir", dir).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("register the gateway: %w\n%s", err, out)
-	}
-	config, readyFile := filepath.Join(dir, "gateway.yaml"), filepath.Join(dir, "ready.json")
-	if err := configureGateway(config, c.upstream.URL); err != nil {
-		return nil, err
-	}
-	var ready struct {
-		URL string `json:"inference_url"`
-	}
-	cmd := c.ledger.command(ctx, "inference", "serve", "--config", config, "--ready", readyFile)
-	s, err := startServer(ctx, cmd, filepath.Join(dir, "gateway.log"), func(context.Context) error {
-		text, err := os.ReadFile(readyFile)
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(text, &ready)
-	})
-	if err != nil {
-		return nil, err
-	}
-	c.creto = newEndpoint(ready.URL, keys...)
-	c.creto.pid = s.pid()
-	return s, nil
-}
-
-// configureGateway gives the file from `creto inference register` a free port and one deployment.
-func configureGateway(path, upstream string) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var config map[string]any
-	if err := yaml.Unmarshal(text, &config); err != nil {
-		return err
-	}
-	config["listen"] = "127.0.0.1:0"
-	config["deployments"] = []map[string]string{{"name": "main", "url": upstream}}
-	if text, err = yaml.Marshal(config); err != nil {
-		return err
-	}
-	return os.WriteFile(path, text, 0o600)
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
@@ -48,25 +49,28 @@ type bench struct {
 	monthEvents int // in the smaller month of the rollup row
 	claims      int // of the sandbox workload
 	invoiceLoad invoiceLoad
+	callLoads   []callLoad // of the inference row
 
 	rounds     int    // of each row
 	dir        string // for the servers' files
 	keep       bool   // leave those files behind
 	peers      string // the binary of test/peers
 	baseBin    string // the other binary of the release row; empty: the latest release
-	litellmDir string // directory with the packages of LiteLLM's proxy
-	portkeyDir string // directory with the node_modules of Portkey's gateway
-	profiles   string // directory for the nodes' CPU profiles; empty: none
+	litellmDir string // virtual environment with LiteLLM
+	profiles   string // directory for CPU profiles; empty: none
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
 	switch {
 	case os.Getenv(monthEnv) != "":
 		err = queryMonth(ctx, os.Getenv(monthEnv))
 	case os.Getenv(proxyEnv) != "":
+		stop() // a signal ends the proxy at once
 		err = serveBareProxy(os.Args[1], os.Getenv(proxyEnv))
+	case os.Getenv(gatewayEnv) != "":
+		err = serveProfiledGateway(ctx, os.Getenv(gatewayEnv), os.Args[1])
 	default:
 		err = run(ctx)
 	}
@@ -79,17 +83,16 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	b := &bench{out: os.Stdout}
-	only := flag.String("only", "rows", "comma-separated workloads: rows ("+partNames(b.rows())+"), details ("+partNames(b.details())+"), "+partNames(b.others()))
+	only := flag.String("only", "rows", "comma-separated workloads: rows ("+partNames(b.rows())+"), details ("+partNames(b.details())+"), "+partNames(b.others())+"; single loads of inference: small, large, callers, streams")
 	out := flag.String("o", "", "write the figures as JSON to this file")
 	flag.DurationVar(&b.seconds, "time", 10*time.Second, "length of each load or round")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each row")
 	flag.StringVar(&b.dir, "dir", "", "directory for the nodes, kept (default: a temporary one, deleted)")
-	flag.StringVar(&b.profiles, "profile", "", "write CPU profiles of the nodes to this directory")
+	flag.StringVar(&b.profiles, "profile", "", "write CPU profiles of the nodes and gateways to this directory")
 	flag.StringVar(&b.bin, "bin", "bin/creto", "creto binary")
 	flag.StringVar(&b.baseBin, "base", "", "creto binary that the release row compares with (default: the latest release)")
 	flag.StringVar(&b.peers, "peers", "bin/peers", "binary of test/peers")
-	flag.StringVar(&b.litellmDir, "litellm", "bin/clients/litellm-proxy", "directory with the packages of LiteLLM's proxy")
-	flag.StringVar(&b.portkeyDir, "portkey", "bin/portkey", "directory with the node_modules of Portkey's gateway")
+	flag.StringVar(&b.litellmDir, "litellm", "bin/clients/litellm-proxy", "virtual environment with LiteLLM")
 	flag.IntVar(&b.lone, "envelopes", 16, "individually signed events in one request")
 	flag.IntVar(&b.flight, "flight", 32, "concurrent requests")
 	flag.IntVar(&b.monthEvents, "month", 50_000, "rollup: events in the smaller month; the larger has ten times as many")
@@ -113,6 +116,7 @@ func run(ctx context.Context) (err error) {
 		return fmt.Errorf("find creto (built by `make build`): %w", err)
 	}
 	names := strings.Split(*only, ",")
+	b.callLoads = chooseLoads(names)
 	if len(chooseParts(names, "rows", b.rows())) > 0 {
 		if err := isolate(ctx); err != nil {
 			return fmt.Errorf("create a network namespace (needs unshare, ip, and root or user namespaces): %w", err)

@@ -7,51 +7,63 @@ import (
 	"slices"
 )
 
-// promptCost is a proxy's CPU time per call, in ms.
-type promptCost struct{ small, growing, cold float64 }
+// promptCost is the CPU time per call that a proxy needs for 400 KiB beyond that for 1 KiB, in ms.
+type promptCost struct{ growing, cold float64 }
 
-func (p promptCost) String() string {
-	return fmt.Sprintf("%.2f ms (1 KiB), %.2f ms (400 KiB), %.2f ms (cold)", p.small, p.growing, p.cold)
-}
-
-// promptRatio compares the CPU time that a large prompt adds in the gateway and in a bare proxy.
+// promptRatio compares the CPU time that a large prompt adds in the gateways and in a bare proxy.
 func (b *bench) promptRatio(ctx context.Context) error {
-	return b.withGateway(ctx, func(c *comparison) (err error) {
-		if c.bare, err = c.startBareProxy(ctx); err != nil {
-			return err
-		}
-		ours, bare, err := alternate(ctx, b, c.promptCosts(c.creto), c.promptCosts(c.bare))
+	return b.withGateways(ctx, budgetedAgents, func(c *comparison) error {
+		bare, err := c.startBareProxy(ctx)
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(bare, func(p promptCost) bool { return min(p.growing, p.cold) <= p.small }) {
+		costs, sessions := map[*endpoint][]promptCost{}, map[*endpoint]*codingSession{}
+		for round := range b.rounds {
+			for _, e := range []*endpoint{c.commit.endpoint, c.ahead.endpoint, bare} {
+				if round == 0 {
+					sessions[e] = newCodingSession(promptBytes)
+				}
+				cost, err := c.promptCost(ctx, e, sessions[e])
+				if err != nil {
+					return err
+				}
+				costs[e] = append(costs[e], cost)
+			}
+		}
+		if slices.ContainsFunc(costs[bare], func(p promptCost) bool { return min(p.growing, p.cold) <= 0 }) {
 			return errors.New("the rounds are too short to measure the proxy's CPU time; increase -time")
 		}
-		growing := func(p promptCost) float64 { return p.growing - p.small }
-		cold := func(p promptCost) float64 { return p.cold - p.small }
-		b.add(ratioFigure("400 KiB prompt, extra CPU / bare proxy", "ms", column(ours, growing), column(bare, growing)))
-		b.add(ratioFigure("cold 400 KiB prompt, extra CPU / bare proxy", "ms", column(ours, cold), column(bare, cold)))
-		return c.checkBill(ctx)
+		for _, g := range c.gateways() {
+			add := func(prompt string, cost func(promptCost) float64) {
+				name := fmt.Sprintf("%s, %s, extra CPU / bare proxy", prompt, g.name)
+				b.add(ratioFigure(name, "ms", column(costs[g.endpoint], cost), column(costs[bare], cost)))
+			}
+			add("400 KiB", func(p promptCost) float64 { return p.growing })
+			add("cold 400 KiB", func(p promptCost) float64 { return p.cold })
+		}
+		return nil
 	})
 }
 
-// promptCosts is a side for alternate that sends each kind of prompt for one turn.
-func (c *comparison) promptCosts(e *endpoint) func(context.Context) (promptCost, error) {
-	session := newCodingSession()
-	return func(ctx context.Context) (promptCost, error) {
-		var cpu [3]float64
-		for i, next := range []func() []byte{nil, session.extend, session.cold} {
-			load := singleCalls
-			load.next = next
-			if _, err := c.send(ctx, e, load, 0); err != nil { // opens the connections
-				return promptCost{}, err
-			}
-			t, err := c.takeTurn(ctx, e, load, c.turnLength())
-			if err != nil {
-				return promptCost{}, err
-			}
-			cpu[i] = t.cpu
+// promptCost sends each kind of prompt for one turn.
+func (c *comparison) promptCost(ctx context.Context, e *endpoint, session *codingSession) (promptCost, error) {
+	var cpu [3]float64
+	for i, next := range []func() []byte{nil, session.extend, session.cold} {
+		load := singleCalls
+		if load.chat = true; next != nil {
+			load.next = func(context.Context, *endpoint, []byte) ([]byte, error) { return next(), nil }
 		}
-		return promptCost{small: cpu[0], growing: cpu[1], cold: cpu[2]}, nil
+		if _, err := e.run(ctx, load, 0, nil); err != nil { // opens the connections
+			return promptCost{}, err
+		}
+		t, before, err := e.takeTurn(ctx, load, c.turnLength())
+		if err != nil {
+			return promptCost{}, err
+		}
+		if err := e.charge(ctx, &t, before); err != nil {
+			return promptCost{}, err
+		}
+		cpu[i] = t.proxyCPU
 	}
+	return promptCost{growing: cpu[1] - cpu[0], cold: cpu[2] - cpu[0]}, nil
 }

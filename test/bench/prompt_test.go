@@ -26,7 +26,7 @@ func TestCodingSessionRepeatsOnlyEarlierTurns(t *testing.T) {
 		}
 		return repeated, added
 	}
-	s := newCodingSession()
+	s := newCodingSession(promptBytes)
 	_, previous := count(s.extend())
 	for range 2 {
 		if repeated, _ := count(s.cold()); repeated != 0 {

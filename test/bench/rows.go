@@ -30,7 +30,9 @@ func partNames(parts []part) string {
 // rows are what `make bench` runs. Each starts and stops its own servers.
 func (b *bench) rows() []part {
 	return []part{
-		{"inference", "CPU time and added latency of model calls, against LiteLLM and Portkey", b.inference},
+		{"inference", "CPU time and added latency of model calls, against LiteLLM's Rust gateway", b.inference},
+		{"limit", "the least that a call with its own commit can cost", b.callLimit},
+		{"supervised", "added latency of a supervised turn, ahead against commit", b.supervisedTurns},
 		{"prompt", "gateway CPU time per call by prompt, against a bare reverse proxy", b.promptRatio},
 		{"disk", "growth of a node's state store per model call", b.diskPerCall},
 		{"rollup", "query times with ten times the events, against the smaller month", b.monthRatio},
