@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -22,6 +23,8 @@ type call struct {
 	reserved *kind.CallReserveBody
 	settled  *kind.CallSettleBody
 	open     *cretov1.OpenCall
+
+	reservedAt int64 // commit time
 }
 
 // tag identifies a call that has no request ID, for tests in which an agent never repeats an output
@@ -45,7 +48,8 @@ func (s *scenario) openCalls() (open []*cretov1.OpenCall) {
 	}
 }
 
-// calls waits until every call is settled or unresolved, and returns them in order.
+// calls waits until every call is settled or unresolved, and returns them in order. It leaves
+// out unused spares.
 func (s *scenario) calls() []*call {
 	s.t.Helper()
 	var open []*cretov1.OpenCall
@@ -66,7 +70,9 @@ func (s *scenario) calls() []*call {
 		if (c.open == nil) == (c.settled == nil) {
 			s.t.Fatalf("call %d: got settlement %+v and hold %v, want exactly one", id, c.settled, c.open)
 		}
-		list = append(list, c)
+		if c.settled == nil || !c.settled.Unused {
+			list = append(list, c)
+		}
 	}
 	return list
 }
@@ -90,7 +96,7 @@ func (s *scenario) readCalls(a *agent, calls map[uint64]*call) {
 				must(t, err)
 				body, err := kind.DecodeCallReserveBody(event.Body)
 				must(t, err)
-				calls[leaf.Index] = &call{id: leaf.Index, agent: a, reserved: body}
+				calls[leaf.Index] = &call{id: leaf.Index, agent: a, reserved: body, reservedAt: leaf.Time}
 			case kind.IsCallUsage(leaf.Kind):
 				body, err := kind.ReadCallUsage(leaf, e.GetPayload())
 				must(t, err)
@@ -199,6 +205,9 @@ func (s *scenario) audit() (sum totals) {
 			sum.settledCalls, sum.settled = sum.settledCalls+1, sum.settled+int64(c.settled.Cost)
 		}
 	}
+	// A spare without a request ID can cover many calls, so it is the last choice.
+	vague := func(c *call) bool { return c.reserved.Spare > 0 && c.open.GetRequestId() == "" }
+	unresolved = append(slices.DeleteFunc(slices.Clone(unresolved), vague), slices.DeleteFunc(unresolved, func(c *call) bool { return !vague(c) })...)
 	for _, p := range s.providers {
 		for _, billed := range p.Bill().Calls {
 			if billed.Cost == 0 || isProbe(billed) {
@@ -238,9 +247,11 @@ func (c *call) held() int64 {
 
 // covers reports whether an unresolved call can be the billed request and holds enough for it.
 func (c *call) covers(billed provider.Call) bool {
-	id := c.open.GetRequestId()
-	return (id == "" || id == billed.RequestID) && c.held() >= billed.Cost &&
-		(billed.Tag == "" || billed.Tag == tag(c.agent, int(c.reserved.Bounds[kind.TokensOutput])))
+	id, tagged := c.open.GetRequestId(), billed.Tag == tag(c.agent, int(c.reserved.Bounds[kind.TokensOutput]))
+	if c.reserved.Spare > 0 { // its output limit is not the call's
+		tagged = strings.HasPrefix(billed.Tag, c.agent.name+"/")
+	}
+	return (id == "" || id == billed.RequestID) && c.held() >= billed.Cost && (billed.Tag == "" || tagged)
 }
 
 func tokens(q map[string]uint64) provider.Tokens {

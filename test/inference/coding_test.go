@@ -69,7 +69,11 @@ func (c *codingSession) grow(t *testing.T, a *agent, gateways ...*gateway) {
 
 func codingAgentSpendsItsBudget(t *testing.T, s *scenario) {
 	p := s.startProvider(provider.Options{Key: providerKey})
-	gateways := []*gateway{s.codingGateway(p, nil), s.codingGateway(p, nil)}
+	checkBudgetShares(t, s, p, s.codingGateway(p, nil), s.codingGateway(p, nil))
+}
+
+// checkBudgetShares checks how much of 5 and 50 USD a session spends before its first refusal.
+func checkBudgetShares(t *testing.T, s *scenario, p *provider.Server, gateways ...*gateway) {
 	for api, model := range codingModels {
 		for budget, percent := range map[int64]int64{5 * dollar: 80, 50 * dollar: 97} {
 			a, c, before := s.newAgent(budget), &codingSession{api: api}, p.Bill().Total
@@ -80,7 +84,7 @@ func codingAgentSpendsItsBudget(t *testing.T, s *scenario) {
 				if p.Bill().Total-before < budget-5*dollar/4 {
 					script = "output=128000"
 				}
-				r := gateways[turn%2].send(a, c.next(0, script+" thinking=10 cache_read=95000"))
+				r := gateways[turn%len(gateways)].send(a, c.next(0, script+" thinking=10 cache_read=95000"))
 				if r.StatusCode != http.StatusOK {
 					equal(t, "error code", r.errorCode(), "budget_exceeded")
 					break
@@ -94,6 +98,7 @@ func codingAgentSpendsItsBudget(t *testing.T, s *scenario) {
 			}
 		}
 	}
+	s.returnSpares()
 	if slices.ContainsFunc(s.calls(), func(c *call) bool { return c.reserved.Estimated }) {
 		t.Error("got an estimated call, want only bounded ones")
 	}

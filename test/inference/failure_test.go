@@ -51,8 +51,7 @@ func revokedTokenStillSettles(t *testing.T, s *scenario) {
 	p, g := s.basic()
 	token, identity := s.newAgent(dollar), s.newAgent(dollar)
 	replies := []*reply{g.startStream(token, request{}, "a"), g.startStream(identity, request{}, "a")}
-	writeFile(t, s.path(token.name+".token"), token.token)
-	s.run(t, "token", "revoke", token.name+".token")
+	s.revokeToken(token)
 	s.run(t, "agent", "revoke", identity.name)
 	for _, a := range []*agent{token, identity} {
 		for _, api := range []string{chat, countTokens} {
@@ -289,11 +288,7 @@ func spooledSettlementSurvivesRestart(t *testing.T, s *scenario) {
 func midnightCallChargesGrantPeriod(t *testing.T, s *scenario) {
 	p, g := s.basic()
 	a := s.newAgent(0, "--budget", provider.Dollars(s.maxCost(g, expensive)*3/2)+"USD/day")
-	var clock struct{ Time time.Time }
-	s.runJSON(t, &clock, "dev", "clock", "show")
-	now := clock.Time
-	midnight := now.Add(10 * time.Minute).Truncate(24 * time.Hour).Add(24 * time.Hour)
-	s.run(t, "dev", "clock", "advance", (midnight.Sub(now) - 4*time.Minute).String())
+	s.advanceToEnd(24*time.Hour, 4*time.Minute)
 	reply := g.startStream(a, expensive, "a")
 	_, held, _ := s.budget(a.account, "day")
 	equal(t, "a hold before midnight", held > 0, true)

@@ -91,9 +91,13 @@ var parallelCases = []testCase{
 	{"OutageIsReportedAndResolved", outageIsReportedAndResolved, 0},
 }
 
-// serialCases disturb the whole cluster. Those that move the clock come last, because a restart
-// resets it.
+// serialCases disturb the whole cluster, or have spares that other cases would outdate. Those that
+// move the clock come last, because a restart resets it.
 var serialCases = []testCase{
+	{"SpareIsUsedOnce", ahead(spareIsUsedOnce), 2},
+	{"StopsReturnSpares", ahead(stopsReturnSpares), 0},
+	{"SpareSkipsNoToolCheck", ahead(spareSkipsNoToolCheck), 0},
+
 	{"LeaderKillInMidStream", leaderKillInMidStream, 0},
 	{"NoQuorumSendsNothing", noQuorumSendsNothing, 0},
 	{"SpooledSettlementSurvivesRestart", spooledSettlementSurvivesRestart, 0},
@@ -102,30 +106,32 @@ var serialCases = []testCase{
 	{"MidnightCallChargesGrantPeriod", midnightCallChargesGrantPeriod, 0},
 }
 
-// TestGateway runs the acceptance cases on one cluster. After each, it matches the providers' bills
-// with the ledger and searches the gateways' files and metrics for prompts and keys.
+// runCase runs a case. Then it matches the providers' bills with the ledger, and searches the
+// gateways' files and metrics for prompts and keys.
+func (n *tenant) runCase(t *testing.T, c testCase) {
+	s := n.newScenario(t)
+	c.run(t, s)
+	equal(t, "unresolved calls", s.audit().unresolvedCalls, c.unresolved)
+	for _, g := range s.gateways {
+		g.checkNoSecrets()
+	}
+}
+
+// TestGateway runs the acceptance cases on one cluster.
 func TestGateway(t *testing.T) {
 	lane.E2E(t)
 	n := startTenant(t)
-	run := func(t *testing.T, c testCase) {
-		s := n.newScenario(t)
-		c.run(t, s)
-		equal(t, "unresolved calls", s.audit().unresolvedCalls, c.unresolved)
-		for _, g := range s.gateways {
-			g.checkNoSecrets()
-		}
-	}
 	t.Run("parallel", func(t *testing.T) {
 		for _, c := range parallelCases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
-				run(t, c)
+				n.runCase(t, c)
 			})
 		}
 	})
 	t.Run("serial", func(t *testing.T) {
 		for _, c := range serialCases {
-			t.Run(c.name, func(t *testing.T) { run(t, c) })
+			t.Run(c.name, func(t *testing.T) { n.runCase(t, c) })
 		}
 	})
 	t.Run("LedgerIsConsistentAndHasNoSecrets", func(t *testing.T) { n.stopAndCheck(t) })

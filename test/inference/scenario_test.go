@@ -30,6 +30,7 @@ type scenario struct {
 	*tenant
 	t         *testing.T
 	team      nhi.ID
+	admission string // of new gateways; empty for the default
 	agents    []*agent
 	providers []*provider.Server
 	gateways  []*gateway
@@ -176,6 +177,9 @@ func (g *gateway) configure(config object) {
 	all := object{
 		"listen": "127.0.0.1:0", "metrics_listen": "127.0.0.1:0", "data_dir": "data", "wait": "1m",
 		"cluster": g.s.clusterConfig(g.s.cluster.Addrs()),
+	}
+	if g.s.admission != "" {
+		all["admission"] = g.s.admission
 	}
 	maps.Copy(all, config)
 	text, err := yaml.Marshal(all)
