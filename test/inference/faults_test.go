@@ -32,19 +32,25 @@ const (
 // CRETO_FAULT_SEED chooses.
 func TestMixedFaults(t *testing.T) {
 	lane.System(t)
-	hosts.Isolate(t, func(t *testing.T) { runFaults(t, faultSeed(t, 1)) })
+	hosts.Isolate(t, func(t *testing.T) { runFaults(t, faultSeed(t, 1), "") })
 }
 
 // TestMixedFaultsResumeInTime is TestMixedFaults with a new seed and a limit on each outage.
 func TestMixedFaultsResumeInTime(t *testing.T) {
 	lane.Long(t)
 	hosts.Isolate(t, func(t *testing.T) {
-		for _, o := range runFaults(t, faultSeed(t, rand.Uint64())) {
+		for _, o := range runFaults(t, faultSeed(t, rand.Uint64()), "") {
 			if o.took > resumeLimit {
 				t.Errorf("%s: writes resumed after %v, want at most %v", o.cause, o.took, resumeLimit)
 			}
 		}
 	})
+}
+
+// TestMixedFaultsWithSpares uses `admission: ahead`, and adds a lost spool, stops and a period's end.
+func TestMixedFaultsWithSpares(t *testing.T) {
+	lane.Long(t)
+	hosts.Isolate(t, func(t *testing.T) { runFaults(t, faultSeed(t, rand.Uint64()), "ahead") })
 }
 
 func faultSeed(t *testing.T, seed uint64) uint64 {
@@ -70,13 +76,14 @@ type faults struct {
 	outages []outage
 }
 
-func runFaults(t *testing.T, seed uint64) []outage {
+func runFaults(t *testing.T, seed uint64, admission string) []outage {
 	start := time.Now()
 	n := startTenantWith(t, cluster.Options{Proxies: true, DiskBytes: diskBytes, Edit: func(c *datadir.Config) {
 		// On a tmpfs, the space that these files reserve is memory.
 		c.RaftLog.FileBytes, c.Disk.BallastBytes = 2<<20, 2<<20
 	}})
 	f := &faults{load: n.newLoad(t, seed, ""), random: rand.New(rand.NewPCG(seed, 1<<32))}
+	f.admission = admission
 	for i := range n.cluster.Nodes {
 		addrs, config := rotate(n.cluster.Addrs(), i), passThrough(f.provider, nil)
 		config["cluster"] = f.clusterConfig(addrs)
@@ -100,6 +107,10 @@ func runFaults(t *testing.T, seed uint64) []outage {
 		{"channel rate limits", f.limitChannels},
 		{"channel hang", f.hangChannels},
 	}
+	if admission == "ahead" {
+		list = append(list, fault{"lost spool", f.loseSpool}, fault{"revocation", f.revokeToken},
+			fault{"lowered budget", f.lowerBudget}, fault{"revocation in a partition", f.revokeTokenInPartition})
+	}
 	f.random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	f.progress()
 	for _, fault := range list {
@@ -119,6 +130,9 @@ func runFaults(t *testing.T, seed uint64) []outage {
 	must(t, f.cluster.WaitReady(t.Context()))
 
 	t.Logf("%4.1f s: final check", time.Since(start).Seconds())
+	if admission == "ahead" {
+		f.last = f.endPeriodInPartition // moving the clock would end the load's approvals
+	}
 	if sum := f.check(); sum.unresolvedBilledCalls < 2 {
 		t.Errorf("got %+v, want billed unresolved calls from the gateway kill and the provider's errors", sum)
 	}
@@ -195,12 +209,20 @@ func (f *faults) pauseCalls(name string) (release func()) {
 }
 
 // killGateway kills a gateway during a call that the provider bills.
-func (f *faults) killGateway() {
+func (f *faults) killGateway() { f.crashGateway(func(*gateway) {}) }
+
+// loseSpool also deletes the gateway's data, so only their leases can end its calls and spares.
+func (f *faults) loseSpool() {
+	f.crashGateway(func(g *gateway) { must(f.t, os.RemoveAll(g.path("data"))) })
+}
+
+func (f *faults) crashGateway(whileDown func(*gateway)) {
 	victim := f.workers[f.random.IntN(len(f.workers))]
 	release := f.pauseCalls("kill")
 	victim.gateway.kill()
 	release()
 	f.progress(slices.DeleteFunc(slices.Clone(f.workers), func(w *worker) bool { return w == victim })...)
+	whileDown(victim.gateway)
 	victim.gateway.start()
 }
 

@@ -73,6 +73,7 @@ type load struct {
 	receivers *receivers
 	trust     *verify.Trust
 	workers   []*worker
+	last      func() // if set, runs after the checks and before the cluster stops
 
 	large    atomic.Bool // makes calls that exhaust the budget
 	stopping atomic.Bool
@@ -249,10 +250,15 @@ func (w *worker) retry(ctx context.Context, k work, step func(context.Context) e
 }
 
 // outputLimit is different for each call of a worker, so that audit can tell the calls apart.
-func outputLimit(n int) int { return 100 + n }
+func (l *load) outputLimit(n int) int {
+	if l.admission == "ahead" { // a spare has no room for a higher limit than the last call's
+		return 3000 - n
+	}
+	return 100 + n
+}
 
 func (w *worker) callModel(ctx context.Context, n int, random *mathrand.Rand) {
-	r, output := request{api: textAPIs[random.IntN(len(textAPIs))], stream: random.IntN(2) == 0, limit: outputLimit(n)}, 1+random.IntN(40)
+	r, output := request{api: textAPIs[random.IntN(len(textAPIs))], stream: random.IntN(2) == 0, limit: w.l.outputLimit(n)}, 1+random.IntN(40)
 	if w.l.large.Load() {
 		r.limit, output = r.limit+largeOutput, largeOutput
 	}

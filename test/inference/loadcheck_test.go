@@ -57,13 +57,18 @@ func (l *load) check() totals {
 	for _, err := range l.problems {
 		t.Error(err)
 	}
+	l.returnSpares()
 	sum := l.checkBill()
 	l.checkCalls()
+	l.checkSpares()
 	refunds := l.checkActions()
 	l.checkPack(map[string]int{"unresolved-calls": sum.unresolvedCalls, "steps-ended-early": refunds})
 	for _, g := range l.gateways {
 		g.checkNoSecrets()
 		g.stop()
+	}
+	if l.last != nil {
+		l.last()
 	}
 	report, nodes := l.stopAndCheck(t), len(l.cluster.Nodes)
 	equal(t, "claims on all disks", report.Claims, nodes*len(l.actions))

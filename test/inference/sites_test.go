@@ -152,7 +152,7 @@ func (m *multiSite) cutOff(site int) {
 	m.progress(others...)
 	unreserved := map[string]bool{}
 	for n := running + 1; n <= int(isolated.lastCall.Load()); n++ {
-		unreserved[tag(isolated.agent, outputLimit(n))] = true
+		unreserved[tag(isolated.agent, m.outputLimit(n))] = true
 	}
 	for _, c := range m.provider.Bill().Calls {
 		if unreserved[c.Tag] {
