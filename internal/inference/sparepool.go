@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// spareSupply is for how long a fast caller's spares must last. It covers a commit between sites.
-	spareSupply = 500 * time.Millisecond
+	// spareSupply is for how long a fast caller's spares must last. Its events wait for three
+	// quarters of that to share a commit, which leaves enough time for one between sites.
+	spareSupply = time.Second
 	// slowPace is the longest gap between calls that enters their average.
 	slowPace = 2 * time.Second
 	// maxSpareLinger is how long the events of a slow caller wait to share a signature.
@@ -84,7 +85,7 @@ func (p *sparePool) depth() int { return 1 + int(spareSupply/max(p.pace, spareSu
 // linger returns how long the pool's events can wait for others, and still be committed in time.
 func (p *sparePool) linger() time.Duration {
 	if p.depth() > 1 {
-		return max(time.Duration(len(p.ready))*p.pace/2, time.Millisecond)
+		return min(max(time.Duration(len(p.ready))*p.pace*3/4, time.Millisecond), maxSpareLinger)
 	}
 	return min(p.gap/4, maxSpareLinger)
 }
