@@ -68,7 +68,7 @@ func (g *gatewayService) submitEvent(ctx context.Context, e *nhi.Event, addenda 
 	if err != nil {
 		return edge.Result{}, err
 	}
-	if err := s.admitByAuditLag(e.Tenant, signed); err != nil {
+	if err := (auditLimit{s}).admit(e.Tenant, signed); err != nil {
 		return edge.Result{}, toStatus(ctx, s.log, e.Kind, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)

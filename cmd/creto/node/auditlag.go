@@ -16,19 +16,22 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// watchAuditLag keeps s.auditBehind current. Every node measures the lag itself, so a follower
+// auditLimit enforces limits.audit_lag.
+type auditLimit struct{ *Server }
+
+// watch keeps s.auditBehind current. Every node measures the lag itself, so a follower
 // does not depend on the leader to enforce limits.audit_lag.
-func (s *Server) watchAuditLag(ctx context.Context) error {
+func (s auditLimit) watch(ctx context.Context) error {
 	limit := s.cfg.Limits.AuditLag
 	if limit == 0 {
 		return nil
 	}
 	var audited uint64 // an audit still counts after its node has stopped
 	for tick := time.Tick(audit.DefaultInterval); ; {
-		lag, err := s.auditLag(audited)
+		lag, err := s.lag(audited)
 		if lag > limit/2 {
 			audited = max(audited, s.auditedByFollowers(ctx))
-			lag, err = s.auditLag(audited)
+			lag, err = s.lag(audited)
 		}
 		switch behind := err != nil || lag > limit; {
 		case s.auditBehind.Swap(behind) == behind:
@@ -45,8 +48,8 @@ func (s *Server) watchAuditLag(ctx context.Context) error {
 	}
 }
 
-// auditLag returns the age of the first sealed epoch after audited, or 0 if there is none.
-func (s *Server) auditLag(audited uint64) (time.Duration, error) {
+// lag returns the age of the first sealed epoch after audited, or 0 if there is none.
+func (s auditLimit) lag(audited uint64) (time.Duration, error) {
 	snap, err := s.ledger.Read()
 	if errors.Is(err, ledger.ErrNoLedger) {
 		return 0, nil
@@ -67,7 +70,7 @@ func (s *Server) auditLag(audited uint64) (time.Duration, error) {
 
 // auditedByFollowers returns the last epoch that the most advanced voter has audited. The leader
 // counts only if it is the only voter.
-func (s *Server) auditedByFollowers(ctx context.Context) uint64 {
+func (s auditLimit) auditedByFollowers(ctx context.Context) uint64 {
 	st := s.raft.State()
 	voters := slices.DeleteFunc(slices.Clone(st.Servers), func(m consensus.Server) bool { return !m.Voter })
 	epochs := make([]uint64, len(voters)+1) // never empty
@@ -88,9 +91,9 @@ func (s *Server) auditedByFollowers(ctx context.Context) uint64 {
 	return slices.Max(epochs)
 }
 
-// admitByAuditLag refuses a submission that starts new work while the audit is behind. The system
+// admit refuses a submission that starts new work while the audit is behind. The system
 // log is exempt, because operators need it to repair the cluster.
-func (s *Server) admitByAuditLag(tenant nhi.ID, subs []edge.Submission) error {
+func (s auditLimit) admit(tenant nhi.ID, subs []edge.Submission) error {
 	if !s.auditBehind.Load() || tenant.IsZero() {
 		return nil
 	}
@@ -118,7 +121,7 @@ var endingKinds = []string{
 
 // endsWork reports whether events of a kind remove access, or end or report on admitted work. Plain
 // usage does not count: it needs no earlier event, so nothing else would limit its volume.
-func (s *Server) endsWork(kind string) bool {
+func (s auditLimit) endsWork(kind string) bool {
 	k, _ := s.ledger.Kind(kind)
 	return k.Class == ledger.Fact && kind != meterkind.Usage || ledger.Withdraws(kind) || slices.Contains(endingKinds, kind)
 }

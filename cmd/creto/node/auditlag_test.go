@@ -56,11 +56,11 @@ func TestAuditLagLimit(t *testing.T) {
 		c.event(c.Tenant, c.Authority, registry.KindSuspend, &registry.StatusBody{ID: other, Reason: "test"}))
 
 	for _, kind := range append([]string{meterkind.Settle, meterkind.CallSettle, meterkind.CallProgress, approval.Report, approval.Stop}, endingKinds...) {
-		if _, known := servers[leader].ledger.Kind(kind); !known || !servers[leader].endsWork(kind) {
+		if _, known := servers[leader].ledger.Kind(kind); !known || !(auditLimit{servers[leader]}).endsWork(kind) {
 			t.Errorf("%s: got an unknown or refused kind, want it exempt", kind)
 		}
 	}
-	if servers[leader].endsWork(meterkind.CallReserve) {
+	if (auditLimit{servers[leader]}).endsWork(meterkind.CallReserve) {
 		t.Errorf("%s: got it exempt, want it refused", meterkind.CallReserve)
 	}
 

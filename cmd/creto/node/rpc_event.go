@@ -68,7 +68,7 @@ func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit 
 			Hint: "use creto cluster, or call that method, so that the leader can check the change is safe",
 		}
 	}
-	if err := s.admitByAuditLag(tenant, subs); err != nil {
+	if err := (auditLimit{s}).admit(tenant, subs); err != nil {
 		return nil, err
 	}
 	rs, err := commit(ctx, tenant, subs)

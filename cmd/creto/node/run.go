@@ -50,7 +50,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	task("evidence", s.evidence)
 	task("audit", s.audit.Run)
-	task("audit lag", s.watchAuditLag)
+	task("audit lag", auditLimit{s}.watch)
 	task("erasure", s.ledger.RunPurge)
 	task("room of pruned leaves", s.ledger.RunReclaim)
 	task("name index", s.names.Run)

@@ -178,7 +178,7 @@ type Server struct {
 	closeErr error
 
 	equivocations atomic.Int64 // voters against which there is evidence
-	auditBehind   atomic.Bool  // the signature audit lags by more than limits.audit_lag
+	auditBehind   atomic.Bool  // the state of auditLimit: the signature audit lags by more than limits.audit_lag
 
 	clockChange  sync.Mutex // one SetClock call at a time
 	memberChange sync.Mutex // on the leader: one change of membership or of the active level at a time
