@@ -153,7 +153,7 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 	}
 	switch status, body, err := p.get(ctx, key, strings.TrimSuffix(settings.Issuer, "/")+"/.well-known/openid-configuration", nil); {
 	case p.laterRun && (err != nil || status >= http.StatusInternalServerError):
-		p.note(key, "not checked, because the provider does not answer; check the URL")
+		p.note(key, "not checked, because the provider does not answer")
 		return
 	case err != nil:
 		p.problem(key, "cannot reach the provider: %v; check the URL and the network", err)

@@ -74,11 +74,15 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 			if c.Action == manifest.Extra || !selects(c) {
 				continue
 			}
-			one := *plan
+			one, text := *plan, cmp.Or(c.ToText, c.To)
+			if i := slices.IndexFunc(t.File.Teams, func(team Team) bool { return team.Group == c.Name }); i >= 0 && c.Resource == "sign-in rule" {
+				team := t.File.Teams[i]
+				text = fmt.Sprintf("team %s, member budget %s, supervision %s", team.Name, cmp.Or(team.MemberBudget, "none"), team.Supervision)
+			}
 			one.Changes = []manifest.Change{c}
 			item.add(func(ctx context.Context) error {
 				return one.Apply(ctx, manifest.ApplyConfig{Submitter: t.authority, SaveIDs: func(map[string]nhi.ID) error { return nil }, StepTimeout: tenantStepLimit})
-			}, "%s %s %s: %s", c.Action, c.Resource, c.Name, cmp.Or(c.ToText, c.To))
+			}, "%s %s %s: %s", c.Action, c.Resource, c.Name, text)
 		}
 		items = append(items, item)
 		return item
