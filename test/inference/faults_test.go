@@ -209,16 +209,17 @@ func (f *faults) pauseCalls(name string) (release func()) {
 }
 
 // killGateway kills a gateway during a call that the provider bills.
-func (f *faults) killGateway() { f.crashGateway(func(*gateway) {}) }
+func (f *faults) killGateway() { f.crashGateway("kill", func(*gateway) {}) }
 
 // loseSpool also deletes the gateway's data, so only their leases can end its calls and spares.
 func (f *faults) loseSpool() {
-	f.crashGateway(func(g *gateway) { must(f.t, os.RemoveAll(g.path("data"))) })
+	f.crashGateway("spool", func(g *gateway) { must(f.t, os.RemoveAll(g.path("data"))) })
 }
 
-func (f *faults) crashGateway(whileDown func(*gateway)) {
+// crashGateway needs a new name for each pause, because a released one stays released.
+func (f *faults) crashGateway(pause string, whileDown func(*gateway)) {
 	victim := f.workers[f.random.IntN(len(f.workers))]
-	release := f.pauseCalls("kill")
+	release := f.pauseCalls(pause)
 	victim.gateway.kill()
 	release()
 	f.progress(slices.DeleteFunc(slices.Clone(f.workers), func(w *worker) bool { return w == victim })...)
