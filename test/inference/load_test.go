@@ -74,6 +74,7 @@ type load struct {
 	trust     *verify.Trust
 	workers   []*worker
 	last      func() // if set, runs after the checks and before the cluster stops
+	flagged   int    // settlements after a revocation
 
 	large    atomic.Bool // makes calls that exhaust the budget
 	stopping atomic.Bool

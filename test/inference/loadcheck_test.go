@@ -62,7 +62,7 @@ func (l *load) check() totals {
 	l.checkCalls()
 	l.checkSpares()
 	refunds := l.checkActions()
-	l.checkPack(map[string]int{"unresolved-calls": sum.unresolvedCalls, "steps-ended-early": refunds})
+	l.checkPack(map[string]int{"unresolved-calls": sum.unresolvedCalls, "steps-ended-early": refunds, "flagged": l.flagged})
 	for _, g := range l.gateways {
 		g.checkNoSecrets()
 		g.stop()

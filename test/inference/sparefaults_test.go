@@ -99,6 +99,17 @@ func (s *sessions) lastCommit(name string) (at time.Time) {
 	return at
 }
 
+// flaggedSettlements counts those that arrived after the agent's token was revoked.
+func (s *sessions) flaggedSettlements() (n int) {
+	must(s.t, s.client.EachAccepted(s.t.Context(), s.id, kind.CallSettle, 0, 0, func(leaf *verify.Leaf, _ []byte) error {
+		if leaf.Agent == s.agent.id && leaf.Outcome.Code == verify.OutcomeAcceptedFlagged {
+			n++
+		}
+		return nil
+	}))
+	return n
+}
+
 func (s *sessions) checkStop(name string, stopped time.Time, limit time.Duration) {
 	late := s.lastSent(time.Now()).Sub(stopped).Round(time.Millisecond)
 	if s.t.Logf("        %s: the last spare was used %v after it", name, late); late > limit {
@@ -111,6 +122,7 @@ func (f *faults) revokeToken() {
 	s.awaitSpares()
 	s.callDuring(func() { s.revokeToken(s.agent) })
 	s.checkStop("revocation", s.lastCommit(registry.KindTokenRevoke), stopDelay)
+	f.flagged += s.flaggedSettlements()
 }
 
 func (f *faults) lowerBudget() {
@@ -132,6 +144,7 @@ func (f *faults) revokeTokenInPartition() {
 	f.cluster.Isolate(s.node, false)
 	must(f.t, f.cluster.WaitReady(f.t.Context()))
 	s.checkStop("revocation in a partition", s.lastCommit(registry.KindTokenRevoke), cutOffStopDelay)
+	f.flagged += s.flaggedSettlements()
 }
 
 // endPeriodInPartition cuts a gateway off, so that only its own clock can tell it that a day has ended.
