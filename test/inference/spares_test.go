@@ -104,7 +104,7 @@ func wantSpare(t *testing.T, r *reply, spares []uint64) {
 
 func spareIsUsedOnce(t *testing.T, s *scenario) {
 	_, g := s.basic()
-	a := s.newAgent(dollar)
+	a := s.newAgent(500 * dollar) // after a spare that lacks room, the agent would get none for a minute
 	var used []*reply
 	for _, api := range textAPIs {
 		r := request{api: api, stream: api == messages}
