@@ -8,17 +8,14 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
 	"github.com/creto-systems/creto/internal/access/oauth"
 	"github.com/creto-systems/creto/internal/access/scim"
-	"github.com/creto-systems/creto/internal/grpcweb"
 	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -94,7 +91,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 // path unchanged, which a catch-all pattern would clean and redirect.
 func (s *Server) routes(jsonAPI, grpcWeb, web http.Handler, signIn *oauth.Server, directory *scim.Server) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("POST "+grpcweb.Prefix+"/", grpcWeb)
+	mountGRPCWeb(mux, grpcWeb)
 	mountConsole(mux, web, jsonAPI)
 	mountSignIn(mux, signIn, web)
 	mountSCIM(mux, directory)
@@ -108,20 +105,6 @@ func (s *Server) routes(jsonAPI, grpcWeb, web http.Handler, signIn *oauth.Server
 		}
 		jsonAPI.ServeHTTP(w, r)
 	})
-}
-
-// newGRPCWeb serves the methods about a tenant, and the trust file. Those about the cluster stay on
-// the gRPC listener, even if they need no certificate, like Join.
-func newGRPCWeb(conn *grpc.ClientConn) http.Handler {
-	allow := func(method string) error {
-		if r, known := methods[method]; !known {
-			return status.Errorf(codes.Unimplemented, "unknown method %.200q", method)
-		} else if r.on == onCluster && method != cretov1.LedgerService_GetTrust_FullMethodName {
-			return status.Errorf(codes.PermissionDenied, "%s is not served at a URL; use a node's gRPC address, HOST:PORT", method)
-		}
-		return nil
-	}
-	return &grpcweb.Handler{Conn: conn, Allow: allow, Headers: []string{"authorization", noReceiptHeader}, MaxRequest: maxMessage}
 }
 
 // fedMeters are the meters that events over HTTP feed. They are read behind a barrier: whoever was told that a meter is defined can use it at any node.
