@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -113,8 +114,10 @@ func TestClusterURL(t *testing.T) {
 	client, err := creto.Dial(t.Context(), creto.Options{Addrs: []string{proxy.URL}, CA: "proxy.pem", Token: ready.ReadToken})
 	check(err)
 	defer client.Close()
+	tails, endTails := context.WithCancel(t.Context())
+	defer endTails() // the proxy closes only after its requests
 	for range 3 { // one of these starts at the stopped node
-		stream, err := cretov1.NewEventServiceClient(client).TailEvents(t.Context(), &cretov1.TailEventsRequest{Tenant: d.Tenant[:]})
+		stream, err := cretov1.NewEventServiceClient(client).TailEvents(tails, &cretov1.TailEventsRequest{Tenant: d.Tenant[:], Filter: &cretov1.EventFilter{FromIndex: 1}})
 		check(err)
 		_, err = stream.Recv()
 		check(err)
