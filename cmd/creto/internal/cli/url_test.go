@@ -116,7 +116,7 @@ func TestClusterURL(t *testing.T) {
 	defer client.Close()
 	tails, endTails := context.WithCancel(t.Context())
 	defer endTails() // the proxy closes only after its requests
-	for range 3 { // one of these starts at the stopped node
+	for range 3 {    // one of these starts at the stopped node
 		stream, err := cretov1.NewEventServiceClient(client).TailEvents(tails, &cretov1.TailEventsRequest{Tenant: d.Tenant[:], Filter: &cretov1.EventFilter{FromIndex: 1}})
 		check(err)
 		_, err = stream.Recv()
