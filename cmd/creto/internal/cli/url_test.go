@@ -138,7 +138,7 @@ func TestClusterURL(t *testing.T) {
 	if _, err := cretov1.NewIdentityServiceClient(client).GetTenant(t.Context(), &cretov1.GetTenantRequest{Tenant: other[:]}); status.Code(err) != codes.NotFound {
 		t.Errorf("another tenant: got %v, want NotFound", err)
 	}
-	agent.with("CRETO_CA", "").with("CRETO_TIMEOUT", "500ms").expect(t, cmdenv.ExitUnavailable, "unknown authority", "agent", "list")
+	agent.with("CRETO_CA", "").with("CRETO_HEADS", "off").with("CRETO_TIMEOUT", "5s").expect(t, cmdenv.ExitUnavailable, "unknown authority", "agent", "list")
 	agent.with("CRETO_ADDR", "http://creto.invalid").expect(t, cmdenv.ExitLocal, "use https", "agent", "list")
 	agent.with("CRETO_TOKEN", "").with("CRETO_TENANT", ready.Tenant).with("CRETO_CERT", ready.AdminCert).
 		expect(t, cmdenv.ExitLocal, "a URL accepts only tokens", "agent", "list")
