@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -69,6 +70,12 @@ func (m *Meter) Raise(v ledger.View, at ledger.Stamp, account nhi.ID, meter stri
 	}
 	q := &qs[i]
 	q.Raises = slices.DeleteFunc(q.Raises, func(r Raise) bool { return at.Time >= r.Until })
+	// A period can have many approved raises that end with it. Beyond MaxRaises, they are combined.
+	if j := slices.IndexFunc(q.Raises, func(r Raise) bool { return r.Until == add.Until }); j >= 0 &&
+		len(q.Raises) >= MaxRaises && v.Active() >= level.BudgetRequests && add.By <= kind.MaxAmount {
+		add.By += q.Raises[j].By
+		q.Raises = slices.Delete(q.Raises, j, j+1)
+	}
 	switch limit := q.limitAt(at.Time); {
 	case add.Until <= at.Time || add.Until-at.Time > int64(kind.MaxRaiseTime):
 		return ledger.Write{}, 0, refusal(verify.OutcomeInvalid, "the raise would end in the past, or more than 90 days from now")

@@ -47,8 +47,8 @@ func (o *Oversight) decideAct(v ledger.View, ev *ledger.Event, at int64) ledger.
 	return d
 }
 
-// decideBallots casts one person's choice on several requests. The requests share no rows, so their
-// writes can be concatenated.
+// decideBallots casts one person's choice on several requests. The requests share no rows but
+// budgets, so their writes can be concatenated.
 func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.DecideBody, at int64) ledger.Decision {
 	if !by.IsHuman() {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only humans can decide, and not under a delegation"})
@@ -57,7 +57,7 @@ func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.Dec
 	var decided kind.Decided
 	var refusals []ledger.Decision
 	for i := range b.Ballots {
-		d := o.castBallot(v, by, b, &b.Ballots[i], at)
+		d := o.castBallot(v, by, b, &b.Ballots[i], all.Writes, at)
 		var result kind.BallotResult
 		if d.Outcome == verify.OutcomeAccepted {
 			voted := decodeRow[kind.Voted](TableVote, nil, d.Detail)
@@ -79,12 +79,12 @@ func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.Dec
 	return all
 }
 
-func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.DecideBody, ballot *kind.Ballot, at int64) ledger.Decision {
+func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.DecideBody, ballot *kind.Ballot, earlier []ledger.Write, at int64) ledger.Decision {
 	r, ok := load(v, ballot.Request)
 	if !ok {
 		return noRequest()
 	}
-	if b.Choice == kind.Retract {
+	if r.earlier = earlier; b.Choice == kind.Retract {
 		if refused := r.checkAssurance(by.ID, by.Assurance); refused != nil {
 			return *refused
 		}

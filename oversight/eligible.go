@@ -108,6 +108,9 @@ func entryOf(v ledger.View, human nhi.ID) *approver.Approver {
 
 // lostSeats returns a bit for each chain that asked a human only for reasons that no longer hold.
 func (r *requestRow) lostSeats(v ledger.View, human nhi.ID) (lost uint32) {
+	if r.Budget != nil && !r.decidesBudget(v, human) {
+		return 1
+	}
 	var held uint32
 	for i := range r.Bases {
 		switch b := &r.Bases[i]; {

@@ -60,6 +60,9 @@ type Config struct {
 	Reserver Reserver
 	// Performer is optional: without it every approved action is done by who claims it. Its writes go to the Reserver's tables.
 	Performer Performer
+	// RaiseBudget returns the writes of a person's approved budget request. They go to the Reserver's
+	// tables, and must include the effect of earlier. It is a pure function, and is optional.
+	RaiseBudget func(v ledger.View, earlier []ledger.Write, at int64, raise *kind.BudgetRaise, person nhi.ID, request uint64) ([]ledger.Write, *PerformRefusal)
 	// Tree gives the accounts of a tenant, for chains whose scopes name accounts. Optional: accounts have no descendants. It
 	// must be a pure function of the view.
 	Tree func(v ledger.View) registry.Tree
@@ -128,6 +131,11 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: eventbody.Check(kind.DecodeReportBody)}),
 		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
 		forTokens(act(kind.Comment)), decide, act(kind.Review), standing, act(kind.RevokeStanding), act(kind.Stop),
+		{
+			Name: kind.BudgetRequest, Since: level.BudgetRequests, Handler: o, InApply: true, Nodes: true, DiscardRefused: true, Check: approver.CheckBody,
+			Open: func(v ledger.View, leaf *verify.Leaf, _ []byte) bool { return isOpen(v, leaf.Index) },
+		},
+		{Name: kind.SetManagers, Since: level.BudgetRequests, Handler: o, InApply: true, Check: approver.CheckBody},
 	}, approver.Kinds()...))
 }
 
@@ -234,6 +242,8 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 		return o.decideReport(v, ev, at)
 	case kind.Cancel:
 		return o.decideCancel(v, ev, at)
+	case kind.BudgetRequest, kind.SetManagers:
+		return o.decideTeamEvent(v, ev, at.Time)
 	}
 	return o.decideAct(v, ev, at.Time)
 }

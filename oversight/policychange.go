@@ -65,7 +65,7 @@ func (r *request) satisfiedUnder(v ledger.View, b *authz.Bundle) []string {
 // approved. The policy is a draft or the one in force, and e.Engine is compiled from it.
 func (o *Oversight) Voids(v ledger.View, request uint64, policy *authz.Bundle, e Evaluator) (bool, error) {
 	r, ok := load(v, request)
-	if !ok || !r.status.unclaimed() || r.Policy == policy.Digest() || r.erased(v) {
+	if !ok || !r.status.unclaimed() || r.Budget != nil || r.Policy == policy.Digest() || r.erased(v) {
 		return false, nil
 	}
 	var chain *registry.Chain

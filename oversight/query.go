@@ -74,6 +74,9 @@ type Approval struct {
 
 	Owner    nhi.ID // set if the policy left the action to the agent's owner, who alone is asked
 	Prompted bool   // the client reported that it asks the owner itself, so there is no vote
+
+	Budget *kind.BudgetRaise // set if Agent is a person who asks for it; approval applies it
+	Team   nhi.ID            // whose managers a budget request asks
 }
 
 // RestoredTo returns the cutoff of the last restore that voided the request's approvals, or 0.
@@ -144,7 +147,7 @@ func GetApproval(v ledger.View, id uint64) (*Approval, bool) {
 		Comments: int(s.Comments), Supersedes: r.Supersedes, SupersededBy: s.SupersededBy, BreakGlass: s.BreakGlass,
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
 		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
-		Owner: r.Owner, Prompted: s.Prompted,
+		Owner: r.Owner, Prompted: s.Prompted, Budget: r.Budget, Team: r.Team,
 	}
 	if one := r.denial(); one != nil {
 		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments

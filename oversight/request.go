@@ -152,10 +152,14 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	if v.Active() >= level.Oversight {
 		r.PolicyIndex = index
 	}
-	id := v.NextIndex()
-	writes = append(writes, r.bindKey(v, b, id)...)
+	return o.openRequest(v, r, append(writes, r.bindKey(v, b, v.NextIndex())...), findingsOf(ev).Grants, b.TTL, at.Time)
+}
 
-	s := &statusRow{State: kind.StatePending, Since: at.Time, Steps: make([]stepRow, len(r.Chains)), Leases: []uint64{}}
+// openRequest stores a request whose chains are frozen, and asks its approvers. A ttl of 0 lets the
+// chains decide its lifetime.
+func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Write, grants []uint64, ttl, at int64) ledger.Decision {
+	id := v.NextIndex()
+	s := &statusRow{State: kind.StatePending, Since: at, Steps: make([]stepRow, len(r.Chains)), Leases: []uint64{}}
 	var end int64
 	for i := range r.Chains {
 		c := &r.Chains[i]
@@ -167,15 +171,15 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 			}
 			return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNoApprovers, Hint: hint})
 		}
-		s.Steps[i] = stepRow{Step: uint64(step), Deadline: at.Time + c.Steps[step].Timeout}
-		last := at.Time + c.Hold + int64(ClaimGrace)
+		s.Steps[i] = stepRow{Step: uint64(step), Deadline: at + c.Steps[step].Timeout}
+		last := at + c.Hold + int64(ClaimGrace)
 		for j := step; j < len(c.Steps); j++ {
 			last += c.Steps[j].Timeout
 		}
 		end = max(end, last)
 	}
-	if b.TTL != 0 {
-		end = at.Time + b.TTL
+	if ttl != 0 {
+		end = at + ttl
 	}
 	r.End = end
 	humans := r.humans()
@@ -203,11 +207,11 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		req.timers = append(req.timers, stepTimer(id, i, s.Steps[i].Deadline))
 	}
 	if v.Active() >= level.Oversight {
-		if req.applyStandingGrants(v, findingsOf(ev).Grants, at.Time); req.status.State == kind.StatePending {
-			req.askAll(at.Time)
+		if req.applyStandingGrants(v, grants, at); req.status.State == kind.StatePending {
+			req.askAll(at)
 		}
 	}
-	return o.accept(v, req, at.Time, opened)
+	return o.accept(v, req, at, opened)
 }
 
 func (r *requestRow) statementDigest(v ledger.View, id uint64) nhi.Digest {

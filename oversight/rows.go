@@ -37,7 +37,7 @@ const (
 func Tables() []ledger.Table {
 	return append([]ledger.Table{
 		TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending,
-		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview, TableTotal,
+		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview, TableTotal, TableManagers,
 	}, approver.Tables()...)
 }
 
@@ -124,6 +124,11 @@ type requestRow struct {
 	Conversation nhi.Digest `cbor:"31,keyasint,omitzero"`
 
 	Owner nhi.ID `cbor:"32,keyasint,omitzero"` // set if the request asks kind.OwnerChain; from feature level 5
+
+	// The remaining fields need level.BudgetRequests.
+
+	Budget *kind.BudgetRaise `cbor:"33,keyasint,omitempty"` // set if Agent is a person who asks for it
+	Team   nhi.ID            `cbor:"34,keyasint,omitzero"`  // whose managers are asked
 }
 
 // statusRow is where a request stands.

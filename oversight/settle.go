@@ -22,6 +22,8 @@ type request struct {
 	timers  []ledger.Timer
 	leaves  []ledger.SystemLeaf
 	notices []Notice
+
+	earlier []ledger.Write // of the same decision, for other requests
 }
 
 type vote struct {
@@ -253,6 +255,7 @@ func (r *request) hasVoted(human nhi.ID) bool {
 // accept returns the decision that stores all changes of a request and queues its notices. detail
 // may be nil.
 func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledger.Decision {
+	o.finishBudgetRequest(v, r, at)
 	r.writes = append(r.writes, r.refundTotals(v)...)
 	now, was := canon.MustMarshal(r.status), canon.MustMarshal(r.was)
 	if string(now) != string(was) {

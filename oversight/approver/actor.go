@@ -96,7 +96,7 @@ func (a *Actor) Writes(v ledger.View) (writes []ledger.Write) {
 		writes = a.Entry.Writes(v, a.ID)
 	}
 	if a.addenda {
-		writes = append(writes, noteAddenda(v, a.ID))
+		writes = append(writes, NotePersonalData(v, a.ID))
 	}
 	return writes
 }

@@ -53,6 +53,8 @@ func DecodeBody(ev *nhi.Event) (kind.Body, error) {
 		addendum = b.Note
 	case *kind.StopBody:
 		addendum = b.Reason
+	case *kind.BudgetRequestBody:
+		addendum = b.Reason
 	}
 	if addendum != (nhi.Digest{}) && !slices.Contains(ev.Addenda, addendum) {
 		return nil, &kind.InvalidError{Field: "text", Reason: "is not among the event's addenda"}
@@ -157,7 +159,7 @@ func set(v ledger.View, b *kind.ApproverBody) ledger.Decision {
 	}
 	a := Get(v, b.Human)
 	a.Groups, a.Contact, a.Slack, a.SetIndex = b.Groups, b.Contact, b.Slack, v.NextIndex()
-	return ledger.Decision{Writes: append(a.Writes(v, b.Human), noteAddenda(v, b.Human))}
+	return ledger.Decision{Writes: append(a.Writes(v, b.Human), NotePersonalData(v, b.Human))}
 }
 
 func invite(v ledger.View, b *kind.InviteBody, at int64) ledger.Decision {

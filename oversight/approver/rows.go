@@ -187,8 +187,8 @@ func (a *Approver) indexKeys(human nhi.ID) (keys []string) {
 	return keys
 }
 
-// noteAddenda records that the current event holds a human's personal data.
-func noteAddenda(v ledger.View, human nhi.ID) ledger.Write {
+// NotePersonalData records that the current event holds a human's personal data.
+func NotePersonalData(v ledger.View, human nhi.ID) ledger.Write {
 	return noteAddendaAt(human, v.NextIndex())
 }
 
@@ -196,7 +196,7 @@ func noteAddendaAt(human nhi.ID, index uint64) ledger.Write {
 	return ledger.Write{Table: TableAddenda, Key: binary.BigEndian.AppendUint64(human[:], index)}
 }
 
-// about lists the events that noteAddenda recorded, for the human's erasure.
+// about lists the events that NotePersonalData recorded, for the human's erasure.
 func about(v ledger.View, human nhi.ID, from uint64, fn func(uint64) bool) {
 	v.Scan(TableAddenda, human[:], binary.BigEndian.AppendUint64(human[:], from), false, func(key, _ []byte) bool {
 		return fn(binary.BigEndian.Uint64(key[len(human):]))

@@ -42,6 +42,9 @@ var productImports = [][2]string{
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.
 	{"internal/oversight/replay", "internal/access/kind"},
+	// A person asks with their login, and only for a budget that limits their own agents.
+	{"internal/oversight/budgetrequest", "internal/access/owned"},
+	{"internal/oversight/budgetrequest", "internal/access/signin"},
 }
 
 // layerOf returns the directory below internal that holds a package, and the index of its layer.

@@ -108,6 +108,8 @@ var methods = map[string]rule{
 	cretov1.BudgetService_Reserve_FullMethodName:      of(roles.UsageRecord),
 	cretov1.BudgetService_Settle_FullMethodName:       of(roles.UsageRecord),
 
+	cretov1.BudgetRequestService_RequestBudget_FullMethodName: of(roles.UsageRecord),
+
 	cretov1.CatalogService_ListMeters_FullMethodName:      of(roles.MeterRead),
 	cretov1.CatalogService_GetMeter_FullMethodName:        of(roles.MeterRead),
 	cretov1.CatalogService_ListDefinitions_FullMethodName: of(roles.MeterRead),

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
+	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/cost"
@@ -153,6 +154,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())
+	cretov1.RegisterBudgetRequestServiceServer(g, budgetrequest.NewServer(s.newApprovalService(), s.domains.Meter, (&gatewayService{s: s}).token))
 	cretov1.RegisterToolServiceServer(g, newToolService(s))
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)

@@ -49,11 +49,16 @@ type Budget struct {
 	Last   uint8        `cbor:"3,keyasint,omitempty"` // of a rolling period
 	Limit  uint64       `cbor:"4,keyasint"`
 	Group  string       `cbor:"5,keyasint,omitempty"` // of its rule, in a RulesBody
+	Alert  bool         `cbor:"6,keyasint,omitempty"` // at 80% and 100%; needs level.SelfService
 }
 
 // Quota returns the budget as a quota of an account.
 func (b Budget) Quota(account nhi.ID) *meter.QuotaBody {
-	return &meter.QuotaBody{Account: account, Meter: b.Meter, Period: b.Period, Last: b.Last, Limit: b.Limit, Mode: meter.Block}
+	q := &meter.QuotaBody{Account: account, Meter: b.Meter, Period: b.Period, Last: b.Last, Limit: b.Limit, Mode: meter.Block}
+	if b.Alert {
+		q.Thresholds = []uint16{80, 100}
+	}
+	return q
 }
 
 // SameQuota reports whether an account can have only one of the two budgets.

@@ -14,6 +14,9 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
+// DefaultThresholds returns the percentages at which a budget from setup or the console alerts.
+func DefaultThresholds() []uint16 { return []uint16{50, 80, 100} }
+
 // Set creates or replaces a budget. It keeps the amount spent and ends the budget's raises.
 func Set(ctx context.Context, to change.Submitter, b kind.QuotaBody) error {
 	if b.Carry != nil && *b.Carry == (kind.Carry{}) {

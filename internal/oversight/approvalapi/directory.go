@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/rpcarg"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -51,6 +52,20 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 		}
 		return nil
 	})
+}
+
+// PeopleWith returns the active people who have one of some roles, ascending.
+func (s *State) PeopleWith(oneOf ...roles.Role) (people []nhi.ID) {
+	for after, more := (nhi.ID{}), true; more; {
+		page := registry.ListIdentities(ledger.RegistryView(s.View), after, pageSize, s.NextIndex())
+		for _, who := range page {
+			if after = who.ID; who.Type == registry.Human && who.Status == registry.Active && ledger.RolesOf(s.View, who)&roles.SetOf(oneOf...) != 0 {
+				people = append(people, who.ID)
+			}
+		}
+		more = len(page) == pageSize
+	}
+	return people
 }
 
 // Approver returns a human's directory entry. Without a contact address, it has the e-mail address

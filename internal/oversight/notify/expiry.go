@@ -6,10 +6,8 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // describeExpiry writes one paragraph per group, then one with the fix for each kind.
@@ -33,21 +31,10 @@ func (n *notice) describeExpiry(state *approvalapi.State) {
 
 // administrators returns the active people with an e-mail address who are tenant admins or registrars.
 func administrators(state *approvalapi.State) (people []person) {
-	const pageSize = 1000
-	for after, more := (nhi.ID{}), true; more; {
-		page := registry.ListIdentities(ledger.RegistryView(state.View), after, pageSize, state.NextIndex())
-		for _, who := range page {
-			if after = who.ID; who.Type != registry.Human || who.Status != registry.Active {
-				continue
-			}
-			if held := ledger.RolesOf(state.View, who); !held.Has(roles.TenantAdmin) && !held.Has(roles.Registrar) {
-				continue
-			}
-			if entry, ok := state.Approver(who.ID); ok && bareAddress(entry.GetEmail()) != "" {
-				people = append(people, person{who.ID, entry})
-			}
+	for _, id := range state.PeopleWith(roles.TenantAdmin, roles.Registrar) {
+		if entry, ok := state.Approver(id); ok && bareAddress(entry.GetEmail()) != "" {
+			people = append(people, person{id, entry})
 		}
-		more = len(page) == pageSize
 	}
 	return people
 }

@@ -46,6 +46,9 @@ func (Notifier) Notify(v ledger.View, at int64, n oversight.Notice) ([]ledger.Wr
 		Last: isState && state.Final(), Required: len(n.To) > 0 && (n.Topic == oversight.TopicRequested || n.Topic == oversight.TopicEscalated),
 	}
 	return outbox.Queue(v, at, m, outbox.Routing{Channels: n.Channels, Failover: n.Failover, Accepts: func(channelType string) bool {
+		if n.Topic == oversight.TopicBudgetDecided { // the other channels have announced the new state
+			return channelType == channel.Email
+		}
 		return forPeople || channelType == channel.Webhook || channelType == channel.Slack && isState && state != kind.StateClaimed
 	}}), nil
 }

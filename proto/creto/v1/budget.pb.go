@@ -22,6 +22,183 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type RequestBudgetRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Decimal amount with at most 9 places, such as "20".
+	Amount string `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
+	// ISO 4217 code.
+	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Account and period select the budget. Of those that match and limit the login, the one with the
+	// least left is raised.
+	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
+	Period  string `protobuf:"bytes,5,opt,name=period,proto3" json:"period,omitempty"`
+	// Shown to the approvers. It can be erased.
+	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestBudgetRequest) Reset() {
+	*x = RequestBudgetRequest{}
+	mi := &file_creto_v1_budget_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestBudgetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestBudgetRequest) ProtoMessage() {}
+
+func (x *RequestBudgetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_budget_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestBudgetRequest.ProtoReflect.Descriptor instead.
+func (*RequestBudgetRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *RequestBudgetRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *RequestBudgetRequest) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *RequestBudgetRequest) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *RequestBudgetRequest) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *RequestBudgetRequest) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *RequestBudgetRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type RequestBudgetResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	RequestId uint64                 `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// The account and period of the budget.
+	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
+	Period  string `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`
+	// When the raise would end.
+	UntilNs int64 `protobuf:"varint,4,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	// Names of the people who are asked now.
+	Approvers []string `protobuf:"bytes,5,rep,name=approvers,proto3" json:"approvers,omitempty"`
+	// The request's page in the console. Empty without a console.
+	ConsoleUrl    string `protobuf:"bytes,6,opt,name=console_url,json=consoleUrl,proto3" json:"console_url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestBudgetResponse) Reset() {
+	*x = RequestBudgetResponse{}
+	mi := &file_creto_v1_budget_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestBudgetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestBudgetResponse) ProtoMessage() {}
+
+func (x *RequestBudgetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_budget_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestBudgetResponse.ProtoReflect.Descriptor instead.
+func (*RequestBudgetResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RequestBudgetResponse) GetRequestId() uint64 {
+	if x != nil {
+		return x.RequestId
+	}
+	return 0
+}
+
+func (x *RequestBudgetResponse) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *RequestBudgetResponse) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *RequestBudgetResponse) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+func (x *RequestBudgetResponse) GetApprovers() []string {
+	if x != nil {
+		return x.Approvers
+	}
+	return nil
+}
+
+func (x *RequestBudgetResponse) GetConsoleUrl() string {
+	if x != nil {
+		return x.ConsoleUrl
+	}
+	return ""
+}
+
 // Budget is the state of one budget in its current period.
 type Budget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -53,7 +230,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_creto_v1_budget_proto_msgTypes[0]
+	mi := &file_creto_v1_budget_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -65,7 +242,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[0]
+	mi := &file_creto_v1_budget_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -78,7 +255,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{0}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Budget) GetAccount() string {
@@ -185,7 +362,7 @@ type GetBudgetRequest struct {
 
 func (x *GetBudgetRequest) Reset() {
 	*x = GetBudgetRequest{}
-	mi := &file_creto_v1_budget_proto_msgTypes[1]
+	mi := &file_creto_v1_budget_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -197,7 +374,7 @@ func (x *GetBudgetRequest) String() string {
 func (*GetBudgetRequest) ProtoMessage() {}
 
 func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[1]
+	mi := &file_creto_v1_budget_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -210,7 +387,7 @@ func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetRequest.ProtoReflect.Descriptor instead.
 func (*GetBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetBudgetRequest) GetTenant() []byte {
@@ -276,7 +453,7 @@ type GetBudgetResponse struct {
 
 func (x *GetBudgetResponse) Reset() {
 	*x = GetBudgetResponse{}
-	mi := &file_creto_v1_budget_proto_msgTypes[2]
+	mi := &file_creto_v1_budget_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +465,7 @@ func (x *GetBudgetResponse) String() string {
 func (*GetBudgetResponse) ProtoMessage() {}
 
 func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[2]
+	mi := &file_creto_v1_budget_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +478,7 @@ func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetResponse.ProtoReflect.Descriptor instead.
 func (*GetBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetBudgetResponse) GetBudgets() []*Budget {
@@ -361,7 +538,7 @@ type SetBudgetRequest struct {
 
 func (x *SetBudgetRequest) Reset() {
 	*x = SetBudgetRequest{}
-	mi := &file_creto_v1_budget_proto_msgTypes[3]
+	mi := &file_creto_v1_budget_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +550,7 @@ func (x *SetBudgetRequest) String() string {
 func (*SetBudgetRequest) ProtoMessage() {}
 
 func (x *SetBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[3]
+	mi := &file_creto_v1_budget_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +563,7 @@ func (x *SetBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudgetRequest.ProtoReflect.Descriptor instead.
 func (*SetBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SetBudgetRequest) GetTenant() []byte {
@@ -477,7 +654,7 @@ type SetBudgetResponse struct {
 
 func (x *SetBudgetResponse) Reset() {
 	*x = SetBudgetResponse{}
-	mi := &file_creto_v1_budget_proto_msgTypes[4]
+	mi := &file_creto_v1_budget_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -489,7 +666,7 @@ func (x *SetBudgetResponse) String() string {
 func (*SetBudgetResponse) ProtoMessage() {}
 
 func (x *SetBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[4]
+	mi := &file_creto_v1_budget_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,7 +679,7 @@ func (x *SetBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudgetResponse.ProtoReflect.Descriptor instead.
 func (*SetBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetBudgetResponse) GetBudget() *Budget {
@@ -535,7 +712,7 @@ type DeleteBudgetRequest struct {
 
 func (x *DeleteBudgetRequest) Reset() {
 	*x = DeleteBudgetRequest{}
-	mi := &file_creto_v1_budget_proto_msgTypes[5]
+	mi := &file_creto_v1_budget_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +724,7 @@ func (x *DeleteBudgetRequest) String() string {
 func (*DeleteBudgetRequest) ProtoMessage() {}
 
 func (x *DeleteBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[5]
+	mi := &file_creto_v1_budget_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +737,7 @@ func (x *DeleteBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBudgetRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeleteBudgetRequest) GetTenant() []byte {
@@ -615,7 +792,7 @@ type DeleteBudgetResponse struct {
 
 func (x *DeleteBudgetResponse) Reset() {
 	*x = DeleteBudgetResponse{}
-	mi := &file_creto_v1_budget_proto_msgTypes[6]
+	mi := &file_creto_v1_budget_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +804,7 @@ func (x *DeleteBudgetResponse) String() string {
 func (*DeleteBudgetResponse) ProtoMessage() {}
 
 func (x *DeleteBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[6]
+	mi := &file_creto_v1_budget_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +817,7 @@ func (x *DeleteBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBudgetResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteBudgetResponse) GetIndex() uint64 {
@@ -675,7 +852,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_creto_v1_budget_proto_msgTypes[7]
+	mi := &file_creto_v1_budget_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +864,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[7]
+	mi := &file_creto_v1_budget_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +877,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReserveRequest) GetTenant() []byte {
@@ -779,7 +956,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_creto_v1_budget_proto_msgTypes[8]
+	mi := &file_creto_v1_budget_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +968,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[8]
+	mi := &file_creto_v1_budget_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +981,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReserveResponse) GetReservationId() uint64 {
@@ -871,7 +1048,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_creto_v1_budget_proto_msgTypes[9]
+	mi := &file_creto_v1_budget_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +1060,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[9]
+	mi := &file_creto_v1_budget_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +1073,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SettleRequest) GetTenant() []byte {
@@ -946,7 +1123,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_creto_v1_budget_proto_msgTypes[10]
+	mi := &file_creto_v1_budget_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1135,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[10]
+	mi := &file_creto_v1_budget_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1148,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SettleResponse) GetReservationId() uint64 {
@@ -1047,7 +1224,7 @@ type LimitRefusal struct {
 
 func (x *LimitRefusal) Reset() {
 	*x = LimitRefusal{}
-	mi := &file_creto_v1_budget_proto_msgTypes[11]
+	mi := &file_creto_v1_budget_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1236,7 @@ func (x *LimitRefusal) String() string {
 func (*LimitRefusal) ProtoMessage() {}
 
 func (x *LimitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_budget_proto_msgTypes[11]
+	mi := &file_creto_v1_budget_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1249,7 @@ func (x *LimitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRefusal.ProtoReflect.Descriptor instead.
 func (*LimitRefusal) Descriptor() ([]byte, []int) {
-	return file_creto_v1_budget_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_budget_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LimitRefusal) GetAccount() string {
@@ -1149,7 +1326,23 @@ var File_creto_v1_budget_proto protoreflect.FileDescriptor
 
 const file_creto_v1_budget_proto_rawDesc = "" +
 	"\n" +
-	"\x15creto/v1/budget.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xc2\x02\n" +
+	"\x15creto/v1/budget.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xe3\x01\n" +
+	"\x14RequestBudgetRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1f\n" +
+	"\x06amount\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\x12#\n" +
+	"\bcurrency\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\bcurrency\x12!\n" +
+	"\aaccount\x18\x04 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12\x1f\n" +
+	"\x06period\x18\x05 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x06period\x12 \n" +
+	"\x06reason\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\xd0\x0fR\x06reason\"\xc2\x01\n" +
+	"\x15RequestBudgetResponse\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x18\n" +
+	"\aaccount\x18\x02 \x01(\tR\aaccount\x12\x16\n" +
+	"\x06period\x18\x03 \x01(\tR\x06period\x12\x19\n" +
+	"\buntil_ns\x18\x04 \x01(\x03R\auntilNs\x12\x1c\n" +
+	"\tapprovers\x18\x05 \x03(\tR\tapprovers\x12\x1f\n" +
+	"\vconsole_url\x18\x06 \x01(\tR\n" +
+	"consoleUrl\"\xc2\x02\n" +
 	"\x06Budget\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
@@ -1263,7 +1456,9 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"\tSetBudget\x12\x1a.creto.v1.SetBudgetRequest\x1a\x1b.creto.v1.SetBudgetResponse\x12M\n" +
 	"\fDeleteBudget\x12\x1d.creto.v1.DeleteBudgetRequest\x1a\x1e.creto.v1.DeleteBudgetResponse\x12>\n" +
 	"\aReserve\x12\x18.creto.v1.ReserveRequest\x1a\x19.creto.v1.ReserveResponse\x12;\n" +
-	"\x06Settle\x12\x17.creto.v1.SettleRequest\x1a\x18.creto.v1.SettleResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x06Settle\x12\x17.creto.v1.SettleRequest\x1a\x18.creto.v1.SettleResponse2h\n" +
+	"\x14BudgetRequestService\x12P\n" +
+	"\rRequestBudget\x12\x1e.creto.v1.RequestBudgetRequest\x1a\x1f.creto.v1.RequestBudgetResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_budget_proto_rawDescOnce sync.Once
@@ -1277,40 +1472,44 @@ func file_creto_v1_budget_proto_rawDescGZIP() []byte {
 	return file_creto_v1_budget_proto_rawDescData
 }
 
-var file_creto_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_creto_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_creto_v1_budget_proto_goTypes = []any{
-	(*Budget)(nil),               // 0: creto.v1.Budget
-	(*GetBudgetRequest)(nil),     // 1: creto.v1.GetBudgetRequest
-	(*GetBudgetResponse)(nil),    // 2: creto.v1.GetBudgetResponse
-	(*SetBudgetRequest)(nil),     // 3: creto.v1.SetBudgetRequest
-	(*SetBudgetResponse)(nil),    // 4: creto.v1.SetBudgetResponse
-	(*DeleteBudgetRequest)(nil),  // 5: creto.v1.DeleteBudgetRequest
-	(*DeleteBudgetResponse)(nil), // 6: creto.v1.DeleteBudgetResponse
-	(*ReserveRequest)(nil),       // 7: creto.v1.ReserveRequest
-	(*ReserveResponse)(nil),      // 8: creto.v1.ReserveResponse
-	(*SettleRequest)(nil),        // 9: creto.v1.SettleRequest
-	(*SettleResponse)(nil),       // 10: creto.v1.SettleResponse
-	(*LimitRefusal)(nil),         // 11: creto.v1.LimitRefusal
-	(Consistency)(0),             // 12: creto.v1.Consistency
-	(*ReadInfo)(nil),             // 13: creto.v1.ReadInfo
+	(*RequestBudgetRequest)(nil),  // 0: creto.v1.RequestBudgetRequest
+	(*RequestBudgetResponse)(nil), // 1: creto.v1.RequestBudgetResponse
+	(*Budget)(nil),                // 2: creto.v1.Budget
+	(*GetBudgetRequest)(nil),      // 3: creto.v1.GetBudgetRequest
+	(*GetBudgetResponse)(nil),     // 4: creto.v1.GetBudgetResponse
+	(*SetBudgetRequest)(nil),      // 5: creto.v1.SetBudgetRequest
+	(*SetBudgetResponse)(nil),     // 6: creto.v1.SetBudgetResponse
+	(*DeleteBudgetRequest)(nil),   // 7: creto.v1.DeleteBudgetRequest
+	(*DeleteBudgetResponse)(nil),  // 8: creto.v1.DeleteBudgetResponse
+	(*ReserveRequest)(nil),        // 9: creto.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 10: creto.v1.ReserveResponse
+	(*SettleRequest)(nil),         // 11: creto.v1.SettleRequest
+	(*SettleResponse)(nil),        // 12: creto.v1.SettleResponse
+	(*LimitRefusal)(nil),          // 13: creto.v1.LimitRefusal
+	(Consistency)(0),              // 14: creto.v1.Consistency
+	(*ReadInfo)(nil),              // 15: creto.v1.ReadInfo
 }
 var file_creto_v1_budget_proto_depIdxs = []int32{
-	12, // 0: creto.v1.GetBudgetRequest.consistency:type_name -> creto.v1.Consistency
-	0,  // 1: creto.v1.GetBudgetResponse.budgets:type_name -> creto.v1.Budget
-	13, // 2: creto.v1.GetBudgetResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 3: creto.v1.SetBudgetResponse.budget:type_name -> creto.v1.Budget
-	1,  // 4: creto.v1.BudgetService.GetBudget:input_type -> creto.v1.GetBudgetRequest
-	3,  // 5: creto.v1.BudgetService.SetBudget:input_type -> creto.v1.SetBudgetRequest
-	5,  // 6: creto.v1.BudgetService.DeleteBudget:input_type -> creto.v1.DeleteBudgetRequest
-	7,  // 7: creto.v1.BudgetService.Reserve:input_type -> creto.v1.ReserveRequest
-	9,  // 8: creto.v1.BudgetService.Settle:input_type -> creto.v1.SettleRequest
-	2,  // 9: creto.v1.BudgetService.GetBudget:output_type -> creto.v1.GetBudgetResponse
-	4,  // 10: creto.v1.BudgetService.SetBudget:output_type -> creto.v1.SetBudgetResponse
-	6,  // 11: creto.v1.BudgetService.DeleteBudget:output_type -> creto.v1.DeleteBudgetResponse
-	8,  // 12: creto.v1.BudgetService.Reserve:output_type -> creto.v1.ReserveResponse
-	10, // 13: creto.v1.BudgetService.Settle:output_type -> creto.v1.SettleResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
+	14, // 0: creto.v1.GetBudgetRequest.consistency:type_name -> creto.v1.Consistency
+	2,  // 1: creto.v1.GetBudgetResponse.budgets:type_name -> creto.v1.Budget
+	15, // 2: creto.v1.GetBudgetResponse.read:type_name -> creto.v1.ReadInfo
+	2,  // 3: creto.v1.SetBudgetResponse.budget:type_name -> creto.v1.Budget
+	3,  // 4: creto.v1.BudgetService.GetBudget:input_type -> creto.v1.GetBudgetRequest
+	5,  // 5: creto.v1.BudgetService.SetBudget:input_type -> creto.v1.SetBudgetRequest
+	7,  // 6: creto.v1.BudgetService.DeleteBudget:input_type -> creto.v1.DeleteBudgetRequest
+	9,  // 7: creto.v1.BudgetService.Reserve:input_type -> creto.v1.ReserveRequest
+	11, // 8: creto.v1.BudgetService.Settle:input_type -> creto.v1.SettleRequest
+	0,  // 9: creto.v1.BudgetRequestService.RequestBudget:input_type -> creto.v1.RequestBudgetRequest
+	4,  // 10: creto.v1.BudgetService.GetBudget:output_type -> creto.v1.GetBudgetResponse
+	6,  // 11: creto.v1.BudgetService.SetBudget:output_type -> creto.v1.SetBudgetResponse
+	8,  // 12: creto.v1.BudgetService.DeleteBudget:output_type -> creto.v1.DeleteBudgetResponse
+	10, // 13: creto.v1.BudgetService.Reserve:output_type -> creto.v1.ReserveResponse
+	12, // 14: creto.v1.BudgetService.Settle:output_type -> creto.v1.SettleResponse
+	1,  // 15: creto.v1.BudgetRequestService.RequestBudget:output_type -> creto.v1.RequestBudgetResponse
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -1328,9 +1527,9 @@ func file_creto_v1_budget_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_budget_proto_rawDesc), len(file_creto_v1_budget_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_creto_v1_budget_proto_goTypes,
 		DependencyIndexes: file_creto_v1_budget_proto_depIdxs,

@@ -297,3 +297,115 @@ var BudgetService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "creto/v1/budget.proto",
 }
+
+const (
+	BudgetRequestService_RequestBudget_FullMethodName = "/creto.v1.BudgetRequestService/RequestBudget"
+)
+
+// BudgetRequestServiceClient is the client API for BudgetRequestService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// BudgetRequestService lets a signed-in person ask for a higher budget.
+type BudgetRequestServiceClient interface {
+	// RequestBudget asks the managers of the person's team, and then the tenant admins. Approval raises
+	// the budget until its period ends. It requires the token of `creto login`. Repeating it while the
+	// request is pending returns that request.
+	RequestBudget(ctx context.Context, in *RequestBudgetRequest, opts ...grpc.CallOption) (*RequestBudgetResponse, error)
+}
+
+type budgetRequestServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewBudgetRequestServiceClient(cc grpc.ClientConnInterface) BudgetRequestServiceClient {
+	return &budgetRequestServiceClient{cc}
+}
+
+func (c *budgetRequestServiceClient) RequestBudget(ctx context.Context, in *RequestBudgetRequest, opts ...grpc.CallOption) (*RequestBudgetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RequestBudgetResponse)
+	err := c.cc.Invoke(ctx, BudgetRequestService_RequestBudget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// BudgetRequestServiceServer is the server API for BudgetRequestService service.
+// All implementations must embed UnimplementedBudgetRequestServiceServer
+// for forward compatibility.
+//
+// BudgetRequestService lets a signed-in person ask for a higher budget.
+type BudgetRequestServiceServer interface {
+	// RequestBudget asks the managers of the person's team, and then the tenant admins. Approval raises
+	// the budget until its period ends. It requires the token of `creto login`. Repeating it while the
+	// request is pending returns that request.
+	RequestBudget(context.Context, *RequestBudgetRequest) (*RequestBudgetResponse, error)
+	mustEmbedUnimplementedBudgetRequestServiceServer()
+}
+
+// UnimplementedBudgetRequestServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedBudgetRequestServiceServer struct{}
+
+func (UnimplementedBudgetRequestServiceServer) RequestBudget(context.Context, *RequestBudgetRequest) (*RequestBudgetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RequestBudget not implemented")
+}
+func (UnimplementedBudgetRequestServiceServer) mustEmbedUnimplementedBudgetRequestServiceServer() {}
+func (UnimplementedBudgetRequestServiceServer) testEmbeddedByValue()                              {}
+
+// UnsafeBudgetRequestServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to BudgetRequestServiceServer will
+// result in compilation errors.
+type UnsafeBudgetRequestServiceServer interface {
+	mustEmbedUnimplementedBudgetRequestServiceServer()
+}
+
+func RegisterBudgetRequestServiceServer(s grpc.ServiceRegistrar, srv BudgetRequestServiceServer) {
+	// If the following call panics, it indicates UnimplementedBudgetRequestServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&BudgetRequestService_ServiceDesc, srv)
+}
+
+func _BudgetRequestService_RequestBudget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RequestBudgetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BudgetRequestServiceServer).RequestBudget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BudgetRequestService_RequestBudget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BudgetRequestServiceServer).RequestBudget(ctx, req.(*RequestBudgetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// BudgetRequestService_ServiceDesc is the grpc.ServiceDesc for BudgetRequestService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var BudgetRequestService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.BudgetRequestService",
+	HandlerType: (*BudgetRequestServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "RequestBudget",
+			Handler:    _BudgetRequestService_RequestBudget_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/budget.proto",
+}

@@ -56,7 +56,7 @@ func New() *Domains {
 	m := meter.New()
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
-		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout,
+		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
 	})
 	return &Domains{
 		Meter:     m,

@@ -60,6 +60,8 @@ func actTopics(ev *nhi.Event, accepted bool) (topics []ledger.Topic) {
 		topics = append(topics, ledger.Topic(b.Human))
 	case *kind.JoinBody:
 		topics = append(topics, ledger.Topic(b.Human), ledger.Topic(b.Other))
+	case *kind.BudgetRequestBody:
+		topics = append(topics, ledger.Topic(b.Human))
 	case *kind.EnrollBody:
 		topics = append(topics, ledger.Topic(b.Human))
 	}

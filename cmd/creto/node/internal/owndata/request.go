@@ -223,10 +223,10 @@ func pricedCall(s State, r *cretov1.GetBookTextRequest) (*verify.Leaf, bool) {
 
 func (o Owner) watchRecalls(_ State, r *cretov1.WatchRecallsRequest) bool { return o.is(r.GetHolder()) }
 
-// getApproval also lets a login read a pending request that asks its person.
+// getApproval also lets a login read its person's budget requests, and a pending request that asks them.
 func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
 	a, ok := oversight.GetApproval(s.View, r.GetRequestId())
-	return ok && (o.owns(a.Agent, a.Account) || a.State == approvalkind.StatePending && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
+	return ok && (o.owns(a.Agent, a.Account) || a.Budget != nil && o.isLoginOf(s, a.Agent) || a.State == approvalkind.StatePending && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
 		return slices.ContainsFunc(c.Asked(len(c.Steps)-1), func(person nhi.ID) bool { return o.isLoginOf(s, person) })
 	}))
 }

@@ -21,7 +21,7 @@ const maxEvents = 20_000
 // that ends in a dot is a prefix. Any other kind outdates all earlier spares, which only costs a commit.
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
-	"access.person", "access.token", "approver.session", "token.create", "workload.exchange", "sandbox.sample", "sandbox.usage",
+	"access.person", "access.token", "approver.session", "budget.request", "token.create", "workload.exchange", "sandbox.sample", "sandbox.usage",
 	"system.approval.", "system.inference.", "system.lease.", "system.message.", "system.quota.threshold",
 }
 
