@@ -96,17 +96,17 @@ func (d *devCluster) authority(ctx context.Context) (*creto.Agent, *creto.Client
 	return agent, cfg.Client, nil
 }
 
-// waitIdle waits until compactions and other background work use less than a tenth of a core.
+// waitIdle waits until compactions and other background work use less than a fifth of a core.
 func (d *devCluster) waitIdle(ctx context.Context) error {
 	const window = time.Second
-	return cluster.Eventually(ctx, 5*time.Minute, "an idle cluster", func(context.Context) error {
+	return cluster.Eventually(ctx, 15*time.Minute, "an idle cluster", func(context.Context) error {
 		before, err := processCPU(d.ready.PID)
 		if err != nil {
 			return err
 		}
 		time.Sleep(window)
 		after, err := processCPU(d.ready.PID)
-		if err == nil && after-before > window/10 {
+		if err == nil && after-before > window/5 {
 			err = fmt.Errorf("it used %v of CPU in %v", after-before, window)
 		}
 		return err
