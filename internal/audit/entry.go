@@ -75,6 +75,9 @@ func (e *entry) accountable() (id nhi.ID, known bool) {
 			return person, true
 		}
 	}
+	if e.accepted() && e.is("budget.request") {
+		return e.body().at(1).id(), !e.payloadMissing()
+	}
 	if e.Link.IsZero() {
 		return e.Agent, true
 	}

@@ -95,7 +95,8 @@ func hasCarriedTime(e *entry) bool {
 
 var lists = []*list{
 	{name: "all", title: "All entries", population: true, match: func(*entry) bool { return true }},
-	{name: listApprovals, title: "Approval requests", population: true, kinds: []string{"approval.request"}, match: accepted("approval.request"),
+	{name: listApprovals, title: "Approval requests", population: true, kinds: []string{"approval.request", "budget.request"},
+		match: accepted("approval.request", "budget.request"),
 		extra: historyColumns, inV1: func(l *list) { l.extra = nil }},
 	acceptedPopulation("decisions", "Votes and other decisions of approvers, excluding refused ones", "approval.vote", "approval.decide", "approval.withdraw"),
 	{name: "usage", title: "Recorded usage and its reversals", population: true, match: func(e *entry) bool {
@@ -108,10 +109,10 @@ var lists = []*list{
 		"admin.role.set", "admin.read_token.*", "admin.tenant.strict", "admin.tenant.delegate", "identity.confirm", "admin.min_suite",
 		"admin.tenant.member_default", "identity.join", "system.identity.*",
 		"access.rules", "access.person", "access.agent", "access.scim_user", "access.scim_link", "access.scim_group", "access.scim_member",
-		"workload.bind", "workload.unbind",
+		"workload.bind", "workload.unbind", "team.managers",
 		"approver.set", "approver.invite", "approver.enroll", "approver.passkey.revoke", "approver.away"),
 	acceptedPopulation("config-changes", "Changes to policies, accounts, quotas, meters, billing settings, channels and sandbox templates",
-		"policy.publish", "quota.account*", "quota.set", "quota.grant", "quota.share", "quota.raise", "meter.*", "book.propose", "book.activate",
+		"policy.publish", "quota.account*", "quota.set", "quota.grant", "quota.share", "quota.raise", "system.approval.applied", "meter.*", "book.propose", "book.activate",
 		"plan.set", "stripe.set", "channel.set", "channel.remove", "sandbox.template*"),
 	{name: listCalls, title: "Model calls admitted by the gateway, with their result and cost", population: true,
 		kinds: []string{"inference.reserve"}, match: accepted("inference.reserve"), extra: callColumns,

@@ -27,6 +27,9 @@ const (
 	choiceWithdraw = 7
 )
 
+// stateExecuted is the state of a budget request whose raise was applied.
+const stateExecuted = 8
+
 // notNeededDetail is the digest of the outcome detail of a request whose action policy allowed
 // without approval. The ledger accepts such a request if it has an idempotency key.
 const notNeededDetail = "1462042bca3a6197a992f7937364d0ca1de9b567eed160c029a58b6520b733c5"
@@ -146,7 +149,7 @@ func (t *requests) add(e *entry) {
 	case !e.accepted():
 	case e.is(kindRestored) && !t.v1:
 		t.reopen(e)
-	case e.is("approval.request"):
+	case e.is("approval.request", "budget.request"):
 		if len(t.byIndex) == maxRequests {
 			return
 		}
@@ -259,6 +262,11 @@ func (t *requests) apply(r *request, e *entry) {
 		r.result, r.votes, r.closed = "canceled", []vote{{person: e.Agent}}, true
 	case "approval.claim":
 		r.result, r.execution = resultApproved, "claimed"
+	case "system.approval.applied":
+		r.result, r.execution, r.closed = resultApproved, "failed", true
+		if e.body().at(3).uint() == stateExecuted {
+			r.execution = "executed"
+		}
 	case "system.approval.lapsed":
 		r.result, r.execution, r.closed = resultApproved, "lapsed", true
 	case "system.approval.unknown":

@@ -72,7 +72,7 @@ func subjectOf(e *entry) (ext string, index uint64) {
 	switch {
 	case !e.accepted():
 		return "", 0
-	case e.is("approval.request"):
+	case e.is("approval.request", "budget.request"):
 		return extApproval, e.Index
 	case e.is("inference.reserve"):
 		return extCall, e.Index

@@ -219,6 +219,9 @@ func New(in Entry) (*Event, error) {
 	if human, ok := lookup(e.Unmapped.Body, "by.human").(string); ok && leaf.Outcome.Code.Accepted() && lookup(e.Unmapped.Body, "by.assurance") != oversight.Assurance(0).String() {
 		e.Actor = actor{User: &entity{UID: human}}
 	}
+	if human, ok := e.Unmapped.Body["human"].(string); ok && leaf.Outcome.Code.Accepted() && leaf.Kind == oversight.BudgetRequest {
+		e.Actor = actor{User: &entity{UID: human}}
+	}
 	severity := severityOf(leaf, e.Unmapped.Body, in.Suspect)
 	if !in.Suspect && kinds.RefusedSpare(leaf, body) {
 		severity, e.Message = informational, e.Message+"; a spare reservation, no call was refused"

@@ -196,6 +196,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "GatewayService.Record", as: holder, req: &cretov1.RecordRequest{Tenant: tenant, Usage: []*cretov1.Usage{
 			{Id: "outage", Account: tenant, Quantities: []*cretov1.Quantity{{Meter: "tokens", N: 1}}},
 		}}},
+		{row: "BudgetRequestService.RequestBudget", as: spender, req: &cretov1.RequestBudgetRequest{Tenant: tenant, Amount: "1", Currency: "USD"}},
 		{row: "BudgetService.GetBudget", as: token, req: &cretov1.GetBudgetRequest{Tenant: tenant}},
 		{row: "BudgetService.SetBudget", as: spender, req: &cretov1.SetBudgetRequest{Tenant: tenant, Account: tenant, Limit: "5", Currency: "USD", Period: "total"}},
 		{row: "BudgetService.DeleteBudget", as: spender, req: &cretov1.DeleteBudgetRequest{Tenant: tenant, Account: tenant, Currency: "USD", Period: "total"}},

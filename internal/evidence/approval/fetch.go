@@ -102,7 +102,7 @@ func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) err
 			return err
 		}
 	}
-	if d.GetPolicyIndex() == 0 && !d.GetApproval().GetAllowed() { // the request opened below feature level 3
+	if d.GetPolicyIndex() == 0 && !d.GetApproval().GetAllowed() && f.records[id].Kind == kind.Request { // the request opened below feature level 3
 		if _, err := f.search(ctx, &cretov1.EventFilter{Kind: kind.Publish, ToIndex: id}, func(any) bool { return true }); err != nil {
 			return err
 		}
@@ -125,6 +125,9 @@ func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) err
 	state, _ := kind.ParseState(a.GetState())
 	if name, ok := endings[state]; ok {
 		kinds = append(kinds, name)
+	}
+	if len(kinds) > 0 && kinds[0] == kind.Granted && f.records[f.request].Kind == kind.BudgetRequest {
+		kinds = append(kinds, kind.Applied)
 	}
 	since := a.GetRequestId()
 	for _, r := range d.GetRestores() {

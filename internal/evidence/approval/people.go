@@ -254,6 +254,9 @@ func (v *verifier) directBases(c *chain, step int, human nhi.ID) (bases []Basis)
 	published := &c.published.Steps[step]
 	if kind.HasID(published.Eligible, human) {
 		bases = append(bases, Basis{Chain: c.Name, Step: step + 1})
+		if v.summary.BudgetRequest != "" {
+			bases[0].Role = []string{"team manager", "tenant admin"}[step]
+		}
 	}
 	for _, r := range v.records {
 		var member nhi.ID

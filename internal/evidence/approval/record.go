@@ -49,6 +49,9 @@ func decodeRecord(e Entry) (r *record, err error) {
 		return nil, container.Uninterpreted(fmt.Errorf("%s: %w", r, err))
 	}
 	r.chain = []nhi.ID{r.Agent}
+	if b, ok := r.body.(*kind.BudgetRequestBody); ok {
+		r.chain[0] = b.Human
+	}
 	for _, raw := range r.proof.Links {
 		link, err := registry.DecodeLink(raw)
 		if err != nil {
@@ -91,7 +94,7 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeReportBody(raw)
 	case kind.Granted:
 		return kind.DecodeGrant(raw)
-	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown:
+	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Applied:
 		return kind.DecodeResolution(raw)
 	case outbox.KindSent:
 		return unmarshal[outbox.SentBody](raw)
@@ -204,6 +207,8 @@ func (r *record) identities() []nhi.ID {
 		if !r.linked {
 			return r.chain
 		}
+	case *kind.BudgetRequestBody:
+		return r.chain
 	case *kind.AwayBody:
 		return []nhi.ID{actor, b.Human}
 	case *kind.JoinBody:
@@ -222,6 +227,8 @@ func (r *record) texts() (digests []nhi.Digest) {
 		if !r.linked {
 			digests = []nhi.Digest{b.Reasoning, b.Memory}
 		}
+	case *kind.BudgetRequestBody:
+		digests = []nhi.Digest{b.Reason}
 	case *kind.DecideBody:
 		digests = []nhi.Digest{b.Reason}
 	case *kind.CommentBody:

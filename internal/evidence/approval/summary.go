@@ -29,6 +29,9 @@ type Summary struct {
 	DecidedBy string    `json:"decided_by,omitempty"`
 	Owner     *Identity `json:"owner,omitempty"` // set if the policy left the action to the agent's owner
 
+	// BudgetRequest is console or login if a person asked for a higher budget. Policy is then empty.
+	BudgetRequest string `json:"budget_request,omitempty"`
+
 	Proposal *modelcall.Proposal `json:"proposed_by,omitempty"`
 
 	Action     Action       `json:"action"`
@@ -203,6 +206,7 @@ type Basis struct {
 	Chain         string    `json:"chain"`
 	Step          int       `json:"step,omitempty"` // from 1; 0 with BreakGlass
 	BreakGlass    bool      `json:"break_glass,omitempty"`
+	Role          string    `json:"role,omitempty"` // in a budget request: team manager or tenant admin
 	Group         string    `json:"group,omitempty"`
 	GroupIndex    uint64    `json:"group_index,string,omitempty"`
 	FromClaims    bool      `json:"from_claims,omitempty"`

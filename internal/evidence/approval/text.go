@@ -112,6 +112,9 @@ func (s *Summary) executionText() string {
 		}
 		return "The agent reported that it ran."
 	case kind.StateFailed.String():
+		if s.BudgetRequest != "" {
+			return "The budget had changed, and could not be raised."
+		}
 		return "The agent reported that it failed."
 	case kind.StateLapsed.String():
 		return "The " + s.grantNoun() + " lapsed unused."
@@ -170,7 +173,9 @@ func (s *Summary) Lines() []string {
 	if s.Proposal != nil {
 		l.add("proposed by", "%s", s.Proposal)
 	}
-	if s.Policy.Default {
+	if s.BudgetRequest != "" {
+		l.add("policy", "none: a person's budget request, from their %s, asks the team's managers and then the tenant admins", strings.Replace(s.BudgetRequest, "console", "console session", 1))
+	} else if s.Policy.Default {
 		l.add("policy", "the default, because the tenant had published none")
 	} else {
 		l.add("policy", "published by %s", s.Policy.describe())
@@ -415,6 +420,8 @@ func (g *Standing) String() string {
 func (b Basis) String() string {
 	why := "named by the policy"
 	switch {
+	case b.Role != "":
+		why = "asked as a " + b.Role
 	case b.BreakGlass:
 		return "chain " + b.Chain + ": named for break-glass"
 	case b.FromClaims:

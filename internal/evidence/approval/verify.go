@@ -189,7 +189,7 @@ func (v *verifier) checkProofs() (string, error) {
 // addKeys lists each key once. An event proof calls a node's key an agent's.
 func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
 	_, assurance := r.actor()
-	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == outbox.KindSent || r.fromProvider() ||
+	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == kind.BudgetRequest || r.Kind == outbox.KindSent || r.fromProvider() ||
 		assurance != 0 && assurance != kind.AssuranceKey
 	for _, k := range keys {
 		if k.Time = ""; k.Role == "agent" && byNode {
@@ -215,6 +215,9 @@ func (v *verifier) labelKeys() {
 // checkRequest recomputes the digest that votes cite. It covers the action, the policy and whom
 // each chain asks.
 func (v *verifier) checkRequest() (string, error) {
+	if r := v.leaf(v.file.Request, kind.BudgetRequest); r != nil {
+		return v.checkBudgetRequest(r)
+	}
 	r := v.leaf(v.file.Request, kind.Request)
 	if r == nil {
 		return "", fmt.Errorf("the file lacks request %d", v.file.Request)
@@ -314,7 +317,11 @@ func (v *verifier) conclude() {
 	r, s := v.report, &v.summary
 	proves := func(text string) { r.Statement = append(r.Statement, text) }
 	doesNotProve := func(text string) { r.NotProved = append(r.NotProved, text) }
-	if s.Allowed {
+	if s.BudgetRequest != "" {
+		proves(fmt.Sprintf("the events above are in the log of tenant %s, and each vote cites this raise and list of approvers", r.Subject.Tenant))
+		proves("the signers of the checkpoints vouch for the times, that each voter was a manager of the team or a tenant admin, and that passkeys were not revoked when they were used")
+		doesNotProve("that the person asked: only the node that signed the request vouches for them, and their agents can use their login")
+	} else if s.Allowed {
 		proves(fmt.Sprintf("the events above are in the log of tenant %s, which recorded this action as allowed without approval", r.Subject.Tenant))
 		proves("the signers of the checkpoints vouch for the times, that this policy was in force and its rules allowed the action, and that the keys were not revoked when they were used")
 	} else {
@@ -375,12 +382,12 @@ func (v *verifier) conclude() {
 	if len(s.Votes) > 0 {
 		doesNotProve("what a voter's screen displayed: a vote cites the request by digest")
 	}
-	if s.Reason != nil || s.Memory != nil {
+	if s.BudgetRequest == "" && (s.Reason != nil || s.Memory != nil) {
 		doesNotProve("that the agent's reason and references are true")
 	}
 	if s.Report != nil {
 		doesNotProve("what the action did: the result is the agent's own report")
-	} else if s.Claim == nil {
+	} else if s.Claim == nil && s.BudgetRequest == "" {
 		doesNotProve("that the action did not run: a file without a claim does not prove that none happened later")
 	}
 	doesNotProve("that no other vote, comment, withdrawal, report or restore exists, or anything after " + r.AsOf + " (use a completeness file)")

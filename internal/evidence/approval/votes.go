@@ -49,7 +49,7 @@ func (v *verifier) checkVotes() (string, error) {
 		switch b := r.body.(type) {
 		case *kind.CommentBody:
 			author, _ := r.actor()
-			c := Comment{Act: v.act(r), Text: *v.text(r, b.Text), FromAgent: author == v.request.Agent}
+			c := Comment{Act: v.act(r), Text: *v.text(r, b.Text), FromAgent: author == v.request.chain[len(v.request.chain)-1]}
 			if v.summary.Comments = append(v.summary.Comments, c); c.FromAgent {
 				revision, answers = kind.NextRevision(revision, b.Text), answers+1
 				v.voidApprovals()
@@ -285,7 +285,7 @@ func (v *verifier) checkOutcome() (string, error) {
 	if v.takeOne(kind.Lapsed) != nil {
 		s.Outcome, needsGrant = kind.StateLapsed.String(), true
 	}
-	if err := v.checkExecution(); err != nil {
+	if err := cmp.Or(v.checkExecution(), v.checkApplied()); err != nil {
 		return "", err
 	}
 	for _, r := range v.take(kind.Review) {

@@ -532,10 +532,10 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		inference.progress inference.reserve inference.settle quota.close quota.reserve quota.settle usage usage.external
 		mailbox.keys message.ack message.close message.open message.prekeys message.send
 		sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
-	onlyNodes := strings.Fields(`attestation.sandbox expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage
+	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
-		if k.System || slices.Contains(onlyNodes, k.Name) {
+		if k.System || slices.Contains(onlyNodes, k.Name) || k.Name == oversight.SetManagers { // its handler accepts no delegation
 			continue
 		}
 		if got, want := registry.Administrative(k.Name), !slices.Contains(delegable, k.Name); got != want {

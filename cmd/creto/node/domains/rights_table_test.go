@@ -97,6 +97,9 @@ var rightsTable = map[string]rightsRow{
 	"approver.set":             {optedIn, `{"human":$OWNER,"groups":["g"]}`},
 	"approver.signout":         {nobody, `{"token":$DIGEST}`},
 
+	"budget.request": {nobody, `{"human":$OWNER,"raise":{"account":$TEAM,"meter":"tokens","period":"total","by":1,"until":1000000000}}`},
+	"team.managers":  {optedIn, `{"account":$TEAM,"managers":[$OWNER]}`},
+
 	"channel.remove":  {admins, `{"name":"c"}`},
 	"channel.set":     {admins, `{"name":"c","type":"webhook","config":$DIGEST}`},
 	"channel.test":    {admins, `{"name":"c"}`},

@@ -96,7 +96,7 @@ func (m *Member) hasIdentity(s State, id nhi.ID) bool { return id == m.ID || m.l
 // ReadsEvent implements [Viewer]. A member reads the events under their delegations, those that the
 // log lists under their name, and the approval requests that involve them, with the agent's comments.
 func (m *Member) ReadsEvent(s State, e *ledger.StoredEvent) (bool, error) {
-	if m.hasLink(s, e.Leaf.Link[:]) || e.Leaf.Kind == approvalkind.Request && m.isInvolved(s, e.Index) || m.isAgentComment(s, e) || m.isOwnAct(e.Leaf, e.Payload) {
+	if m.hasLink(s, e.Leaf.Link[:]) || (e.Leaf.Kind == approvalkind.Request || e.Leaf.Kind == approvalkind.BudgetRequest) && m.isInvolved(s, e.Index) || m.isAgentComment(s, e) || m.isOwnAct(e.Leaf, e.Payload) {
 		return true, nil
 	}
 	page, err := s.Snapshot.List(s.Tenant().Slot, ledger.Query{Human: m.ID, FromIndex: e.Index, ToIndex: e.Index + 1})

@@ -1,0 +1,57 @@
+package approval
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// checkBudgetRequest is checkRequest for a person's budget request, which no policy routes.
+func (v *verifier) checkBudgetRequest(r *record) (string, error) {
+	b := r.body.(*kind.BudgetRequestBody)
+	opened, err := kind.DecodeOpened(r.Detail)
+	if err != nil {
+		return "", err
+	}
+	if len(v.file.Chains) != 1 || v.file.Chains[0].Name != kind.ManagersChain || len(v.file.Chains[0].Steps) != 2 || len(v.file.Policies) > 0 || !v.file.Owner.IsZero() {
+		return "", errors.New("a budget request must ask only the built-in chain of managers")
+	}
+	asked := &v.file.Chains[0]
+	if slices.ContainsFunc(asked.Steps[1], func(id nhi.ID) bool { return !kind.HasID(b.Admins, id) }) {
+		return "", errors.New("the request asks an admin whom its event does not list")
+	}
+	published, action := kind.AskManagers(asked.Steps[0], asked.Steps[1]), b.Raise.Action(b.Human)
+	statement := kind.RequestStatement{
+		V: 1, Ledger: r.proof.LedgerID, Tenant: r.proof.Tenant, Request: r.Index, Payload: r.Payload, Action: action.Digest(), Rendered: action.Digest(),
+		End: opened.End, Policies: []string{}, Created: r.Time, Chains: []kind.Chain{asked.freeze(&published)},
+	}
+	if v.digest = statement.Digest(); v.digest != opened.RequestDigest {
+		return "", errors.New("the approvers do not match the digest that the ledger recorded for the request")
+	}
+	v.chains = []*chain{{Chain: statement.Chains[0], published: &published}}
+	v.request, v.action, v.end, r.used = r, action, opened.End, true
+	v.summarizeRequest(&kind.RequestBody{Rendered: statement.Rendered, Reasoning: b.Reason}, &statement)
+	v.summary.BudgetRequest, v.summary.Root = "console", nil
+	if b.Login {
+		v.summary.BudgetRequest = "login"
+	}
+	return fmt.Sprintf("the raise and the approvers match the digest of request %d", r.Index), nil
+}
+
+// checkApplied sets the outcome of an approved budget request.
+func (v *verifier) checkApplied() error {
+	applied := v.takeOne(kind.Applied)
+	switch {
+	case applied == nil:
+		return nil
+	case v.grant == nil:
+		return errors.New("the file lacks the grant")
+	case v.summary.BudgetRequest == "" || applied.body.(*kind.Resolution).ActionDigest != v.action.Digest():
+		return fmt.Errorf("%s is for another action", applied)
+	}
+	v.summary.Outcome = applied.body.(*kind.Resolution).State.String()
+	return nil
+}
