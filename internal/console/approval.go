@@ -40,7 +40,8 @@ type approvalPage struct {
 	Progress    []chainProgress
 	Timeline    []timelineEntry
 	Spending    *spending
-	Evidence    bool // the person can download it
+	Requested   *requestedBudget // of a person's budget request
+	Evidence    bool             // the person can download it
 
 	uncounted map[nhi.ID]string // why a person's vote does not count
 
@@ -139,6 +140,10 @@ func (c *Console) showApproval(r *request) error {
 			if p.Options.Vote {
 				p.Always = state.AlwaysOffer(p.Approval)
 			}
+			if p.Budget != nil {
+				p.Requested = c.readRequestedBudget(state, p.Approval)
+				return nil
+			}
 			p.History = state.History(p.Approval, r.requestsOf())
 		}
 		return nil
@@ -158,6 +163,9 @@ func (c *Console) showApproval(r *request) error {
 	}
 	if reload := p.setPollURL(r); reload {
 		return r.redirect(RequestPath(r.Tenant, id))
+	}
+	if p.Budget != nil {
+		return c.render(r, "approval", page{Title: fmt.Sprintf("Budget request #%d", id), Section: "approvals", Data: p})
 	}
 	if !r.scripted() {
 		p.Spending = c.spendingOf(r, p.Approval)
@@ -280,6 +288,11 @@ func (p *approvalPage) basisOf(chain string, human nhi.ID) string {
 		default:
 			return "Member of " + b.GetGroup()
 		}
+	}
+	if p.Budget != nil && kind.HasID(p.Chains[0].Steps[0].Eligible, human) {
+		return "Manager of the team"
+	} else if p.Budget != nil {
+		return "Tenant admin"
 	}
 	if human == p.Owner {
 		return "The agent's owner"

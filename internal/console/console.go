@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -74,6 +75,7 @@ type Console struct {
 	csrf   *http.CrossOriginProtection
 	roles  *roles.Engine
 	assets *assets
+	meter  *meter.Meter
 
 	expiring expiry.Cache
 }
@@ -85,7 +87,7 @@ func New(cfg Config) (*Console, error) {
 		return nil, fmt.Errorf("console URL %q is not an http or https URL", cfg.URL)
 	}
 	c := &Console{
-		cfg: cfg, origin: &url.URL{Scheme: u.Scheme, Host: u.Host}, mux: http.NewServeMux(), csrf: http.NewCrossOriginProtection(),
+		cfg: cfg, origin: &url.URL{Scheme: u.Scheme, Host: u.Host}, mux: http.NewServeMux(), csrf: http.NewCrossOriginProtection(), meter: meter.New(),
 	}
 	if err := c.csrf.AddTrustedOrigin(c.origin.String()); err != nil {
 		return nil, fmt.Errorf("console URL: %w", err)
@@ -105,6 +107,7 @@ func New(cfg Config) (*Console, error) {
 	c.private("GET /{$}", c.home)
 	c.signInRoutes()
 	c.approvalRoutes()
+	c.budgetRequestRoutes()
 	c.controlRoutes()
 	c.accountRoutes()
 	c.overviewRoutes()

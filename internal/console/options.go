@@ -57,7 +57,7 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 		own = &a.Votes[i]
 	}
 	o.Vote = eligible && allowed(least)
-	o.Comment = pending && (eligible || own != nil) && a.Comments < kind.MaxComments
+	o.Comment = pending && a.Budget == nil && (eligible || own != nil) && a.Comments < kind.MaxComments
 	approves := own != nil && own.Withdrawn == 0 && (own.Choice == kind.BreakGlass || own.Choice == kind.Approve && own.Counted)
 	o.Withdraw = approves && (pending || a.State == kind.StateApproved) && allowed(least)
 
@@ -78,6 +78,8 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 	case !pending || eligible:
 	case !a.Owner.IsZero():
 		o.Why = "Only the agent's owner can confirm this, signed in as the identity that delegated to the agent."
+	case inChain && a.Budget != nil:
+		o.Why = "This is your request, so another person must decide."
 	case inChain:
 		o.Why = "The agent acts on your behalf, so another person must decide."
 	case own != nil:

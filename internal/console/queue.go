@@ -248,6 +248,9 @@ var outcomeBadges = map[string]statusBadge{
 var voidedBadge = statusBadge{"Voided", "warning"}
 
 func badgeOf(a *oversight.Approval) statusBadge {
+	if a.Budget != nil && a.State == kind.StateExecuted {
+		return outcomeBadges[kind.StateApproved.String()]
+	}
 	if a.Prompted && a.State == kind.StateUnknown { // a client does not report that the owner declined
 		return statusBadge{Label: "Not reported"}
 	}

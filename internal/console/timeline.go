@@ -82,6 +82,9 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 		addEvent(p.Claim, p.AgentName(), "claimed the approval")
 	}
 	if what, ok := stateEvents[p.State]; ok {
+		if p.Budget != nil {
+			what = cmp.Or(map[kind.State]string{kind.StateExecuted: "The budget was raised", kind.StateFailed: "The budget could not be raised"}[p.State], what)
+		}
 		entries = append(entries, timelineEntry{Time: p.Since, What: what, Class: badgeOf(p.Approval).Class})
 	}
 	if review := p.Detail.GetReview(); review != nil {

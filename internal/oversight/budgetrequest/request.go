@@ -89,20 +89,24 @@ func Submit(ctx context.Context, approvals *approvalapi.Service, tenant nhi.ID, 
 	return result.Index, err
 }
 
+// MayAsk reports whether an account limits one of a person's agents, or is a team that they manage.
+func MayAsk(state *approvalapi.State, person, account nhi.ID) bool {
+	for own := range owned.Load(state.View, person, state.Info.GetTimeNs()).LiveAccounts {
+		if path, _ := meter.Path(state.View, own, nil); slices.Contains(path, account) {
+			return true
+		}
+	}
+	return kind.HasID(oversight.Managers(state.View, account), person)
+}
+
 func (ask *Ask) check(state *approvalapi.State) error {
 	c := ask.Budget
-	own := owned.Load(state.View, ask.Human, state.Info.GetTimeNs())
-	spendsHere := kind.HasID(oversight.Managers(state.View, c.Account), ask.Human)
-	for account := range own.LiveAccounts {
-		path, _ := meter.Path(state.View, account, nil)
-		spendsHere = spendsHere || slices.Contains(path, c.Account)
-	}
 	switch {
 	case state.Active() < level.BudgetRequests:
 		return status.Errorf(codes.FailedPrecondition, "budget requests need feature level %d; ask an operator to run `creto cluster finalize`", level.BudgetRequests)
 	case !c.Link.IsZero():
 		return status.Error(codes.FailedPrecondition, "a delegation's budget cannot be raised; ask its issuer for a new delegation")
-	case !spendsHere:
+	case !MayAsk(state, ask.Human, c.Account):
 		return status.Error(codes.PermissionDenied, "you can request more only for a budget that limits your agents, or for a team that you manage")
 	case c.FromAbove:
 		return status.Error(codes.FailedPrecondition, "this limit is the default of the account above, so it cannot be raised; ask a tenant admin to give the account its own budget")

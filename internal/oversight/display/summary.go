@@ -125,6 +125,11 @@ func (s *Summary) raise(r Request) bool {
 	if err != nil {
 		return false
 	}
+	_, byPerson := parameters["until"]
+	if byPerson && len(parameters) == 4 { // the raise lasts until the period ends
+		delete(parameters, "until")
+		parameters["seconds"], parameters["reason"] = int64(1), "requested"
+	}
 	p, err := meter.ParseRaiseParams(parameters)
 	if err != nil {
 		return false
@@ -136,6 +141,11 @@ func (s *Summary) raise(r Request) bool {
 	}
 	s.write("raise the " + noun + " of ")
 	s.isolate(s.Resource, escape(s.Resource))
+	if byPerson {
+		s.Notes = nil
+		s.write(" by " + by + map[meter.Period]string{meter.Hour: " for this hour", meter.Day: " for today", meter.Week: " for this week", meter.Month: " for this month"}[p.Period])
+		return true
+	}
 	s.write(fmt.Sprintf(": +%s/%s for %s", by, p.Period, exactDuration(p.For)))
 	return true
 }

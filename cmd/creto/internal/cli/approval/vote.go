@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -261,6 +262,12 @@ func (o *voteOptions) print(env *cmdenv.Env, ids []uint64, questions []*creto.Qu
 // question returns what a request asks, after holding what the server shows against what the agent signed.
 func question(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64) (*creto.Question, error) {
 	q, err := w.CheckApproval(ctx, id)
+	if _, differs := errors.AsType[*creto.MismatchError](err); differs {
+		// A person's budget request has no signature of theirs to check.
+		if r, _ := creto.DescribeApproval(ctx, w.Client, w.Tenant(), id); r.GetDetail().GetAction().GetOperation() == meterkind.Raise && len(r.GetDetail().GetApproval().GetPolicies()) == 0 {
+			return nil, cmdenv.LocalError(fmt.Errorf("request %d is a person's budget request", id), "decide it in the console: "+r.GetDetail().GetConsoleUrl())
+		}
+	}
 	return q, mismatchFailure(err)
 }
 

@@ -328,16 +328,13 @@ or quota.raise on the account. Without that permission, use "creto budget reques
 	return c
 }
 
-func newBudgetRequestCmd(env *cmdenv.Env) *cobra.Command {
-	c := inMoney(env, newQuotaRequestCmd(env))
-	c.Short = "Request approval for a temporary budget raise"
-	c.Long = `Request approval for a temporary budget raise, as "creto quota request" does for quotas. Policies
-see the action quota.raise with a money meter, such as cost_usd, and "by" in billionths. You can
-omit PERIOD if the account has only one budget in the currency.
-
---wait waits for the decision and then claims the raise.`
-	c.Example = "  creto budget request bot +2USD/day --for 4h --reason 'launch day' --agent bot --wait"
-	return c
+// parseRaise parses +AMOUNT[/PERIOD].
+func parseRaise(text string) (units uint64, currency, period string, err error) {
+	amount, period, _ := strings.Cut(text, "/")
+	if units, currency, err = money.Parse(strings.TrimPrefix(amount, "+")); err != nil {
+		err = cmdenv.UsageError(err, "write the raise as +2USD or +2USD/day")
+	}
+	return units, currency, period, err
 }
 
 // inMoney changes the arguments of a quota command from QUOTA +N to ACCOUNT +AMOUNT[/PERIOD].
@@ -345,10 +342,9 @@ func inMoney(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 	run := c.RunE
 	c.Use, c.Args = c.Name()+" ACCOUNT +AMOUNT[/PERIOD]", accountAndAmount("+AMOUNT")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		amount, period, _ := strings.Cut(strings.Join(args[1:], " "), "/")
-		units, currency, err := money.Parse(strings.TrimPrefix(amount, "+"))
+		units, currency, period, err := parseRaise(strings.Join(args[1:], " "))
 		if err != nil {
-			return cmdenv.UsageError(err, "write the raise as +2USD or +2USD/day")
+			return err
 		}
 		account, err := env.ResolveAccount(c.Context(), args[0])
 		if err != nil {
