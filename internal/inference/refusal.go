@@ -136,6 +136,13 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		text = func(n uint64) string { return value(n) + " " + r.Meter }
 	}
 	level, advice := "parent account "+r.Account.String(), "ask a budget administrator to run `"+raiseCommand(r)+"`"
+	if c.login && isMoney {
+		// A fifth of the limit lasts a while, unlike the cost of one call.
+		level, advice = "your team or organization", fmt.Sprintf("ask for more with `creto budget request +%d%s` or with Request more on the console's Budgets page",
+			max(wholeAmount(r.Want), wholeAmount(r.Limit/5)), currency)
+	} else if isMoney {
+		advice = "choose Request more on the console's Budgets page, or " + advice
+	}
 	if r.Account == c.Account {
 		level = "this agent"
 	}
@@ -195,6 +202,11 @@ func raiseCommand(r *kind.Refusal) string {
 	if !isMoney {
 		return fmt.Sprintf("creto quota raise %s/%s%s +%d --for 4h --reason REASON", r.Account, r.Meter, period, r.Want)
 	}
-	whole := r.Want/uint64(math.Pow10(kind.MoneyScale)) + 1
-	return fmt.Sprintf("creto budget raise %s +%d%s%s --for 4h --reason REASON", r.Account, whole, currency, period)
+	return fmt.Sprintf("creto budget raise %s +%d%s%s --for 4h --reason REASON", r.Account, wholeAmount(r.Want+1), currency, period)
+}
+
+// wholeAmount rounds money up to whole units of its currency.
+func wholeAmount(n uint64) uint64 {
+	unit := uint64(math.Pow10(kind.MoneyScale))
+	return n/unit + min(n%unit, 1)
 }

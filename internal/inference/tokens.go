@@ -50,6 +50,7 @@ type spender struct {
 type caller struct {
 	accounting.Caller
 	class kind.DataClass
+	login bool // the token is short-lived, like that of creto login
 	*spender
 	supervised atomic.Bool  // set once the cluster records actions
 	spares     atomic.Int32 // that are ready for this token
@@ -253,6 +254,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 			"The API key must be bound to an account and allow inference.*. Issue one with `creto agent create` or `creto agent renew`.")
 	}
 	c := &caller{Caller: accounting.NewCaller(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
+	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
 	c = g.callers.add(c)
 	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
 	c.noteValid()
