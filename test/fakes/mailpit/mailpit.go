@@ -19,7 +19,7 @@ import (
 // Server is a running mailpit.
 type Server struct {
 	SMTP string // host:port
-	api  string
+	API  string // origin of its HTTP API
 }
 
 // Message is a received mail.
@@ -49,7 +49,7 @@ func Start(t testing.TB, flags ...string) *Server {
 		return a
 	}
 	s, api := &Server{SMTP: address()}, address()
-	s.api = "http://" + api
+	s.API = "http://" + api
 	cmd := exec.CommandContext(t.Context(), program, append([]string{
 		"--smtp", s.SMTP, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"), "--disable-version-check", "--smtp-disable-rdns",
 	}, flags...)...)
@@ -62,7 +62,7 @@ func Start(t testing.TB, flags ...string) *Server {
 }
 
 func (s *Server) get(path string, into any) error {
-	req, err := http.NewRequest(http.MethodGet, s.api+"/api/v1"+path, nil)
+	req, err := http.NewRequest(http.MethodGet, s.API+"/api/v1"+path, nil)
 	if err != nil {
 		return err
 	}

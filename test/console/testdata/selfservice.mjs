@@ -1,0 +1,90 @@
+// An admin creates a team, an engineer runs out of budget and asks, and the manager approves from a mail.
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { browse, checkPage, creto } from "./harness.mjs";
+
+const { ORIGIN, INVITATION, MAIL_API } = process.env;
+
+async function until(what, find) {
+  for (const end = Date.now() + 60_000; Date.now() < end; await sleep(100)) {
+    const found = await find();
+    if (found) return found;
+  }
+  throw new Error(`timed out waiting for ${what}`);
+}
+
+/** Waits for a mail to a person whose subject matches. */
+const mail = (name, subject) =>
+  until(`a mail to ${name} about ${subject}`, async () => {
+    const get = async (path) => (await fetch(`${MAIL_API}/api/v1/${path}`)).json();
+    const found = (await get("messages")).messages.find((m) => m.To[0].Address === `${name}@example.com` && subject.test(m.Subject));
+    return found && get(`message/${found.ID}`);
+  });
+
+const click = (page, name) => page.getByRole("button", { name, exact: true }).click();
+const open = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
+const see = (page, text) => page.getByText(text).first().waitFor();
+
+async function signOn(page, address) {
+  await page.goto(address);
+  await page.getByRole("link", { name: "Sign in with single sign-on" }).click();
+  await page.getByRole("button", { name: "Sign out" }).waitFor();
+  return page;
+}
+
+await browse(async (newPage) => {
+  const admin = await newPage();
+  await admin.goto(INVITATION);
+  await click(admin, "Create passkey");
+  await open(admin, "Teams");
+  await open(admin, "New team");
+  await admin.getByLabel("Name").first().fill("Research");
+  await admin.getByLabel("Group").fill("research");
+  await admin.getByLabel("Team budget").fill("500");
+  await admin.getByLabel("Member budget").fill("2");
+  await click(admin, "Create team");
+  await admin.getByRole("heading", { name: "Research", level: 1 }).waitFor();
+
+  const manager = await signOn(await newPage(), `${ORIGIN}/console/`);
+  await admin.reload();
+  await admin.getByLabel("Managers").fill("manager");
+  await click(admin, "Save team");
+  await admin.getByRole("status").getByText("saved").waitFor();
+
+  creto("login", ORIGIN);
+  const [base, key] = creto("run", "--", "sh", "-c", 'echo "$OPENAI_BASE_URL $OPENAI_API_KEY"').split(" ");
+  const call = () =>
+    fetch(`${base}/chat/completions`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${key}`, "Content-Type": "application/json" },
+      body: JSON.stringify({ model: "small", max_tokens: 16, messages: [{ role: "user", content: "Hello." }] }),
+    });
+  const refusal = await until("the budget to run out", async () => {
+    const response = await call();
+    return response.status === 400 && (await response.json()).error;
+  });
+  assert.match(refusal.message, /ask for more with `creto budget request \+1USD`/);
+  const asked = creto("budget", "request", "+20USD", "--reason", "Finishing the migration");
+  assert.match(asked, /manager/);
+  assert.equal((await call()).status, 400);
+
+  const { Text } = await mail("manager", /engineer.*20\.00 USD/);
+  await manager.goto(Text.match(/http\S+/)[0]);
+  await see(manager, "2.00 USD per month");
+  await see(manager, "Finishing the migration");
+  await checkPage(manager, "budget-approval");
+  await click(manager, "Approve");
+  await see(manager, "The budget is raised until");
+  assert.equal((await call()).status, 200);
+  await mail("engineer", /approved/i);
+
+  const engineer = await signOn(await newPage(), `${ORIGIN}/console/`);
+  await open(engineer, "Budgets");
+  await engineer.getByRole("link", { name: /Request more/ }).last().click();
+  await see(engineer, "including 20.00 USD from earlier raises");
+  await checkPage(engineer, "budget-request");
+  await engineer.getByLabel("Extra USD").fill("5");
+  await click(engineer, "Send request");
+  await see(engineer, "This is your request");
+});
