@@ -21,7 +21,7 @@ import (
 // gatewayEnv has a configuration file, and makes this program a gateway with the ready file in its argument.
 const gatewayEnv = "CRETO_BENCH_GATEWAY"
 
-// serveProfiledGateway stands in for `creto inference serve`, which serves no CPU profiles.
+// serveProfiledGateway replaces `creto inference serve`, which serves no CPU profiles.
 func serveProfiledGateway(ctx context.Context, configFile, readyFile string) error {
 	config, err := inference.LoadConfig(configFile)
 	if err != nil {

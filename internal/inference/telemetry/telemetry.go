@@ -90,7 +90,7 @@ func (t *Telemetry) FallbackPrice() { t.metrics.fallbackPrice.Inc() }
 // UncheckedToolCall records that a supervised agent ran a tool without a decision.
 func (t *Telemetry) UncheckedToolCall() { t.metrics.unchecked.Inc() }
 
-// Spare records what became of a spare reservation.
+// Spare records the outcome of a spare reservation.
 func (t *Telemetry) Spare(result string) { t.metrics.spares.WithLabelValues(result).Inc() }
 
 // Reloaded records a configuration reload.
