@@ -136,6 +136,9 @@ func (c *Console) resolveAgentField(r *request, kind names.Kind, noun, text stri
 		return id, failure(http.StatusBadRequest, "More than one %s is named %q. Enter the ID.", noun, text)
 	}
 	if _, exists := d.Get(id); err != nil || !exists {
+		if kind == names.Account {
+			return id, failure(http.StatusBadRequest, "No team has the name or ID %q. A tenant admin can create it on the Teams page.", text)
+		}
 		return id, failure(http.StatusBadRequest, "No %s has the name or ID %q.", noun, text)
 	}
 	return id, nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/access/seal"
 	"github.com/creto-systems/creto/internal/change"
@@ -21,8 +22,7 @@ import (
 const maxAssertion = 16 << 10
 
 var (
-	errNeedsUpgrade = failure(http.StatusConflict,
-		"This change requires feature level %d. Ask an operator to upgrade every node and run creto cluster finalize, or use the CLI.", level.Confirmations)
+	errNeedsUpgrade    = needsLevel(level.Confirmations)
 	errNeedsDelegation = failure(http.StatusForbidden,
 		"A tenant admin can make changes in the console only after the tenant's authority has run creto tenant set --delegated-admin.")
 	errNeedsPasskey = failure(http.StatusForbidden, "Changes are confirmed with a passkey, and you have none for this console. Add one on your Account page.")
@@ -30,10 +30,21 @@ var (
 	errPlanExpired  = failure(http.StatusBadRequest, "The confirmation has expired or belongs to another page or session. Reload the page and try again.")
 )
 
+// selfServiceKinds can be confirmed only from level.SelfService on.
+var selfServiceKinds = []string{"access.rules", "book.propose", "book.store", kind.SetManagers}
+
+func needsLevel(needed uint32) error {
+	return failure(http.StatusConflict,
+		"This change requires feature level %d. Ask an operator to upgrade every node and run creto cluster finalize, or use the CLI.", needed)
+}
+
 // proposal is a change that waits for the person's passkey.
 type proposal struct {
 	change.Plan
 	Result map[string]string // what the last page needs, such as a new ID or API key
+	// Large keeps the events out of the browser. The recheck function of confirmChecked must then
+	// build the same events again from Result.
+	Large bool
 }
 
 // sealedProposal travels through the browser between the two posts, so any node can serve the second.
@@ -55,6 +66,11 @@ func (c *Console) proposalKey(r *request) (*seal.Key, string, error) {
 // it commits the sealed plan without calling build. Repeating the second post finishes an
 // interrupted plan, and commits nothing twice.
 func (c *Console) confirm(r *request, build func(*proposal) error) (*proposal, error) {
+	return c.confirmChecked(r, build, func(*proposal) error { return nil })
+}
+
+// confirmChecked is confirm with a function that runs on every second post, before the commit.
+func (c *Console) confirmChecked(r *request, build, recheck func(*proposal) error) (*proposal, error) {
 	// The API requires the same of the connection that submits an event.
 	if !r.Can(roles.EventSubmit) && !r.Roles.Has(roles.Member) {
 		return nil, errForbidden
@@ -78,6 +94,10 @@ func (c *Console) confirm(r *request, build func(*proposal) error) (*proposal, e
 	if err := json.Unmarshal(sealed.Result, &p.Result); err != nil {
 		return nil, err
 	}
+	if err := recheck(p); err != nil {
+		return nil, err
+	}
+	sealed.Plan.Events = p.Events // the passkey's signature covers their digests
 	confirmation, err := c.recordConfirmation(r, sealed.Plan.Digests())
 	if err != nil {
 		return nil, err
@@ -94,8 +114,9 @@ func (c *Console) confirm(r *request, build func(*proposal) error) (*proposal, e
 // propose answers the first post. It returns errResponded if it has sent the prompt.
 func (c *Console) propose(r *request, build func(*proposal) error) error {
 	var ledgerID nhi.Digest
+	var active uint32
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		if ledgerID = state.LedgerID(); state.Active() < level.Confirmations {
+		if ledgerID, active = state.LedgerID(), state.Active(); active < level.Confirmations {
 			return errNeedsUpgrade
 		}
 		if r.Roles.Has(roles.TenantAdmin) && !ledger.DelegatedAdmin(state.View) {
@@ -121,6 +142,9 @@ func (c *Console) propose(r *request, build func(*proposal) error) error {
 		if !ledger.Confirmable(e.Kind) {
 			return fmt.Errorf("a passkey cannot confirm %s", e.Kind)
 		}
+		if active < level.SelfService && slices.Contains(selfServiceKinds, e.Kind) {
+			return needsLevel(level.SelfService)
+		}
 	}
 	plan, err := p.Bind(ledgerID, r.Tenant, r.Human)
 	if err != nil {
@@ -137,6 +161,9 @@ func (c *Console) propose(r *request, build func(*proposal) error) error {
 	prompt, err := c.preparePrompt(r, &kind.ConfirmBody{Events: plan.Digests()})
 	if err != nil {
 		return err
+	}
+	if p.Large {
+		plan.Events = nil
 	}
 	prompt.State.Plan = key.Seal(binding, sealedProposal{Expires: prompt.State.NotAfter, Plan: *plan, Result: result})
 	if len(r.PostForm.Encode())+len(prompt.State.Plan)+maxAssertion > maxBody {

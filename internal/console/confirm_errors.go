@@ -27,6 +27,7 @@ var stepNames = map[string]string{
 	"quota.account": "create the account", "quota.account.close": "close or reopen the account", "quota.account.move": "move the account",
 	"quota.grant": "grant the credit", "quota.raise": "raise the limit", "quota.set": "set the limit", "quota.share": "share the limit",
 	"workload.bind": "bind the workload", "workload.unbind": "unbind the workload", "book.activate": "approve the price book",
+	"book.propose": "propose the price book", "book.store": "store the price book", "access.rules": "set the sign-in rules", "team.managers": "set the managers",
 }
 
 func stepName(kind string) string { return cmp.Or(stepNames[kind], kind) }

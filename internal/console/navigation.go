@@ -20,6 +20,7 @@ var sections = []struct{ group, name, label string }{
 	{"Cost", "budgets", "Budgets"},
 	{"Cost", "calls", "Unresolved calls"},
 	{"Cost", "invoices", "Invoices"},
+	{"Tenant", "teams", "Teams"},
 	{"Tenant", "people", "People"},
 	{"Tenant", "policy", "Policy"},
 	{"Tenant", "events", "Events"},
@@ -49,6 +50,8 @@ func (s *session) Opens(section string) bool {
 		return s.CanOpen(roles.MeterSplit)
 	case "budgets":
 		return s.CanOpen(roles.MeterRead)
+	case "teams":
+		return s.Can(roles.MeterRead) || s.manager
 	case "invoices":
 		return s.Can(roles.InvoiceRead)
 	case "people":

@@ -28,6 +28,7 @@ const (
 func (c *Console) overviewRoutes() {
 	index := budgetindex.New()
 	pages := budgetPages{c, index}
+	pages.teamRoutes()
 	c.private("GET /overview", pages.showOverview)
 	c.private("GET /budgets", needs(roles.MeterRead, "budgets", "billing", pages.showBudgets))
 	c.private("GET /budgets/{id}/edit", pages.showBudgetForm)

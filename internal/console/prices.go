@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"encoding/hex"
 	"net/http"
 	"slices"
@@ -42,6 +43,16 @@ func (c *Console) pendingBooks(r *request) ([]*cretov1.PriceBook, error) {
 		return b.ActivatedIndex != nil || !b.GetStored() || slices.ContainsFunc(all, func(other *cretov1.PriceBook) bool {
 			return other.GetId() == b.GetId() && max(other.GetProposedIndex(), other.GetActivatedIndex()) > b.GetProposedIndex()
 		})
+	}), err
+}
+
+// booksInForce returns the version in force of each price book, by ID.
+func (c *Console) booksInForce(r *request) ([]*cretov1.PriceBook, error) {
+	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
+	all, err := paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+	slices.SortFunc(all, func(a, b *cretov1.PriceBook) int { return cmp.Compare(a.GetId(), b.GetId()) })
+	return slices.DeleteFunc(all, func(b *cretov1.PriceBook) bool {
+		return b.ActivatedIndex == nil || r.Now < b.GetEffectiveNs() || b.UntilNs != nil && r.Now >= b.GetUntilNs()
 	}), err
 }
 

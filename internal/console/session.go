@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approver"
 )
 
@@ -33,6 +34,7 @@ type session struct {
 	digest   nhi.Digest // of the token
 	passkeys [][]byte   // IDs of the credentials that work on this console's host
 	stopped  string     // whom a kill switch stops, or ""
+	manager  bool       // of a team; set only if the roles do not open every team
 	engine   *roles.Engine
 	own      func() *owned.Set // a member's agents and accounts, for links; set by render
 }
@@ -81,6 +83,7 @@ func (c *Console) authenticate(r *request) error {
 				s.passkeys = append(s.passkeys, p.Credential.ID)
 			}
 		}
+		s.manager = !s.Can(roles.MeterRead) && len(oversight.ManagedBy(state.View, who.ID)) > 0
 		if s.CanOpen(roles.ApprovalRead) || s.IsAdmin() {
 			s.stopped = stoppedAgents(state, s.controlsOf())
 		}
