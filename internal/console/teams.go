@@ -9,8 +9,8 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/console/budgetindex"
-	"github.com/creto-systems/creto/internal/manifest"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
@@ -63,7 +63,7 @@ func (c *Console) listTeams(r *request) (teams []*team, err error) {
 			if a.Type != teamType || a.Closed != 0 {
 				continue
 			}
-			t := &team{Rules: manifest.RulesOf(rules, a.ID)}
+			t := &team{Rules: signinrule.OfAccount(rules, a.ID)}
 			for _, id := range oversight.Managers(state.View, a.ID) {
 				t.Managers, t.Managed = append(t.Managers, teamManager{id, identityName(state, id)}), t.Managed || id == r.Human
 			}

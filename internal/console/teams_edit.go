@@ -13,10 +13,10 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/console/budgetindex"
-	"github.com/creto-systems/creto/internal/manifest"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
@@ -78,7 +78,7 @@ func (c *Console) teamForm(r *request, t *team) (f teamForm, err error) {
 		f.Budget = text(b.Quota.Limit, b.Currency, b.Quota.Period.Span(b.Quota.Last))
 	}
 	if len(t.Rules.Rules) > 0 {
-		f.Group, f.Supervised = t.Rules.Rules[0].Group, manifest.Supervised(&t.Rules.Rules[0])
+		f.Group, f.Supervised = t.Rules.Rules[0].Group, signinrule.Supervised(&t.Rules.Rules[0])
 		if own := t.Rules.BudgetsOf(f.Group); len(own) > 0 {
 			currency, _ := money.Currency(own[0].Meter)
 			f.MemberBudget = text(own[0].Limit, currency, own[0].Period.Span(own[0].Last))
@@ -277,7 +277,7 @@ func (c *Console) planRule(r *request, p *proposal, t *team, old, next teamForm)
 	if err != nil {
 		return err
 	}
-	if digestOf(manifest.RulesOf(rules, t.Account)) != digestOf(t.Rules) && len(t.Rules.Rules) > 0 {
+	if digestOf(signinrule.OfAccount(rules, t.Account)) != digestOf(t.Rules) && len(t.Rules.Rules) > 0 {
 		return errTeamChanged
 	}
 	if next.Group != old.Group && rules.Find(next.Group) != nil {
@@ -289,21 +289,12 @@ func (c *Console) planRule(r *request, p *proposal, t *team, old, next teamForm)
 	if next.Group == "" {
 		rules.Rules = slices.Delete(rules.Rules, at, at+1)
 	} else {
-		spec := &manifest.SignInRule{Group: next.Group, Supervised: next.Supervised}
-		if at >= 0 {
-			spec.Scope = manifest.UnsupervisedScope(&rules.Rules[at])
+		if at < 0 {
+			at, rules.Rules = len(rules.Rules), append(rules.Rules, signinrule.New(next.Group, t.Account, nil, false))
 		}
-		built, err := (&manifest.SignIn{Rules: []*manifest.SignInRule{spec}}).Body(func(string) nhi.ID { return t.Account })
-		switch {
-		case err != nil:
-			return err
-		case at < 0:
-			rules.Rules = append(rules.Rules, built.Rules[0])
-		case next.Supervised != old.Supervised:
-			rules.Rules[at].Actions = built.Rules[0].Actions
-			fallthrough
-		default:
-			rules.Rules[at].Group = next.Group
+		rule := &rules.Rules[at]
+		if rule.Group = next.Group; next.Supervised != old.Supervised {
+			rule.Actions = signinrule.WithImplied(signinrule.New(rule.Group, t.Account, signinrule.UnsupervisedScope(rule), next.Supervised).Actions)
 		}
 		if next.MemberBudget != old.MemberBudget {
 			if own = own[min(1, len(own)):]; next.MemberBudget != "" {

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -106,13 +106,8 @@ func (s *SignIn) body(account func(path string) nhi.ID) (*access.RulesBody, erro
 }
 
 func (r *SignInRule) body(account nhi.ID) (access.Rule, error) {
-	rule := access.Rule{Group: r.Group, Account: account, DataClass: r.DataClass, Actions: []string{"inference.*"}, Roles: []roles.Role{roles.Member}}
-	if r.Scope != nil {
-		rule.Actions = slices.Compact(slices.Sorted(slices.Values(r.Scope)))
-	}
-	if r.Supervised {
-		rule.Actions = slices.Compact(slices.Sorted(slices.Values(append(rule.Actions, agents.SupervisedActions()...))))
-	}
+	rule := signinrule.New(r.Group, account, r.Scope, r.Supervised)
+	rule.DataClass = r.DataClass
 	if r.Roles != nil {
 		var set roles.Set
 		for _, name := range *r.Roles {

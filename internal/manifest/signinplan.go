@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
@@ -87,10 +88,8 @@ func (s *SignIn) resolve(have *SignIn) (*SignIn, *access.RulesBody, error) {
 		return want, body, nil
 	}
 	for i, r := range want.Rules {
-		if all := slices.Concat(r.Scope, agents.ImpliedActions(r.Scope)); len(all) <= access.MaxActions {
-			slices.Sort(all)
-			r.Scope, body.Rules[i].Actions = all, all
-		}
+		r.Scope = signinrule.WithImplied(r.Scope)
+		body.Rules[i].Actions = r.Scope
 	}
 	return want, body, nil
 }
