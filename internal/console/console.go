@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -61,6 +63,8 @@ type Config struct {
 	BeforeSignIn func(ctx context.Context, tenant nhi.ID, who *openid.Identity) error
 	// Status returns the node's view of the cluster. Only the fields of report.Health are shown.
 	Status func(context.Context) (*cretov1.StatusResponse, error)
+	// Gateway describes a tenant's inference gateway in this process, or returns nil. It may be nil.
+	Gateway func(tenant nhi.ID) *models.Status
 	// SearchNames returns a page of identities. It checks no permission.
 	SearchNames func(context.Context, nhi.ID, names.Search) ([]nhi.ID, error)
 	// DecodeBody names the fields of event bodies. Without it, they are shown in hexadecimal.
@@ -78,6 +82,8 @@ type Console struct {
 	meter  *meter.Meter
 
 	expiring expiry.Cache
+	book     atomic.Pointer[parsedBook]
+	price    atomic.Pointer[plannedPrice]
 }
 
 // New returns the console.
@@ -117,6 +123,7 @@ func New(cfg Config) (*Console, error) {
 	c.policyRoutes()
 	c.callRoutes()
 	c.priceRoutes()
+	c.modelRoutes()
 	c.reportRoutes()
 
 	return c, nil

@@ -18,6 +18,7 @@ var sections = []struct{ group, name, label string }{
 	{"Fleet", "controls", "Controls"},
 	{"Cost", "spend", "Spend"},
 	{"Cost", "budgets", "Budgets"},
+	{"Cost", "models", "Models"},
 	{"Cost", "calls", "Unresolved calls"},
 	{"Cost", "invoices", "Invoices"},
 	{"Tenant", "teams", "Teams"},
@@ -50,6 +51,8 @@ func (s *session) Opens(section string) bool {
 		return s.CanOpen(roles.MeterSplit)
 	case "budgets":
 		return s.CanOpen(roles.MeterRead)
+	case "models":
+		return s.Can(roles.MeterRead)
 	case "teams":
 		return s.Can(roles.MeterRead) || s.manager
 	case "invoices":

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/hex"
 	"net/http"
@@ -10,11 +11,9 @@ import (
 	"github.com/creto-systems/creto/internal/billing/modelprice"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/paging"
-	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -27,8 +26,8 @@ func (c *Console) priceRoutes() {
 
 func approvesPrices(h handler) handler {
 	return func(r *request) error {
-		if !r.Roles.Has(roles.TenantAdmin) && !r.Roles.Has(roles.Billing) {
-			return failure(http.StatusForbidden, "Approving prices requires the billing or tenant-admin role.")
+		if !r.CanPrice() {
+			return failure(http.StatusForbidden, "Proposing or approving prices requires the billing or tenant-admin role.")
 		}
 		return h(r)
 	}
@@ -60,7 +59,8 @@ func (c *Console) booksInForce(r *request) ([]*cretov1.PriceBook, error) {
 type proposedBook struct {
 	*cretov1.PriceBook
 	Changes []modelprice.Change
-	Total   int // of changes
+	Total   int  // of changes
+	Own     bool // the person proposed it
 }
 
 func (c *Console) pricesPage(r *request) error {
@@ -78,14 +78,14 @@ func (c *Console) pricesPage(r *request) error {
 		for i, version := range []*cretov1.PriceBook{versions.At(b.GetEffectiveNs()), b} {
 			if !version.GetStored() {
 				compared[i] = new(price.Book)
-			} else if compared[i], err = pricebook.FetchBook(r.Context(), c.cfg.Conn, r.Tenant, nhi.Digest(version.GetSha256())); err != nil {
+			} else if compared[i], err = c.fetchBook(r, nhi.Digest(version.GetSha256())); err != nil {
 				return err
 			}
 		}
 		changes := modelprice.Diff(compared[0], compared[1])
-		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes)})
+		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes), bytes.Equal(b.GetProposedBy(), r.Human[:])})
 	}
-	return c.render(r, "prices", page{Title: "Prices", Section: "spend", Data: books})
+	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: books})
 }
 
 func (c *Console) approvePrices(r *request) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/internal/pricebook/cloudprice"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -51,7 +52,7 @@ func (b *book) bill(t target, call genai.Call) (usage, error) {
 	}
 	switch {
 	case same:
-		if _, date := splitModel(served); date != "" && actualErr == nil && actual.cost != requested.cost {
+		if _, date := models.Split(served); date != "" && actualErr == nil && actual.cost != requested.cost {
 			requested.note = fmt.Sprintf("served by snapshot %s, which has another price; priced as the requested model", served)
 		}
 		return requested, err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/internal/pricebook/cloudprice"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -42,17 +43,8 @@ func (b *book) lists(provider, model string) bool {
 
 // models returns the priced models that the book names, without the provider's prefix.
 func (b *book) models(provider string) []string {
-	var names []string
-	for i := range b.Charges {
-		names = append(names, b.Charges[i].Where[kind.DimModel]...)
-	}
-	if b.ModelTable != nil {
-		for _, m := range b.ModelTable.Models {
-			names = append(names, m.Names...)
-		}
-	}
 	var out []string
-	for _, name := range names {
+	for _, name := range models.Names(b.Book) {
 		if _, short, ok := strings.Cut(name, "/"); ok && b.lists(provider, short) {
 			name = short
 		} else if ok && provider != "" {

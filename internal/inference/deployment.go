@@ -36,6 +36,7 @@ type deployment struct {
 	outages  outages  // without the recommended defaults
 	services services // with them
 
+	answered    atomic.Bool // since the deployment was loaded
 	failures    atomic.Int64
 	lastFailure atomic.Int64 // Unix ns
 }
@@ -117,6 +118,7 @@ func (d *deployment) unbilled(status int) bool {
 // report tells the circuit breaker about an attempt.
 func (d *deployment) report(healthy bool) {
 	if healthy {
+		d.answered.Store(true)
 		d.failures.Store(0)
 		return
 	}

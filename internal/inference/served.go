@@ -1,37 +1,19 @@
 package inference
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/pricebook/cloudprice"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
-var (
-	// snapshotSuffix matches the date or version after a model's name.
-	snapshotSuffix = regexp.MustCompile(`([-@](20\d\d-?\d\d-?\d\d|\d\d-\d\d|\d{4}|00\d)|[-:@]latest|-v\d+:\d+)+$`)
-	snapshotDate   = regexp.MustCompile(`\d{3,}`)
-	// claudeRevision matches what Bedrock and Vertex AI add to a Claude model's own name.
-	claudeRevision = regexp.MustCompile(`(claude-[^v].*?)(?:-v\d+(?::\w+)*|@default)(@\d+)?$`)
-	// hostPrefix matches what a host puts before a model's name, as in azure/ or us.anthropic.
-	hostPrefix = regexp.MustCompile(`^(.*/)?([a-z-]+\.)*`)
-)
-
-// splitModel returns a model's name without its host and in one spelling, and its snapshot's date.
-func splitModel(name string) (base, date string) {
-	name = hostPrefix.ReplaceAllString(strings.ToLower(name), "")
-	suffix := snapshotSuffix.FindString(name)
-	base = strings.TrimSuffix(strings.ReplaceAll(strings.TrimSuffix(name, suffix), ".", "-"), "-0")
-	return base, snapshotDate.FindString(strings.ReplaceAll(suffix, "-", ""))
-}
-
 // sameModel reports whether two names differ only in spelling or host, or one is a snapshot of the other.
 func sameModel(a, b string) bool {
-	baseA, dateA := splitModel(a)
-	baseB, dateB := splitModel(b)
+	baseA, dateA := models.Split(a)
+	baseB, dateB := models.Split(b)
 	return baseA == baseB && (dateA == dateB || dateA == "" || dateB == "")
 }
 
@@ -45,7 +27,7 @@ func (t target) answersAs(name string) bool {
 }
 
 func sameCloudModel(a, b string) bool {
-	return sameModel(claudeRevision.ReplaceAllString(a, "$1$2"), claudeRevision.ReplaceAllString(b, "$1$2"))
+	return sameModel(models.WithoutRevision(a), models.WithoutRevision(b))
 }
 
 // servedName returns the book's name for a model that answered in place of the target's, or "". It
@@ -59,7 +41,7 @@ func (b *book) servedName(t target, requested cloudprice.Entry, served string) s
 		hosts = []string{host + "/", ""}
 	}
 	for _, host := range hosts {
-		for _, name := range []string{host + served, host + snapshotSuffix.ReplaceAllString(served, "")} {
+		for _, name := range []string{host + served, host + models.WithoutSnapshot(served)} {
 			// A charge for all models says nothing about a name, which can be that of a file.
 			c, err := b.Find(kind.TokensInput, map[string]string{kind.DimProvider: t.Provider, kind.DimModel: name})
 			if err == nil && len(name) <= kind.MaxDimSize && (c.FromTable && !c.Ceiling || len(c.Where[kind.DimModel]) > 0) {
@@ -74,7 +56,7 @@ func (b *book) servedName(t target, requested cloudprice.Entry, served string) s
 // result is a name under the requested entry's provider, which a settlement cannot change.
 func (b *book) servedCloudName(t target, requested cloudprice.Entry, served string) string {
 	e := t.priceEndpoint()
-	names := []string{served, platform.VertexName(served), snapshotSuffix.ReplaceAllString(served, "")}
+	names := []string{served, platform.VertexName(served), models.WithoutSnapshot(served)}
 	if e.Platform == cloudprice.Bedrock { // a response has the vendor's name, without the profile
 		if t.answersAs(served) {
 			return ""

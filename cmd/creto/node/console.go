@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/console"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/notify"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -46,6 +47,17 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 	// Every voter has the log key. The console derives its own key from it.
 	cfg.Secret, cfg.Providers, cfg.Enroll = s.logKeys.Secret, providers, access.Enroll
 	cfg.BeforeSignIn = directory.BeforeSignIn
+	cfg.Gateway = func(tenant nhi.ID) *models.Status {
+		if s.opt.Inference != nil && tenant == s.cfg.Inference.Tenant {
+			return s.opt.Inference.Status()
+		}
+		if d := s.opt.dev; d != nil && tenant == d.Tenant {
+			if status, ok := d.gatewayStatus.Load().(func() *models.Status); ok {
+				return status()
+			}
+		}
+		return nil
+	}
 	if d := s.opt.dev; d != nil && s.identity.Genesis.Test && s.cfg.Console.URL == "" {
 		cfg.Dev = &console.Dev{Tenant: d.Tenant, BeforeSignIn: func(ctx context.Context, human nhi.ID, name string) error {
 			if name != DevOwner {

@@ -27,6 +27,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -95,8 +96,12 @@ type Dev struct {
 	mu    sync.Mutex
 	nodes []*devNode // guarded by mu
 
-	inferenceURL atomic.Value // string
+	inferenceURL  atomic.Value // string
+	gatewayStatus atomic.Value // func() *models.Status
 }
+
+// SetGatewayStatus gives the console the deployments of the cluster's gateway.
+func (d *Dev) SetGatewayStatus(status func() *models.Status) { d.gatewayStatus.Store(status) }
 
 // SetInferenceURL names the gateway that the console puts in an agent's settings.
 func (d *Dev) SetInferenceURL(url string) { d.inferenceURL.Store(url) }

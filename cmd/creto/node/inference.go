@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
@@ -23,6 +24,8 @@ type InferenceGateway interface {
 	Listen() net.Listener
 	// ID returns the gateway's service identity in the tenant of Config.Inference.
 	ID() nhi.ID
+	// Status describes the deployments for the console.
+	Status() *models.Status
 	// Done is closed once the gateway has settled its calls and stopped. Server.Run waits for that
 	// after its context ends.
 	Done() <-chan struct{}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -15,12 +17,27 @@ import (
 // ErrAmbiguous means that a name without a provider matches models with different prices.
 var ErrAmbiguous = errors.New("several providers list it at different prices")
 
-// Has reports whether a book's charges or model table contain exactly this name.
-func Has(book *price.Book, name string) bool {
-	named := func(c price.Charge) bool { return slices.Contains(c.Where[kind.DimModel], name) }
-	listed := func(m price.Model) bool { return slices.Contains(m.Names, name) }
-	return slices.ContainsFunc(book.Charges, named) || book.ModelTable != nil && slices.ContainsFunc(book.ModelTable.Models, listed)
+var validName = regexp.MustCompile(`^[!-~]{1,128}$`)
+
+// CheckName refuses a name that a new model cannot have.
+func CheckName(name string) error {
+	if !validName.MatchString(name) {
+		return fmt.Errorf("model name %q must be 1 to 128 ASCII characters without spaces", name)
+	}
+	return nil
 }
+
+// ParsePerMillion parses the price of a million tokens, and returns that of one.
+func ParsePerMillion(text string) (price.Decimal, error) {
+	perMillion, err := price.Parse(text)
+	if err != nil || perMillion.Sign() < 0 {
+		return price.Decimal{}, fmt.Errorf("%q is not a price per million tokens, such as 3 or 0.25", text)
+	}
+	return perMillion.Mul(price.MustParse("0.000001")), nil
+}
+
+// Has reports whether a book's charges or model table contain exactly this name.
+func Has(book *price.Book, name string) bool { return slices.Contains(models.Names(book), name) }
 
 // Alias returns a copy of the book in which a model shares the table entry and charges of another.
 // The provider, which may be empty, selects among the table's entries for the other model.

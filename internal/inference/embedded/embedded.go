@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -116,6 +117,14 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else {
 		inference.ServeNotStarted(w, r, *g.cause.Load())
 	}
+}
+
+// Status describes the gateway's deployments.
+func (g *Gateway) Status() *models.Status {
+	if running := g.running.Load(); running != nil {
+		return running.Status()
+	}
+	return &models.Status{Problem: "The gateway has not started. The node's log has the cause."}
 }
 
 // Describe sends nothing, because the set of metrics changes when the gateway starts.

@@ -48,7 +48,7 @@ await browse(async (newPage) => {
     [{ owner: "nobody" }, /No person has the name/],
     [{ owner: "planner" }, /must be an active person/],
     [{ owner: "dev-approver" }, /has a signing key/],
-    [{ team: "nowhere" }, /No team has the name/],
+    [{ team: "nowhere" }, /No team has the name.*Teams page/],
     [{ budget: "-1", currency: "USD", period: "day" }, /Invalid budget/],
     [{ scope: "quota.set" }, /administrative action/],
     [{ days: "366" }, /1 to 365 days/],
@@ -112,7 +112,37 @@ await browse(async (newPage) => {
   const fourth = await shownKey(page);
   assert.deepEqual([await call(first), await call(second), await call(third), await call(fourth)], [401, 401, 401, 200]);
 
-  await page.reload();
+  // Forbid a model to the agent's team, price another one, and create a team.
+  const agentPage = page.url();
+  await page.goto(url("models"));
+  await page.getByText("healthy").first().waitFor();
+  await checkPage(page, "models");
+  await page.getByRole("link", { name: "fake-small" }).click();
+  await click(page, "Forbid for support");
+  await page.getByText("forbidden", { exact: true }).waitFor();
+  await checkPage(page, "model");
+  assert.equal(await call(fourth), 403);
+  await click(page, "Allow for support");
+  await page.getByText("allowed", { exact: true }).first().waitFor();
+  await page.goto(url("models/show?model=maple-2"));
+  await checkPage(page, "model-new");
+  await fill(page, { Input: "3", Output: "15" });
+  await click(page, "Propose price");
+  await page.getByText("You proposed these prices").waitFor();
+  await checkPage(page, "prices-own");
+  await page.goto(url("teams/new"));
+  await fill(page, { Name: "research", Group: "scientists", "Team budget": "2000", "Member budget": "50", Managers: "erin" });
+  await checkPage(page, "team-new");
+  await click(page, "Create team");
+  await page.getByText("of 2,000.00 USD per month").waitFor();
+  await page.getByRole("link", { name: "Teams" }).first().click();
+  await page.getByRole("link", { name: "New team" }).waitFor();
+  await checkPage(page, "teams");
+  await page.getByRole("link", { name: "support" }).click();
+  await page.getByText("refund-bot").waitFor();
+  await checkPage(page, "team");
+
+  await page.goto(agentPage);
   await page.getByText("Revoke…").click();
   await click(page, "Revoke agent");
   await state(page, "Revoked");

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +31,6 @@ var tokenPriceFlags = []struct{ name, short, meter, usage string }{
 	{"cache-write", "", kind.TokensCacheWrite, "`PRICE` of a million tokens written to the cache (default: --input)"},
 	{"cache-write-hour", "", kind.TokensCacheWriteHour, "`PRICE` of a million tokens cached for an hour (default: --cache-write)"},
 }
-
-var modelName = regexp.MustCompile(`^[!-~]{1,128}$`)
 
 type addModelOptions struct {
 	names                                       []string
@@ -102,18 +99,18 @@ func (o *addModelOptions) parse(ctx context.Context, env *cmdenv.Env) error {
 			if p.name == "output" && env.Settings.SetFormat(text) {
 				continue
 			}
-			perMillion, err := price.Parse(text)
-			if err != nil || perMillion.Sign() < 0 {
-				return cmdenv.UsageError(fmt.Errorf("--%s %q is not a price per million tokens, such as 3 or 0.25", p.name, text))
+			perToken, err := modelprice.ParsePerMillion(text)
+			if err != nil {
+				return cmdenv.UsageError(fmt.Errorf("--%s %w", p.name, err))
 			}
-			o.prices[p.meter] = perMillion.Mul(price.MustParse("0.000001"))
+			o.prices[p.meter] = perToken
 		}
 	}
 	_, hasInput := o.prices[kind.TokensInput]
 	_, hasOutput := o.prices[kind.TokensOutput]
 	for _, name := range o.names {
-		if !modelName.MatchString(name) {
-			return cmdenv.UsageError(fmt.Errorf("model name %q must be 1 to 128 ASCII characters without spaces", name))
+		if err := modelprice.CheckName(name); err != nil {
+			return cmdenv.UsageError(err)
 		}
 	}
 	switch {

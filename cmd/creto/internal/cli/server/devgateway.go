@@ -142,6 +142,7 @@ func startDevGateway(ctx context.Context, d *node.Dev, r *node.ReadyFile, port i
 	}
 	r.InferenceURL, r.InferenceMetrics = g.URL(), g.MetricsURL()
 	d.SetInferenceURL(r.InferenceURL)
+	d.SetGatewayStatus(g.Status)
 	r.InferenceKeyEnv = c.Deployments[0].KeyEnv
 	return g, nil
 }
