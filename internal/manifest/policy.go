@@ -28,6 +28,9 @@ type Policy struct {
 	source *policy.Source
 }
 
+// AppendHard adds text to the hard rules.
+func (p *Policy) AppendHard(rules string) { p.source.Hard += rules }
+
 func (p *Policy) read(dir string) (err error) {
 	if p == nil {
 		return nil

@@ -240,8 +240,8 @@ func (p *person) signIn() {
 	p.visit(200, "/console/oidc/"+p.r.cfg.Recovery.Tenant.String()+"/signin", nil)
 }
 
-// confirm posts a form with the passkey.
-func (p *person) confirm(path string, form url.Values) {
+// prepare makes a form's first post, and returns the second.
+func (p *person) prepare(path string, form url.Values) url.Values {
 	p.r.Helper()
 	var prompt struct {
 		Challenge []byte
@@ -251,7 +251,13 @@ func (p *person) confirm(path string, form url.Values) {
 	text, _ := p.visit(200, path, form)
 	orPanic(0, json.Unmarshal([]byte(text), &prompt))
 	form.Set("passkey", string(orPanic(json.Marshal(map[string]any{"state": prompt.State, "assertion": p.passkey.Sign(prompt.Challenge)}))))
-	p.visit(200, path, form)
+	return form
+}
+
+// confirm posts a form with the passkey.
+func (p *person) confirm(path string, form url.Values) {
+	p.r.Helper()
+	p.visit(200, path, p.prepare(path, form))
 }
 
 func (p *person) setBudget(team, amount string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -64,6 +65,16 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 	if enforced == "" && t.state.Applied["policy"].File == "" {
 		spec.Policy = nil // no team needs one, so it belongs to the admins
 	}
+	if spec.Policy != nil {
+		if err := t.keepModelRules(ctx, spec); err != nil {
+			return nil, fmt.Errorf("read the policy: %w", err)
+		}
+	}
+	rules, err := t.planRules(ctx, spec.SignIn)
+	if err != nil {
+		return nil, err
+	}
+	spec.SignIn = nil
 	plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: t.conn, Tenant: t.id, Reason: "creto setup"}, spec)
 	if err != nil {
 		return nil, err
@@ -75,10 +86,6 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 				continue
 			}
 			one, text := *plan, cmp.Or(c.ToText, c.To)
-			if i := slices.IndexFunc(t.File.Teams, func(team Team) bool { return team.Group == c.Name }); i >= 0 && c.Resource == "sign-in rule" {
-				team := t.File.Teams[i]
-				text = fmt.Sprintf("team %s, member budget %s, supervision %s", team.Name, cmp.Or(team.MemberBudget, "none"), team.Supervision)
-			}
 			one.Changes = []manifest.Change{c}
 			item.add(func(ctx context.Context) error {
 				return one.Apply(ctx, manifest.ApplyConfig{Submitter: t.authority, SaveIDs: func(map[string]nhi.ID) error { return nil }, StepTimeout: tenantStepLimit})
@@ -123,20 +130,12 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 	if spec.Policy != nil { // before the rules, so that no new member runs without it
 		newItem(&tenantItem{name: "policy", key: "teams", file: enforced, read: t.readPolicy}, func(c manifest.Change) bool { return c.Resource == "policy" })
 	}
-	rules := spec.SignIn.InferenceURL
-	for _, r := range spec.SignIn.Rules {
-		rules += fmt.Sprintf("; %s=%s %v supervised=%t", r.Account, r.Group, r.Budgets, r.Supervised)
-	}
-	signIn := newItem(&tenantItem{name: "sign-in rules", key: "teams", file: rules, read: t.readRules}, func(c manifest.Change) bool { return strings.HasPrefix(c.Resource, "sign-in") })
-	if n := len(signIn.steps); n > 0 && t.state.Applied[signIn.name].File != "" {
-		signIn.steps[n-1].text += "; people who are signed in get their team's supervision and member budget within an hour, or at their next `creto login`"
-	}
 	for _, item := range items {
 		if err := item.refresh(ctx); err != nil {
 			return nil, fmt.Errorf("read the %s: %w", item.name, err)
 		}
 	}
-	return items, nil
+	return append(items, rules), nil
 }
 
 // readBudgets describes an account's own budgets, without temporary raises.
@@ -155,18 +154,34 @@ func (t *tenantRun) readBudgets(ctx context.Context, account nhi.ID) (string, er
 	return strings.Join(list, ", "), err
 }
 
+// keepModelRules adds the rules from the console's Models page to the wanted policy.
+func (t *tenantRun) keepModelRules(ctx context.Context, spec *manifest.Manifest) error {
+	published, epoch, err := policy.Cluster{Conn: t.conn, Tenant: t.id}.Published(ctx)
+	if err != nil {
+		return err
+	}
+	_, rules := policy.SplitModelRules(published.Hard)
+	spec.Policy.AppendHard(rules)
+	if last := t.state.Applied["policy"]; last.Cluster == fmt.Sprintf("version %d", epoch) { // as earlier releases recorded it
+		last.Cluster = policyDigest(published)
+		t.state.Applied["policy"] = last
+	}
+	return nil
+}
+
 func (t *tenantRun) readPolicy(ctx context.Context) (string, error) {
-	_, epoch, err := policy.Cluster{Conn: t.conn, Tenant: t.id}.Published(ctx)
+	published, epoch, err := policy.Cluster{Conn: t.conn, Tenant: t.id}.Published(ctx)
 	if epoch == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("version %d", epoch), err
+	return policyDigest(published), err
 }
 
-func (t *tenantRun) readRules(ctx context.Context) (string, error) {
-	r, err := cretov1.NewSignInServiceClient(t.conn).GetSignInRules(ctx, &cretov1.GetSignInRulesRequest{Tenant: t.id[:]})
-	if len(r.GetBody()) <= 1 { // none, or an empty CBOR map
-		return "", err
+// policyDigest ignores the rules from the Models page. It is empty for the default policy.
+func policyDigest(s *policy.Source) string {
+	hard, _ := policy.SplitModelRules(s.Hard)
+	if hard == authz.DefaultHard && s.Soft+strings.Trim(s.Chains, "[]\n")+s.Totals == "" {
+		return ""
 	}
-	return fmt.Sprintf("sha256 %.6x", sha256.Sum256(r.GetBody())), err
+	return fmt.Sprintf("sha256 %.6x", sha256.Sum256(fmt.Appendf(nil, "%q", []string{hard, s.Soft, s.Chains, s.Totals})))
 }

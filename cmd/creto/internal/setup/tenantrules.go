@@ -1,0 +1,168 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signinrule"
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/manifest"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// ruleInState matches one rule of rulesText.
+var ruleInState = regexp.MustCompile(`; ([^=]*)=(.*?) \[([^\]]*)\] supervised=(true|false)`)
+
+// rulesText is what the state file records of the file's rules.
+func rulesText(s *manifest.SignIn) string {
+	text := s.InferenceURL
+	for _, r := range s.Rules {
+		text += fmt.Sprintf("; %s=%s %v supervised=%t", r.Account, r.Group, r.Budgets, r.Supervised)
+	}
+	return text
+}
+
+func parseRulesText(text string) *manifest.SignIn {
+	s := new(manifest.SignIn)
+	for _, m := range ruleInState.FindAllStringSubmatch(text, -1) {
+		rule := &manifest.SignInRule{Account: m[1], Group: m[2], Supervised: m[4] == "true"}
+		if m[3] != "" {
+			rule.Budgets = []string{m[3]}
+		}
+		s.Rules = append(s.Rules, rule)
+	}
+	return s
+}
+
+func hasAlerts(b *access.RulesBody) bool {
+	return slices.ContainsFunc(b.Budgets, func(b access.Budget) bool { return b.Alert })
+}
+
+// teamRule describes an account's rules, except for alerts, which depend on the feature level.
+func teamRule(b *access.RulesBody, account nhi.ID) (text string) {
+	for _, r := range signinrule.OfAccount(b, account).Rules {
+		text += fmt.Sprintf("%q %t %q %v %q", r.Group, signinrule.Supervised(&r), signinrule.UnsupervisedScope(&r), r.Roles, r.DataClass)
+		for _, budget := range b.BudgetsOf(r.Group) {
+			text += fmt.Sprint(" ", budget.Limit, budget.Meter, budget.Period.Span(budget.Last))
+		}
+	}
+	return text
+}
+
+// planRules changes the rules of only the teams that changed in the file since the last run. It keeps
+// the others, including those of teams from the console.
+func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tenantItem, error) {
+	// The state file never has this suffix, so reconcile stops until somebody copies it there.
+	var overlap string
+	item := &tenantItem{name: "sign-in rules", key: "teams", file: rulesText(spec), read: func(ctx context.Context) (string, error) {
+		_, digest, err := t.readRules(ctx)
+		return digest + overlap, err
+	}}
+	last, account := t.state.Applied[item.name], func(name string) nhi.ID { return teamAccount(t.id, name) }
+	stored, digest, err := t.readRules(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the sign-in rules: %w", err)
+	}
+	file, err := spec.Body(account)
+	if err != nil {
+		return nil, err
+	}
+	base, err := parseRulesText(last.File).Body(account)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; restore the file, or delete it", TenantStatePath(t.File.Path), err)
+	}
+	if hasAlerts(file) {
+		item.file += ", with alerts"
+	}
+	step := func(format string, args ...any) {
+		item.add(func(context.Context) error { return nil }, format, args...)
+	}
+	merged := &access.RulesBody{InferenceURL: file.InferenceURL}
+	for _, id := range ruleOrder(stored, file) {
+		have, want, was, source := teamRule(stored, id), teamRule(file, id), teamRule(base, id), stored
+		i := slices.IndexFunc(t.File.Teams, func(team Team) bool { return account(team.Name) == id })
+		switch {
+		case have == want && hasAlerts(signinrule.OfAccount(file, id)) && !hasAlerts(signinrule.OfAccount(stored, id)):
+			source = file
+			step("change sign-in rule %s: member budget with alerts", t.File.Teams[i].Group)
+		case have == want, want == was && i < 0:
+		case want == was && !(last.Started && want != ""):
+			t.printf("sign-in rule of %s: changed outside %s, and left as it is", t.File.Teams[i].Name, t.File.Path)
+		case want == "":
+			source = file
+			step("change sign-in rule %s: no access", signinrule.OfAccount(stored, id).Rules[0].Group)
+		default:
+			team, action := t.File.Teams[i], manifest.Update
+			if source = file; have == "" {
+				action = manifest.Create
+			}
+			if have != was {
+				overlap += ", team " + team.Name + " changed"
+			}
+			step("%s sign-in rule %s: team %s, member budget %s, supervision %s", action, team.Group, team.Name, cmp.Or(team.MemberBudget, "none"), team.Supervision)
+		}
+		own := signinrule.OfAccount(source, id)
+		merged.Rules, merged.Budgets = append(merged.Rules, own.Rules...), append(merged.Budgets, own.Budgets...)
+	}
+	if stored.InferenceURL != merged.InferenceURL {
+		step("change sign-in inference_url: %s", merged.InferenceURL)
+	}
+	if len(item.steps) == 0 && item.file != last.File && !slices.EqualFunc(stored.Rules, merged.Rules, func(a, b access.Rule) bool { return a.Group == b.Group }) {
+		step("change sign-in order of rules: as in the file")
+	}
+	if item.cluster = digest + overlap; len(item.steps) == 0 {
+		return item, nil
+	}
+	body, err := access.Encode(merged)
+	if err != nil {
+		return nil, t.File.ErrorAt("teams", "with the teams from the console: %v", err)
+	}
+	submit := &item.steps[len(item.steps)-1] // one event replaces all rules
+	submit.do = func(ctx context.Context) error {
+		overlap = ""
+		return change.SignedBy(t.authority).Submit(ctx, change.Event{Kind: access.Rules, Body: body})
+	}
+	if last.File != "" {
+		submit.text += "; people who are signed in get their team's supervision and member budget within an hour, or at their next `creto login`"
+	}
+	if overlap == "" {
+		last.Cluster = digest // merged has the other changes
+		t.state.Applied[item.name] = last
+	}
+	return item, nil
+}
+
+// ruleOrder returns the accounts of all rules. The file's follow its order, and the others keep their places.
+func ruleOrder(stored, file *access.RulesBody) (accounts []nhi.ID) {
+	for _, r := range slices.Concat(stored.Rules, file.Rules) {
+		if !slices.Contains(accounts, r.Account) {
+			accounts = append(accounts, r.Account)
+		}
+	}
+	rest := file.Rules
+	for i, id := range accounts {
+		if slices.ContainsFunc(file.Rules, func(r access.Rule) bool { return r.Account == id }) {
+			accounts[i], rest = rest[0].Account, rest[1:]
+		}
+	}
+	return accounts
+}
+
+// readRules returns the stored rules, and a digest that is empty if there are none.
+func (t *tenantRun) readRules(ctx context.Context) (*access.RulesBody, string, error) {
+	r, err := cretov1.NewSignInServiceClient(t.conn).GetSignInRules(ctx, &cretov1.GetSignInRulesRequest{Tenant: t.id[:]})
+	if len(r.GetBody()) <= 1 { // none, or an empty CBOR map
+		return new(access.RulesBody), "", err
+	}
+	b, err := access.Decode(access.Rules, r.GetBody())
+	if err != nil {
+		return nil, "", err
+	}
+	return b.(*access.RulesBody), fmt.Sprintf("sha256 %.6x", sha256.Sum256(r.GetBody())), nil
+}
