@@ -75,7 +75,7 @@ func (c *Console) priceModel(r *request) error {
 	if err != nil {
 		return err
 	}
-	return c.done(r, r.Path("/prices"), "The price was proposed. It applies once another person approves it.")
+	return c.done(r, r.Path("/prices"), "The price was proposed. It applies once it is approved on this page.")
 }
 
 // priceBase returns the version to build on: the person's own pending proposal, or the one in force.

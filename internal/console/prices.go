@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -60,7 +61,7 @@ type proposedBook struct {
 	*cretov1.PriceBook
 	Changes []modelprice.Change
 	Total   int  // of changes
-	Own     bool // the person proposed it
+	Own     bool // the person proposed it, and cannot approve it
 }
 
 func (c *Console) pricesPage(r *request) error {
@@ -82,8 +83,9 @@ func (c *Console) pricesPage(r *request) error {
 				return err
 			}
 		}
+		alone := r.Roles.Has(roles.TenantAdmin) && compared[0].Approval == price.OnePerson && compared[1].Approval == price.OnePerson
 		changes := modelprice.Diff(compared[0], compared[1])
-		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes), bytes.Equal(b.GetProposedBy(), r.Human[:])})
+		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes), !alone && bytes.Equal(b.GetProposedBy(), r.Human[:])})
 	}
 	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: books})
 }

@@ -44,7 +44,7 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 	if err != nil {
 		return meter.RefuseBody(err)
 	}
-	alone := byAuthority(ev) && needsOnePerson(v, b.SHA256)
+	alone := needsOnePerson(v, b.SHA256) && (byAuthority(ev) || ledger.ByTenantAdmin(v, ev) && needsOnePerson(v, lastActivated(v, b.ID)))
 	if !alone && !byPerson(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "a human with the role billing activates price books, under no link")
 	}
@@ -76,6 +76,19 @@ func needsOnePerson(v ledger.View, hash nhi.Digest) bool {
 	}
 	first, _ := v.Get(tableBookText, partKey(hash, 0))
 	return bytes.HasPrefix(first, []byte(onePersonPrefix))
+}
+
+// lastActivated returns the version of a book that was activated last, or zero. A tenant admin acts
+// alone only after a one-person version, so that only the authority can introduce that rule.
+func lastActivated(v ledger.View, id string) (hash nhi.Digest) {
+	var last uint64
+	v.Scan(TableForce, append([]byte(id), 0), nil, false, func(key, value []byte) bool {
+		if index := binary.BigEndian.Uint64(key[len(key)-8:]); index > last {
+			last, hash = index, *rows.Decode[nhi.Digest](TableForce, key, value)
+		}
+		return true
+	})
+	return hash
 }
 
 // LookupBook returns what the ledger knew of a price book at an index, and until when it holds: Forever, if no other book of its id is

@@ -4,10 +4,12 @@ import (
 	"crypto/sha256"
 	"testing"
 
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
 func TestOnePersonPricing(t *testing.T) {
@@ -32,4 +34,26 @@ func TestOnePersonPricing(t *testing.T) {
 			w.Want(c.want, w.Submit(w.Event(w.Authority, kind.BookActivate, body))...)
 		})
 	}
+}
+
+func TestTenantAdminContinuesOnePersonPricing(t *testing.T) {
+	w := newWorldAt(t, level.PriceApproval)
+	w.ok(w.Authority, ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true})
+	admin := w.person("admin", roles.TenantAdmin)
+	propose := func(by *ledgertest.Identity, text string) kind.BookBody {
+		body := kind.BookBody{SHA256: sha256.Sum256([]byte(text)), ID: "prices", Currency: "EUR", Effective: ledgertest.Start.UnixNano()}
+		w.ok(by, kind.BookPropose, body)
+		w.ok(by, kind.BookStore, kind.BookTextBody{SHA256: body.SHA256, Parts: 1, Text: []byte(text)})
+		return body
+	}
+	first := propose(admin, onePersonPrefix+"1")
+	w.refused(verify.OutcomeSelfApproval, admin, kind.BookActivate, first)
+	w.ok(w.Authority, kind.BookActivate, first)
+	w.ok(admin, kind.BookActivate, propose(admin, onePersonPrefix+"2"))
+	w.refused(verify.OutcomeSelfApproval, w.ada, kind.BookActivate, propose(w.ada, onePersonPrefix+"3"))
+
+	twoPeople := propose(admin, "{")
+	w.refused(verify.OutcomeSelfApproval, admin, kind.BookActivate, twoPeople)
+	w.ok(w.ada, kind.BookActivate, twoPeople)
+	w.refused(verify.OutcomeSelfApproval, admin, kind.BookActivate, propose(admin, onePersonPrefix+"4"))
 }

@@ -36,7 +36,7 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 	}
 	inRange := func(file string, table uint64) bool {
 		if level.AccessTables <= table && table < level.UnassignedTables {
-			return within(file, "internal") || within(file, "ledger") || within(file, "nhi/registry")
+			return within(file, "internal") || within(file, "ledger") || within(file, "nhi/registry") || within(file, "oversight")
 		}
 		for _, r := range ranges {
 			if within(file, r.dir) {

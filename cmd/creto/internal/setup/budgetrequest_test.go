@@ -18,7 +18,7 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-func TestBudgetRequests(t *testing.T) {
+func TestSelfServiceWithOneAdmin(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
 	ada, mia, bob, eve := r.person("ada", "sales"), r.person("mia", "engineering"), r.person("bob", "engineering"), r.person("eve", "sales")
@@ -88,6 +88,10 @@ func TestBudgetRequests(t *testing.T) {
 	if !strings.Contains(page, "Tenant admin") || !strings.Contains(page, "another person must decide") {
 		t.Errorf("got %s, want a request that asks the admin", page)
 	}
+
+	ada.confirm("~/models/price", url.Values{"model": {"maple"}, "input": {"2"}, "output": {"8"}})
+	ada.confirm("~"+ada.see(200, "~/prices", nil, `/prices/\w+/approve`), url.Values{})
+	r.callModel(bob.login(200).Token, "maple", 200)
 
 	hard := authz.DefaultHard + `@id("cap") forbid (principal, action == Action::"quota.raise", resource) when { context.by > 100000000000 };`
 	orPanic(0, read.submit(t.Context(), kind.Publish, &kind.PublishBody{Hard: hard}))
