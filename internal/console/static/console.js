@@ -99,7 +99,9 @@ export async function post(url, body) {
   } catch {
     throw new Error("The console did not answer. Check the current state before you try again.", { cause: unavailable });
   }
-  if (!response.ok) throw new Error(await response.text(), { cause: response.status });
+  if (!response.ok) {
+    throw Object.assign(new Error(await response.text(), { cause: response.status }), { addPasskey: response.headers.get("Creto-Add-Passkey") });
+  }
   const next = response.headers.get("HX-Redirect");
   if (next) {
     location.assign(next);
@@ -153,12 +155,13 @@ async function sign(url, fields) {
   return Boolean(prompt.state?.plan);
 }
 
-/** Shows an error in a form. @param {HTMLElement} form @param {string} message */
-export function showError(form, message) {
+/** Shows an error in a form. @param {HTMLElement} form @param {string} message @param {string} [addPasskey] a link */
+export function showError(form, message, addPasskey) {
   const notice = document.createElement("p");
   notice.className = "notice danger form-error";
   notice.role = "alert";
   notice.textContent = message;
+  if (addPasskey) notice.append(" ", Object.assign(document.createElement("a"), { href: addPasskey, textContent: "Add a passkey" }));
   (form.querySelector("[data-errors]") ?? form).append(notice);
 }
 
@@ -190,7 +193,7 @@ document.addEventListener("submit", async (event) => {
       if (!("keep" in form.dataset)) form.reset();
     }
   } catch (error) {
-    showError(form, error.message);
+    showError(form, error.message, error.addPasskey);
   } finally {
     form.ariaBusy = null;
   }
