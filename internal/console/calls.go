@@ -103,6 +103,7 @@ func (c *Console) callsPage(r *request) error {
 	if data.Rows, err = c.callRows(r, calls); err != nil {
 		return err
 	}
+	p.NeedsPasskey = data.CanResolve && len(data.Rows) > 0
 	data.Next, data.Filtered = next, filter.Deployment != "" || !filter.Agent.IsZero() || from != 0 || next != 0
 	return c.render(r, "calls", p)
 }

@@ -25,7 +25,7 @@ var (
 	errNeedsUpgrade    = needsLevel(level.Confirmations)
 	errNeedsDelegation = failure(http.StatusForbidden,
 		"A tenant admin can make changes in the console only after the tenant's authority has run creto tenant set --delegated-admin.")
-	errNeedsPasskey = failure(http.StatusForbidden, "Changes are confirmed with a passkey, and you have none for this console. Add one on your Account page.")
+	errNeedsPasskey = failure(http.StatusForbidden, "Changes are confirmed with a passkey, and you have none for this console.")
 	errNotConfirmed = failure(http.StatusBadRequest, "This change must be confirmed with your passkey. Enable JavaScript, reload the page and try again.")
 	errPlanExpired  = failure(http.StatusBadRequest, "The confirmation has expired or belongs to another page or session. Reload the page and try again.")
 )

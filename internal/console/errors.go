@@ -112,6 +112,9 @@ func (c *Console) fail(r *request, err error) {
 	if e.Status == http.StatusServiceUnavailable {
 		r.w.Header().Set("Retry-After", "2")
 	}
+	if e == errNeedsPasskey { // console.js adds this link to the message
+		r.w.Header().Set("Creto-Add-Passkey", r.Path("/account?next="+url.QueryEscape(r.returnPath())))
+	}
 	title, ok := errorTitles[e.Status]
 	if !ok {
 		title = "Request refused"

@@ -68,6 +68,9 @@ type page struct {
 	Status  int    // 0 means 200
 	Bare    bool   // no navigation; implied without a session
 	Data    any
+	// NeedsPasskey tells a person who has none that the page's changes need one. A page sets it only
+	// if its passkey form is loaded later.
+	NeedsPasskey bool
 
 	// render sets the remaining fields.
 
@@ -99,6 +102,13 @@ func (c *Console) render(r *request, name string, p page) error {
 	var body bytes.Buffer
 	if err := t.ExecuteTemplate(&body, cmp.Or(block, "layout"), p); err != nil {
 		return err
+	}
+	if block == "" && !p.Bare && !p.NeedsPasskey && !r.HasPasskey() && bytes.Contains(body.Bytes(), []byte(`data-submit="passkey"`)) {
+		p.NeedsPasskey = true
+		body.Reset()
+		if err := t.ExecuteTemplate(&body, "layout", p); err != nil {
+			return err
+		}
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(cmp.Or(p.Status, http.StatusOK))
