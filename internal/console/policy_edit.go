@@ -21,6 +21,15 @@ import (
 
 const publishedNotice = "The policy was published."
 
+// starterSummaries describe policy.Starters.
+var starterSummaries = map[string]string{
+	"coding-agents": "Unattended coding agents can read, edit, build and commit. The rest needs approval.",
+	"engineering":   "Claude Code and Codex work locally. The engineer confirms other calls, and a second person approves dangerous ones.",
+	"mcp":           "Calls to MCP tools need approval, except for listed read-only tools.",
+	"payments":      "Small payments are allowed. Larger ones need a manager or finance.",
+	"production":    "Production changes need two people, with break-glass for emergencies.",
+}
+
 // editorField is one file in the policy editor. File is also the name of its form field.
 type editorField struct{ File, Label, Hint, Text string }
 
@@ -46,15 +55,23 @@ func (c *Console) policyEditPage(r *request) error {
 	if err != nil {
 		return err
 	}
+	starter := r.Form.Get("starter")
+	if starter != "" {
+		if source, err = policy.Starter(starter); err != nil {
+			return asInputError(err)
+		}
+	}
 	allowed, err := c.allowRequest(r, source)
 	if err != nil {
 		return err
 	}
-	return c.render(r, "policy_edit", page{Title: "Edit policy", Section: "policy", Data: struct {
-		Policy  currentPolicy
-		Fields  []editorField
-		Allowed []allowedRule
-	}{p, editorFields(source), allowed}})
+	return c.render(r, "policy_edit", page{Title: "Edit policy", Section: "policy", NeedsPasskey: p.Obstacle() == "", Data: struct {
+		Policy   currentPolicy
+		Fields   []editorField
+		Allowed  []allowedRule
+		Starter  string
+		Starters map[string]string
+	}{p, editorFields(source), allowed, starter, starterSummaries}})
 }
 
 // allowedRule is a rule that held a request back.

@@ -39,7 +39,7 @@ function restoreDraft() {
   if (fields.every(([name, value]) => name === "base" || editor.elements[name].value === value)) return;
   for (const [name, value] of fields) editor.elements[name].value = value;
   document.getElementById("restored").hidden = false;
-  document.getElementById("allowed")?.remove(); // it describes the text that was replaced
+  for (const notice of document.querySelectorAll("#allowed, #starter")) notice.remove(); // they describe the text that was replaced
 }
 
 if (editor) {

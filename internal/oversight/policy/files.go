@@ -144,10 +144,28 @@ func Starters() []string {
 	return names
 }
 
+// Starter returns the text of a starter policy.
+func Starter(name string) (*Source, error) {
+	if !slices.Contains(Starters(), name) {
+		return nil, fmt.Errorf("unknown starter policy %q: choose one of %s", name, strings.Join(Starters(), ", "))
+	}
+	s := &Source{Hard: starterFile(name, HardFile), Soft: starterFile(name, SoftFile), Chains: starterFile(name, ChainsFile), Totals: starterFile(name, TotalsFile)}
+	if name == "engineering" {
+		s.Hard, s.Soft = engineeringRules()
+	}
+	return s, nil
+}
+
+// starterFile returns "" if the starter has no such file.
+func starterFile(starter, name string) string {
+	text, _ := starters.ReadFile("starters/" + starter + "/" + name)
+	return string(text)
+}
+
 // WriteStarter writes a starter policy and its tests to a new or empty directory.
 func WriteStarter(name, dir string) error {
-	if !slices.Contains(Starters(), name) {
-		return fmt.Errorf("unknown starter policy %q: choose one of %s", name, strings.Join(Starters(), ", "))
+	if _, err := Starter(name); err != nil {
+		return err
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
 		return fmt.Errorf("write starter policy to %s: %w", dir, fs.ErrExist)
@@ -166,11 +184,7 @@ func WriteStarter(name, dir string) error {
 // engineeringRules completes the engineering starter with the hard rules of coding-agents, and with
 // its rules for files and tools, which then ask the owner.
 func engineeringRules() (hard, soft string) {
-	read := func(name string) string {
-		text, _ := starters.ReadFile("starters/" + name) // embedded, so it exists
-		return string(text)
-	}
-	strict := read("coding-agents/" + SoftFile)
+	strict := starterFile("coding-agents", SoftFile)
 	shared := strings.ReplaceAll(strict[strings.Index(strict, "// Names are"):], `@oversight("tools")`, `@oversight("owner")`)
-	return read("coding-agents/" + HardFile), read("engineering/"+SoftFile) + "\n" + shared
+	return starterFile("coding-agents", HardFile), starterFile("engineering", SoftFile) + "\n" + shared
 }
