@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
@@ -178,10 +177,7 @@ func (c *Console) issueAgentKey(r *request, build func(*proposal) (*agents.Issue
 		}
 		// Nothing may fail after the commit, because the key would be lost.
 		return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-			p.Result["gateway"] = signin.Rules(state.View).InferenceURL
-			if dev := c.cfg.Dev; p.Result["gateway"] == "" && dev != nil && dev.Tenant == r.Tenant && dev.InferenceURL != nil {
-				p.Result["gateway"] = dev.InferenceURL()
-			}
+			p.Result["gateway"] = c.gatewayURL(r, state.View)
 			return nil
 		})
 	})

@@ -49,6 +49,7 @@ type overviewPage struct {
 	Calls     *card[unresolvedSummary]
 	Expiring  *card[expiringSummary]
 	Health    *card[*report.Health]
+	Checklist *card[*checklist]
 }
 
 // loadCard reads a card, and keeps a failure within it.
@@ -79,6 +80,7 @@ func (c budgetPages) showOverview(r *request) error {
 		Calls:     loadCard(c.Console, r, r.CanOpen(roles.MeterSplit), c.summarizeUnresolved),
 		Expiring:  loadCard(c.Console, r, r.CanOpen(roles.IdentityRead), c.summarizeExpiring),
 		Health:    loadCard(c.Console, r, c.cfg.Status != nil, c.summarizeHealth),
+		Checklist: loadCard(c.Console, r, true, c.readChecklist),
 	}})
 }
 

@@ -149,3 +149,8 @@ func TestOverviewInBrowser(t *testing.T) {
 	lane.System(t)
 	seedBudgets(t).runScript(t, "overview.mjs")
 }
+
+func TestFirstVisit(t *testing.T) {
+	lane.System(t)
+	startReports(t).runScript(t, "firstvisit.mjs")
+}

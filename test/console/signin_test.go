@@ -87,5 +87,13 @@ func TestSingleSignOn(t *testing.T) {
 	for name, value := range d.vars {
 		env = append(env, name+"="+value)
 	}
+	for range 4 { // jane's sign-ins
+		provider.QueueUser(mockoidc.DefaultUser())
+	}
+	provider.QueueUser(&mockoidc.MockUser{Subject: "erin", Email: "erin@example.org", Groups: []string{"engineering"}})
+	rules := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(rules, "rules.yaml"), []byte(`accounts: {engineering: {type: team}}
+sign_in: {inference_url: "`+origin+`/inference/v1", rules: [{group: engineering, account: engineering, budgets: [5USD/day]}]}`), 0o600))
+	env = append(env, "RULES="+rules)
 	runScript(t, "sso.mjs", env...)
 }

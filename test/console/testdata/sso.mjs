@@ -51,4 +51,12 @@ await browse(async (newPage) => {
   await page.reload();
   await signOn();
   await see("suspended or revoked");
+
+  // A person whom a rule admits gets the commands for a first model call.
+  creto("apply", "-f", process.env.RULES, "--yes", "--as", process.env.CRETO_AUTHORITY);
+  await page.goto(url("overview"));
+  await signOn();
+  await see(`creto login ${new URL(page.url()).origin}`);
+  await see("creto run -- claude");
+  await checkPage(page, "first-visit-member");
 });
