@@ -328,7 +328,7 @@ soak: ## run clusters and the simulator under faults for SOAKTIME (30m)
 drills: ## trigger alerts and follow their runbooks; DRILLS selects alerts
 	CRETO_LANE=long CRETO_DRILLS="$(DRILLS)" $(GO) test -count=1 -timeout 0 -v -run '^TestAlertDrills$$' ./test/ops
 
-screenshots: build browser-env ## seed a week, and check and save every console page in bin/screenshots
+screenshots: build browser-env ## check and save every console page of the sample week in bin/screenshots
 	CRETO_LANE=long CRETO_BIN=$(CURDIR)/bin/creto CRETO_SCREENSHOTS=$(CURDIR)/bin/screenshots \
 		$(GO) test -count=1 -timeout 30m -run '^TestEveryPage$$' ./test/console
 

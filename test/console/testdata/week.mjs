@@ -1,10 +1,10 @@
-// Checks every page of the week that TestEveryPage seeds. PAYMENT is a pending request.
+// Checks every page of "creto dev --sample".
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { browse, checkPage, creto, enroll, signIn, url } from "./harness.mjs";
 
-const { PAYMENT, CRETO_CONSOLE_URL, CRETO_SCREENSHOTS } = process.env;
+const { CRETO_CONSOLE_URL, CRETO_SCREENSHOTS } = process.env;
 const failures = [];
 
 /** Checks the open page, and continues after a failure so that one run shows them all. */
@@ -25,10 +25,10 @@ async function visit(page, pages) {
 }
 
 /** Saves the first screen of a page for the README. */
-async function picture(page, name, path) {
+async function picture(page, name, path, viewport = { width: 1280, height: 820 }) {
   if (!CRETO_SCREENSHOTS) return;
   await page.goto(url(path));
-  await page.setViewportSize({ width: 1280, height: 820 });
+  await page.setViewportSize(viewport);
   await page.screenshot({ path: join(CRETO_SCREENSHOTS, `readme-${name}.png`) });
 }
 
@@ -36,13 +36,12 @@ await browse(async (newPage) => {
   const visitor = await newPage();
   await visitor.goto(CRETO_CONSOLE_URL);
   await check(visitor, "signin");
-  await visitor.goto(creto("approver", "invite", "ben", "-q"));
+  await visitor.goto(creto("approver", "invite", "support-engineer", "-q"));
   await check(visitor, "invitation");
 
   const approver = await enroll(await newPage(), "dev-approver");
   const pending = creto("approval", "list", "--state", "pending", "-q").split("\n").map((id, i) => [`request-${i + 1}`, `approvals/${id}`]);
   await visit(approver, { queue: "approvals", account: "account", ...Object.fromEntries(pending) });
-  await picture(approver, "console", `approvals/${PAYMENT}`);
 
   const admin = await signIn(await newPage(), "dev-owner");
   await enroll(admin, "dev-owner");
@@ -62,7 +61,6 @@ await browse(async (newPage) => {
     "budget-edit": ["budgets?account=eval-runner", 'a[href*="/edit"]'],
     calls: "calls",
     invoices: "invoices",
-    invoice: "invoices/INV-000001",
     people: "people",
     person: ["people", 'tbody a[href*="/people/"]'],
     "person-new": "people/new",
@@ -74,10 +72,11 @@ await browse(async (newPage) => {
     event: ["events", 'a[href*="/events/"]'],
     cluster: "cluster",
   });
+  await picture(admin, "console", "overview", { width: 1480, height: 960 });
   await picture(admin, "timeline", "timeline?agent=coder&session=fix-refunds");
   await admin.goto(url("nothing"));
   await check(admin, "not-found");
 
-  await visit(await enroll(await newPage(), "ada"), { "member-overview": "overview", "member-spend": "spend?period=7d" });
+  await visit(await enroll(await newPage(), "platform-engineer"), { "member-overview": "overview", "member-spend": "spend?period=7d" });
 });
 assert.equal(failures.length, 0, failures.join("\n\n"));

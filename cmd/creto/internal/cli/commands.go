@@ -36,7 +36,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 			root.AddCommand(c)
 		}
 	}
-	add("Getting started", demo.NewDemoCmd(), server.NewDevCmd(env), newEnvCmd(env))
+	add("Getting started", demo.NewDemoCmd(), server.NewDevCmd(env, Run), newEnvCmd(env))
 	add("Agents and access",
 		login.NewLoginCmd(env), login.NewLogoutCmd(env), login.NewAuthCmd(env),
 		agent.NewAgentCmd(env), agent.NewRunCmd(env), message.NewMessageCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env),

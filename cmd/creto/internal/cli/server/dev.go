@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/devcluster"
+	"github.com/creto-systems/creto/cmd/creto/internal/sample"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
@@ -32,10 +33,12 @@ type devOptions struct {
 	upstream  upstreamOptions
 	sandbox   sandboxOptions
 	stripe    datadir.StripeConfig
+	sample    bool
+	run       Runner
 }
 
-func NewDevCmd(env *cmdenv.Env) *cobra.Command {
-	var o devOptions
+func NewDevCmd(env *cmdenv.Env, run Runner) *cobra.Command {
+	o := devOptions{run: run}
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
 		Long: `Run a three-node cluster in one process, on loopback, with one tenant and two humans:
@@ -44,6 +47,9 @@ tenant admin at that point. With --upstream, the command also runs an inference 
 every model in --prices to that server. With --sandbox, it also runs a gVisor sandbox node with the
 template "python", which uses this machine's Python read-only. That needs Linux, root and runsc;
 "creto sandbox doctor" checks them.
+
+--sample fills a new cluster with a week of work by four teams, up to the present. It needs no
+account or network: its gateway calls a mock provider. With --dir, later starts keep that week.
 
 Stop the cluster with Ctrl-C, SIGTERM or "creto dev stop". With --detach, it runs in the background,
 and the command returns when everything is ready.
@@ -65,6 +71,7 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 "creto env" reads it.`,
 		Example: `  creto dev
   creto dev --detach
+  creto dev --sample
   creto dev --detach --sandbox
   creto dev --dir ./data --port 0 --ready dev.json
   creto dev --upstream https://api.openai.com/v1 --upstream-key-env OPENAI_API_KEY --prices prices.json
@@ -81,12 +88,13 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 				return err
 			}
 			if o.detach {
-				return detach(c.Context(), env)
+				return detach(c.Context(), env, o.sample)
 			}
 			return dev(c.Context(), env, &o)
 		},
 	}
 	c.Flags().BoolVarP(&o.detach, "detach", "d", false, "run in the background, and return when the cluster is ready")
+	c.Flags().BoolVar(&o.sample, "sample", false, "fill a new cluster with a week of sample data")
 	c.Flags().StringVar(&o.dir, "dir", "", "persistent data directory (default: a temporary one)")
 	c.Flags().IntVar(&o.port, "port", node.DefaultDevPort, "first port to listen on; 0 picks free ports")
 	c.Flags().StringVar(&o.logLevel, "log-level", "", "log to stderr at this level: debug, info, warn or error")
@@ -132,13 +140,29 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	if err := inference.CheckAdmission(o.admission); err != nil {
 		return cmdenv.UsageError(fmt.Errorf("--admission is %q: %w", o.admission, err))
 	}
+	var fill bool
+	if o.sample {
+		if fill, err = o.checkSample(); err != nil {
+			return err
+		}
+		provider, url, err := sample.StartProvider()
+		if err != nil {
+			return cmdenv.LocalError(err)
+		}
+		defer provider.Close()
+		o.upstream.url, prices = url, "the sample's prices"
+	}
 	upstream, err := o.upstream.deployment(prices != "", cmdenv.FileWarnings(env, "--upstream-set"))
 	if err != nil {
 		return err
 	}
 	var book *price.Book
 	var limits map[string]litellm.Limits
-	if prices != "" {
+	if o.sample {
+		if book, limits, err = parseDevPrices(env, prices, sample.Prices, ""); err != nil {
+			return err
+		}
+	} else if prices != "" {
 		var provider string
 		if upstream != nil {
 			provider = upstream.Provider
@@ -154,6 +178,9 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
 	if cfg.Stripe, err = devStripe(o.stripe); err != nil {
 		return err
+	}
+	if fill {
+		cfg.Clock = sample.NewClock()
 	}
 	if logLevel != "" {
 		cfg.Logger = (&datadir.Config{Log: datadir.LogConfig{Level: logLevel}}).NewLogger(env.Err)
@@ -202,6 +229,14 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 			}
 			defer func() { err = errors.Join(err, stopDevGateway(ctx, gateway)) }()
 		}
+		if fill {
+			if !o.detach && !env.Settings.Quiet {
+				env.Infof("recording a sample week")
+			}
+			if err := fillSample(ctx, d, r, o.run); err != nil {
+				return fmt.Errorf("record the sample week: %w", err)
+			}
+		}
 		if sandbox != nil {
 			stop, err := sandbox.start(ctx, d, r, log, stopped)
 			if err != nil {
@@ -240,7 +275,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 			}
 		} else {
 			record.ReadyFile = ready // as the user wrote it
-			err = welcome(env, record, time.Since(begun))
+			err = welcome(env, record, time.Since(begun), o.sample)
 		}
 		if err != nil {
 			return err

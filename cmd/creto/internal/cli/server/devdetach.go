@@ -18,7 +18,7 @@ import (
 const entryVariable = "CRETO_DEV_ENTRY"
 
 // detach runs the same command line in a background process, and returns when its cluster is ready.
-func detach(ctx context.Context, env *cmdenv.Env) error {
+func detach(ctx context.Context, env *cmdenv.Env, sample bool) error {
 	begun := time.Now()
 	entry, err := newDevEntry(env)
 	if err != nil {
@@ -59,7 +59,7 @@ func detach(ctx context.Context, env *cmdenv.Env) error {
 		}
 		if cluster != nil {
 			copyLog(env, entry)
-			if err := welcome(env, &cluster.Record, time.Since(begun)); err != nil {
+			if err := welcome(env, &cluster.Record, time.Since(begun), sample); err != nil {
 				return abort(err)
 			}
 			return nil

@@ -27,6 +27,10 @@ func readDevPrices(ctx context.Context, env *cmdenv.Env, source, provider string
 	if err != nil {
 		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices: %w", err))
 	}
+	return parseDevPrices(env, path, text, provider)
+}
+
+func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) (_ *price.Book, limits map[string]litellm.Limits, _ error) {
 	if !litellm.IsList(text) {
 		book, err := cmdenv.ParseBook(path, text, cmdenv.FileWarnings(env, path))
 		if err != nil {

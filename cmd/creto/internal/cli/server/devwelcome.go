@@ -21,7 +21,7 @@ type devReady struct {
 func (r devReady) QuietID() string { return r.Tenant }
 
 // welcome says where everything is and what to try.
-func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration) error {
+func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration, sample bool) error {
 	defer warnOfOtherClusters(env, r) // last, so that it is seen
 	export := `eval "$(creto env --ready ` + cmdenv.ShellQuote(r.ReadyFile) + `)"`
 	setup, sdks, stop := "", "For the SDKs, run: "+export+"\n", "creto dev stop"
@@ -60,10 +60,17 @@ func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration) error {
   (eval "$(creto agent env bot)"; python3 app.py)   # any program with an OpenAI or Anthropic client
   creto usage cost --agent bot --group-by model`
 	}
+	if sample {
+		try = `  creto budget get research   # or open the console, and continue as ` + devOwner + `
+  creto usage cost --agent eval-runner --group-by model
+  creto approval list --state pending`
+	}
 	if r.SandboxNode != "" {
 		services += "\n  sandboxes  one node; template " + devTemplate
 		if r.InferenceURL == "" {
 			try = "  creto agent create bot"
+		} else if sample {
+			try += "\n  creto agent create bot"
 		}
 		try += "\n  echo hello | creto sandbox run --agent bot --template " + devTemplate + " -- python3 -c 'print(input())'"
 	}
