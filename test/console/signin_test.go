@@ -93,6 +93,7 @@ func TestSingleSignOn(t *testing.T) {
 	provider.QueueUser(&mockoidc.MockUser{Subject: "erin", Email: "erin@example.org", Groups: []string{"engineering"}})
 	rules := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(rules, "rules.yaml"), []byte(`accounts: {engineering: {type: team}}
+quotas: [{account: engineering, budget: 100USD/month}]
 sign_in: {inference_url: "`+origin+`/inference/v1", rules: [{group: engineering, account: engineering, budgets: [5USD/day]}]}`), 0o600))
 	env = append(env, "RULES="+rules)
 	runScript(t, "sso.mjs", env...)
