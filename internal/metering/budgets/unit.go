@@ -1,0 +1,74 @@
+package budgets
+
+import (
+	"strings"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/versions"
+)
+
+// Unit is what a budget or quota counts.
+type Unit struct {
+	Currency string // empty unless it is money
+	Label    string // follows an amount: the currency, or the meter's name
+	Scale    uint8  // decimal places of a counted quantity
+}
+
+// UnitOf returns the unit of a meter.
+func UnitOf(v ledger.View, meter string) Unit {
+	if currency, ok := catalog.Currency(v, meter, versions.Latest); ok {
+		return Unit{currency, currency, kind.MoneyScale}
+	}
+	d, _ := catalog.Lookup(v, meter, versions.Latest) // an undefined meter counts whole units
+	if !d.Standard && !strings.Contains(meter, d.Unit) {
+		meter += " (" + d.Unit + ")"
+	}
+	return Unit{Label: meter, Scale: d.Scale}
+}
+
+// Noun returns "budget" for money, and otherwise "quota".
+func (u Unit) Noun() string {
+	if u.Currency == "" {
+		return "quota"
+	}
+	return "budget"
+}
+
+// Decimal converts a counted quantity.
+func (u Unit) Decimal(n uint64) price.Decimal {
+	d := money.Count(n)
+	for range u.Scale {
+		d = d.Quo(price.Int(10))
+	}
+	return d
+}
+
+// Number formats a quantity for people. It rounds money, unless nothing would be left of it.
+func (u Unit) Number(n uint64) string {
+	d, places := u.Decimal(n), price.CurrencyPlaces(u.Currency)
+	if rounded := d.Round(places, price.HalfUp); u.Currency != "" && (n == 0 || !rounded.IsZero()) {
+		return invoice.Grouped(rounded.Fixed(places))
+	}
+	return invoice.Grouped(d.String())
+}
+
+// Format is Number with the label.
+func (u Unit) Format(n uint64) string { return u.Number(n) + " " + u.Label }
+
+// CurrentPeriod names the current period of a span such as "month" or "7d".
+func CurrentPeriod(span string) string {
+	switch span {
+	case "day":
+		return "today"
+	case "hour", "week", "month":
+		return "this " + span
+	case "total":
+		return "in total"
+	}
+	return "in the last " + span
+}
