@@ -45,6 +45,7 @@ func channelDialer(s *Server) (*notify.Dialer, error) {
 		allow = append(allow, netip.MustParsePrefix(network)) // checked by Config.Validate
 	}
 	dialer := notify.NewDialer(allow)
+	dialer.Relay = config.SMTPRelay
 	if config.Proxy == "" {
 		return dialer, nil
 	}

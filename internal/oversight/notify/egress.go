@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/publicaddr"
@@ -39,6 +40,7 @@ func prefixes(texts ...string) (out []netip.Prefix) {
 // address that it checked, so a second DNS answer cannot redirect it.
 type Dialer struct {
 	Allow   []netip.Prefix // besides public addresses
+	Relay   string         // host:port of a mail server that may be private
 	Proxy   *Proxy         // nil connects directly
 	Resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
@@ -47,6 +49,15 @@ type Dialer struct {
 // NewDialer returns a Dialer that uses the system's resolver and network.
 func NewDialer(allow []netip.Prefix) *Dialer {
 	return &Dialer{Allow: allow, Resolve: net.DefaultResolver.LookupNetIP, Dial: (&net.Dialer{Timeout: connectTimeout}).DialContext}
+}
+
+// dialMail connects to an SMTP server. The operator's relay may be on a private network or loopback.
+func (d *Dialer) dialMail(ctx context.Context, address string) (net.Conn, error) {
+	wider := *d
+	if address == d.Relay {
+		wider.Allow = slices.Concat(d.Allow, Loopback(), prefixes("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
+	}
+	return wider.DialContext(ctx, "tcp", address)
 }
 
 func (d *Dialer) resolve(ctx context.Context, host string) ([]netip.Addr, error) {

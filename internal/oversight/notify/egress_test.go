@@ -91,3 +91,18 @@ func TestUntrustedCertificateNamesTheFix(t *testing.T) {
 		t.Errorf("got %v, want advice to trust the CA, without the URL", err)
 	}
 }
+
+func TestOnlyMailReachesTheRelay(t *testing.T) {
+	const relay = "relay.example.com:25"
+	var dialed []string
+	d := fakeDialer(&dialed, "10.0.8.25")
+	d.Relay = relay
+	if _, err := d.dialMail(t.Context(), relay); !errors.Is(err, errNoSocket) {
+		t.Errorf("got %v, want an attempt to connect", err)
+	}
+	_, otherPort := d.dialMail(t.Context(), "relay.example.com:80")
+	_, notMail := d.DialContext(t.Context(), "tcp", relay)
+	if !errors.Is(otherPort, errForbiddenAddress) || !errors.Is(notMail, errForbiddenAddress) || !slices.Equal(dialed, []string{"10.0.8.25:25"}) {
+		t.Errorf("got %v, %v and the connections %v, want two refusals and one connection", otherPort, notMail, dialed)
+	}
+}

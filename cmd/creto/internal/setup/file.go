@@ -25,6 +25,7 @@ type File struct {
 	Hosts     []string                     `yaml:"hosts"`
 	TLS       *TLS                         `yaml:"tls"`
 	SignIn    *SignIn                      `yaml:"sign_in"`
+	Mail      *Mail                        `yaml:"mail"`
 	Admins    []string                     `yaml:"admins"`
 	Prices    string                       `yaml:"prices"`    // a file or a URL
 	Providers []inference.DeploymentConfig `yaml:"providers"` // as written, without defaults
@@ -181,6 +182,11 @@ func (f *File) validateFiles() error {
 	}
 	if f.SignIn != nil {
 		file("sign_in.client_secret_file", &f.SignIn.ClientSecretFile, false)
+	}
+	if f.Mail != nil {
+		file("mail.password_file", &f.Mail.PasswordFile, false)
+		_, err := f.Mail.config()
+		errs = append(errs, f.require(err == nil || errors.Is(err, os.ErrNotExist), "mail", "%v", err))
 	}
 	if !f.PricesURL() {
 		file("prices", &f.Prices, true)

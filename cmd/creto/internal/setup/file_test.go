@@ -24,6 +24,7 @@ providers: [{name: p, url: "ftp://p"}]
 teams:
   - {name: t, budget: 5000, supervision: strict}
 node: {data_dir: /data}
+mail: {smtp: relay, from: creto@example.org}
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +32,7 @@ node: {data_dir: /data}
 	for _, want := range []string{
 		"line 1: url", "line 2: hosts: list one", "line 2: hosts[1]", "line 3: tls.cert_file", "line 3: tls.key_file", "line 4: sign_in.issuer",
 		"line 4: sign_in.client_id", "line 5: admins[1]", "prices is missing", "line 6: providers[0]", "line 8: teams[0].group",
-		"line 8: teams[0].budget", "line 8: teams[0].supervision", "line 9: node.data_dir",
+		"line 8: teams[0].budget", "line 8: teams[0].supervision", "line 9: node.data_dir", "line 10: mail: smtp",
 	} {
 		if err == nil || !strings.Contains(err.Error(), path+": "+want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -91,6 +91,9 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	if f.TLS != nil {
 		c.APITLS = datadir.APITLSConfig{Cert: include("keys/tls.crt", f.TLS.CertFile), Key: include("keys/tls.key", f.TLS.KeyFile)}
 	}
+	if f.Mail != nil {
+		c.Channels.SMTPRelay = f.Mail.SMTP
+	}
 	if f.SignIn != nil {
 		oidc := f.OIDC()
 		oidc.Tenant, oidc.ClientSecretFile = r.Tenant, include("keys/oidc-secret", oidc.ClientSecretFile)

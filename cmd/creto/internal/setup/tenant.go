@@ -83,7 +83,7 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	defer t.disconnect(ctx)
 
 	var items []*tenantItem
-	for _, plan := range []func(context.Context) ([]*tenantItem, error){t.planSettings, t.planGateway, t.planPrices, t.planTeams, t.planAdmins} {
+	for _, plan := range []func(context.Context) ([]*tenantItem, error){t.planSettings, t.planGateway, t.planPrices, t.planMail, t.planTeams, t.planAdmins} {
 		more, err := plan(ctx)
 		if err != nil {
 			return err
@@ -96,6 +96,9 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	}
 	if err == nil {
 		err = t.apply(ctx, items)
+	}
+	if err == nil {
+		err = t.reportAdminsWithoutMail(ctx)
 	}
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"strings"
@@ -15,6 +16,9 @@ func (c *ChannelsConfig) check() (errs []error) {
 		if _, err := netip.ParsePrefix(network); err != nil {
 			errs = append(errs, fmt.Errorf("channels.allow_networks: %q is not a network in CIDR notation, such as 10.0.8.0/24", network))
 		}
+	}
+	if _, _, err := net.SplitHostPort(c.SMTPRelay); err != nil && c.SMTPRelay != "" {
+		errs = append(errs, fmt.Errorf("channels.smtp_relay: %q is not HOST:PORT, such as relay.example.com:25", c.SMTPRelay))
 	}
 	// The value is not quoted, because it may hold a password.
 	switch u, err := url.Parse(c.Proxy); {

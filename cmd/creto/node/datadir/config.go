@@ -302,6 +302,9 @@ type ChannelsConfig struct {
 	// such as `10.0.8.25/32` for a mail relay. Public addresses are always allowed, and test
 	// ledgers also allow loopback. Use the same list on every voter.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
+	// `HOST:PORT` of a mail server that e-mail channels may use even if its address is private or
+	// loopback. It opens nothing else. `creto setup` sets it from `mail.smtp`.
+	SMTPRelay string `yaml:"smtp_relay,omitempty"`
 	// HTTP proxy for every channel, such as `http://proxy.example.com:3128`. It must allow CONNECT
 	// to the providers, and refuse internal addresses. `allow_networks` are reached directly.
 	Proxy string `yaml:"proxy,omitempty"`
