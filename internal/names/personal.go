@@ -27,6 +27,9 @@ type Personal struct {
 	Address     string   `json:"address,omitempty"`
 	TaxID       string   `json:"tax_id,omitempty"`
 	ExternalIDs []string `json:"external_ids,omitempty"`
+	// SignInEmail is the identity provider's claim at a person's first sign-in. The person may have
+	// chosen it, so it can receive mail, but must never identify anybody.
+	SignInEmail string `json:"sign_in_email,omitempty"`
 
 	Erased bool `json:"-"` // there was something, and it is gone
 }

@@ -51,9 +51,9 @@ func (s *Service) freeName(ctx context.Context, tenant nhi.ID, name string, id n
 	return name, err
 }
 
-func nameAddendum(name string) []nhi.Addendum {
+func nameAddendum(p names.Personal) []nhi.Addendum {
 	var a nhi.Addendum
-	a.Data, _ = json.Marshal(names.Personal{Name: name}) // strings always have an encoding
-	rand.Read(a.Salt[:])                                 // never fails
+	a.Data, _ = json.Marshal(p) // strings always have an encoding
+	rand.Read(a.Salt[:])        // never fails
 	return []nhi.Addendum{a}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -20,6 +21,8 @@ import (
 	"github.com/creto-systems/creto/oversight/approver"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
+
+const maxEmail = 254 // bytes
 
 // Person is what an identity provider has just said about somebody.
 type Person struct {
@@ -137,7 +140,11 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 		if err != nil {
 			return nil, err
 		}
-		addenda = nameAddendum(name)
+		personal := names.Personal{Name: name}
+		if len(p.Email) <= maxEmail {
+			personal.SignInEmail = p.Email
+		}
+		addenda = nameAddendum(personal)
 	}
 	if _, err = s.submit(ctx, tenant, b, addenda...); err == nil && len(b.Matches) > 0 {
 		return nil, heldRefusal(b.Human, b.Matches)
@@ -205,6 +212,6 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 	if g.AgentName, err = s.freeName(ctx, tenant, agentName(g.PersonName), g.Agent); err != nil {
 		return nil, err
 	}
-	_, err = s.submit(ctx, tenant, &kind.AgentBody{Human: human, Agent: g.Agent, Account: g.Account}, nameAddendum(g.AgentName)...)
+	_, err = s.submit(ctx, tenant, &kind.AgentBody{Human: human, Agent: g.Agent, Account: g.Account}, nameAddendum(names.Personal{Name: g.AgentName})...)
 	return g, err
 }
