@@ -39,6 +39,8 @@ type SignInRule struct {
 	DataClass string    `json:"data_class,omitempty"`
 	// Supervised adds the actions of a supervised coding agent to Scope.
 	Supervised bool `json:"supervised,omitempty"`
+	// Alerts gives Budgets thresholds at 80% and 100%. It needs level.SelfService.
+	Alerts bool `json:"alerts,omitempty"`
 }
 
 func (spec *Manifest) checkSignIn() error {
@@ -99,7 +101,7 @@ func (s *SignIn) body(account func(path string) nhi.ID) (*access.RulesBody, erro
 			if err != nil {
 				return nil, fmt.Errorf("group %q: %w", r.Group, err)
 			}
-			b.Budgets = append(b.Budgets, access.Budget{Group: r.Group, Meter: q.Meter, Period: q.Period, Last: q.Last, Limit: q.Limit})
+			b.Budgets = append(b.Budgets, access.Budget{Group: r.Group, Meter: q.Meter, Period: q.Period, Last: q.Last, Limit: q.Limit, Alert: r.Alerts})
 		}
 	}
 	return b, b.Check()
@@ -148,6 +150,7 @@ func signInOf(b *access.RulesBody, accountPath func(nhi.ID) string) *SignIn {
 				currency, _ := kind.MoneyCurrency(b.Meter)
 				return strings.ReplaceAll(money.Format(b.Limit, currency), " ", "") + "/" + b.Period.Span(b.Last)
 			}),
+			Alerts: slices.ContainsFunc(b.BudgetsOf(r.Group), func(b access.Budget) bool { return b.Alert }),
 		})
 	}
 	return s

@@ -51,7 +51,7 @@ func TestBadSignInRules(t *testing.T) {
 
 func TestExportedSignInRulesMeanTheSame(t *testing.T) {
 	m, err := loadSignIn(t, `{rules: [
-  {group: Engineering Team, account: eng, budgets: [1234.000000005USD/month, 5EUR/24h, 0USD/total]},
+  {group: Engineering Team, account: eng, budgets: [1234.000000005USD/month, 5EUR/24h, 0USD/total], alerts: true},
   {group: /platform/ml, account: eng, roles: [], scope: [usage, inference.*], data_class: internal}]}`)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestExportedSignInRulesMeanTheSame(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := signInOf(want, func(nhi.ID) string { return "eng" }).body(account)
-	if diff := cmp.Diff(want, got); err != nil || diff != "" || len(got.Rules[0].Roles) != 1 || len(got.Rules[1].Roles) != 0 {
+	if diff := cmp.Diff(want, got); err != nil || diff != "" || len(got.Rules[0].Roles) != 1 || len(got.Rules[1].Roles) != 0 || !got.Budgets[0].Alert {
 		t.Errorf("got %+v and %v; difference:\n%s", got, err, diff)
 	}
 }

@@ -116,8 +116,12 @@ func lintSignIn(b *access.RulesBody, currencies []string) (warnings []string) {
 // fields describes a rule from signInOf, one field per element.
 func (r *SignInRule) fields() []string {
 	list := func(values []string) string { return cmp.Or(strings.Join(values, " "), "none") }
+	budgets := list(r.Budgets)
+	if r.Alerts {
+		budgets += " with alerts"
+	}
 	return []string{
-		"account /" + r.Account, "budgets " + list(r.Budgets), "scope " + list(r.Scope), "roles " + list(*r.Roles),
+		"account /" + r.Account, "budgets " + budgets, "scope " + list(r.Scope), "roles " + list(*r.Roles),
 		"data class " + cmp.Or(r.DataClass, kind.DataRestricted.String()),
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -37,7 +38,7 @@ func teamManifest(f *File, tenant nhi.ID) (spec *manifest.Manifest, enforced str
 	for _, team := range f.Teams {
 		id := teamAccount(tenant, team.Name)
 		spec.Accounts[team.Name], spec.IDs[team.Name] = &manifest.Account{Type: "team"}, id
-		spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: []uint16{80, 100}})
+		spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: budgets.DefaultThresholds()})
 		rule := &manifest.SignInRule{Group: team.Group, Account: team.Name, Supervised: team.Supervision != SupervisionOff}
 		if team.MemberBudget != "" {
 			rule.Budgets = []string{team.MemberBudget}
@@ -61,6 +62,9 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 	spec, enforced, err := teamManifest(t.File, t.id)
 	if err != nil {
 		return nil, err
+	}
+	for _, rule := range spec.SignIn.Rules {
+		rule.Alerts = t.info.GetActiveLevel() >= level.SelfService
 	}
 	if enforced == "" && t.state.Applied["policy"].File == "" {
 		spec.Policy = nil // no team needs one, so it belongs to the admins
@@ -147,7 +151,11 @@ func (t *tenantRun) readBudgets(ctx context.Context, account nhi.ID) (string, er
 	var list []string
 	for _, c := range r.GetCounters() {
 		if currency, ok := kind.MoneyCurrency(c.GetMeter()); ok && bytes.Equal(c.GetAccount(), account[:]) && !c.GetFromAbove() {
-			list = append(list, money.Format(c.GetLimitSet(), currency)+"/"+c.GetPeriod())
+			text := money.Format(c.GetLimitSet(), currency) + "/" + c.GetPeriod()
+			if len(c.GetThresholds()) == 0 {
+				text += " without alerts"
+			}
+			list = append(list, text)
 		}
 	}
 	slices.Sort(list)
