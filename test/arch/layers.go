@@ -45,6 +45,9 @@ var productImports = [][2]string{
 	// A person asks with their login, and only for a budget that limits their own agents.
 	{"internal/oversight/budgetrequest", "internal/access/owned"},
 	{"internal/oversight/budgetrequest", "internal/access/signin"},
+	// A budget alert has the forecast, and goes to the people whose agents spend there.
+	{"internal/oversight/notify", "internal/access/owned"},
+	{"internal/oversight/notify", "internal/metering/budgets"},
 }
 
 // layerOf returns the directory below internal that holds a package, and the index of its layer.

@@ -5,6 +5,7 @@ package owned
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
@@ -46,18 +47,22 @@ func Load(v ledger.View, person nhi.ID, now int64) *Set {
 	return s
 }
 
-// rootLinks returns the root links that a person issued. Links are not indexed by issuer, so it
-// scans them, and decodes only those that contain the person's ID.
-func rootLinks(v ledger.View, person nhi.ID) (roots []nhi.LinkID) {
-	var candidates []nhi.LinkID
-	rv := ledger.RegistryView(v)
-	rv.Scan(registry.TableLink, nil, nil, false, func(key, value []byte) bool {
-		if bytes.Contains(value, person[:]) {
+// linksContaining returns the links whose rows contain some bytes. Links are not indexed by issuer or
+// account, and a scan is much cheaper than decoding them all.
+func linksContaining(v ledger.View, part []byte) (candidates []nhi.LinkID) {
+	ledger.RegistryView(v).Scan(registry.TableLink, nil, nil, false, func(key, value []byte) bool {
+		if bytes.Contains(value, part) {
 			candidates = append(candidates, nhi.LinkID(key))
 		}
 		return true
 	})
-	for _, id := range candidates {
+	return candidates
+}
+
+// rootLinks returns the root links that a person issued.
+func rootLinks(v ledger.View, person nhi.ID) (roots []nhi.LinkID) {
+	rv := ledger.RegistryView(v)
+	for _, id := range linksContaining(v, person[:]) {
 		if r, err := registry.ResolveLink(rv, id, v.NextIndex()); err == nil && r.Link.Parent.IsZero() && r.Link.Issuer == person {
 			roots = append(roots, id)
 		}
@@ -94,6 +99,22 @@ func (s *Set) add(v ledger.View, record *registry.LinkRecord, now int64) {
 			s.Parents[parent] = true
 		}
 	}
+}
+
+// Owners returns the roots of the valid delegations that let an agent spend at exactly this account.
+func Owners(v ledger.View, account nhi.ID, now int64) (owners []nhi.ID) {
+	rv, resource := ledger.RegistryView(v), "account:"+account.String()
+	for _, id := range linksContaining(v, []byte(resource)) {
+		chain, err := registry.ResolveChain(rv, id, v.NextIndex())
+		if err != nil || chain.Live(now) != nil || slices.Contains(owners, chain.Root) {
+			continue
+		}
+		link := chain.Links[len(chain.Links)-1]
+		if oversight.ConfersOwnership(v, link) && slices.ContainsFunc(link.Scopes, func(s registry.Scope) bool { return s.Resource == resource }) {
+			owners = append(owners, chain.Root)
+		}
+	}
+	return owners
 }
 
 // CanName reports whether the person may see the name of an identity or an account.

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -35,7 +36,7 @@ func (e *endpoint) mac(parts ...string) []byte {
 // are addressed to nobody.
 func (e *endpoint) recipients(n *notice) (out []recipient) {
 	for _, p := range n.people {
-		out = append(out, recipient{p.id, bareAddress(p.GetEmail())})
+		out = append(out, recipient{p.id, p.address})
 	}
 	for _, to := range e.Settings.To {
 		if id := nhi.ID(e.mac("recipient", to)); len(n.Message.To) == 0 && !slices.Contains(n.Message.Reached, id) {
@@ -117,17 +118,23 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 	from := bareAddress(e.Settings.From)
 	domain := from[strings.LastIndexByte(from, '@'):]
 	m.SetMessageIDWithValue(fmt.Sprintf("%x.%s%s", n.Message.ID, to.id, domain))
-	subject := n.title
-	if r := n.request; r != nil {
-		subject = fmt.Sprintf("%s wants to run %s: %s", r.brief.Agent, r.Action.Operation, n.title)
-	}
-	m.Subject("[Creto] " + defang(subject))
+	m.Subject("[Creto] " + defang(cmp.Or(n.subject, n.title)))
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetGenHeader("X-Auto-Response-Suppress", "All")
 	var body strings.Builder
 	body.WriteString(defang(n.summary) + "\n")
 	for _, paragraph := range n.details {
 		body.WriteString("\n" + defang(paragraph) + "\n")
+	}
+	var reader person // zero for a fixed recipient
+	if i := slices.IndexFunc(n.people, func(p person) bool { return p.id == to.id }); i >= 0 {
+		reader = n.people[i]
+	}
+	if n.threshold != nil && s.cfg.Origin != "" {
+		fmt.Fprintf(&body, "\nSee the %s:\n%s/console/t/%s%s\n", n.budget.Noun(), s.cfg.Origin, e.tenant, cmp.Or(reader.page, "/budgets?account="+n.threshold.Account.String()))
+	}
+	if reader.mayAsk {
+		body.WriteString("\nTo ask for more, choose Request more in the console, or run: creto budget request +AMOUNT\n")
 	}
 	if r := n.request; r != nil {
 		m.SetGenHeader(mail.HeaderReferences, fmt.Sprintf("<request.%x%s>", r.RequestDigest[:16], domain))
@@ -140,11 +147,14 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 		} else {
 			fmt.Fprintf(&body, "\nReview the request with: creto approval show %d\n", r.ID)
 		}
-		if r.pending() && s.cfg.Origin != "" && r.accepts(to.id, kind.AssuranceEmail) {
+		// A code goes only to an address that an administrator has set.
+		if r.pending() && s.cfg.Origin != "" && reader.GetEmail() != "" && r.accepts(to.id, kind.AssuranceEmail) {
 			fmt.Fprintf(&body, "\nTo decide without signing in, open\n%s%s/%d/%s\nand enter the code %s. Do not forward this mail.\n",
 				s.cfg.Origin, channel.CallbackPath(channel.Email, e.tenant, e.name), r.ID, to.id, e.decisionCode(r, to))
 		}
-		body.WriteString("\nOpening a link or replying to this mail decides nothing.\n")
+		if n.Message.Topic != oversight.TopicBudgetDecided {
+			body.WriteString("\nOpening a link or replying to this mail decides nothing.\n")
+		}
 	}
 	m.SetBodyString(mail.TypeTextPlain, body.String())
 	return m, nil

@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
 // describeExpiry writes one paragraph per group, then one with the fix for each kind.
@@ -27,16 +26,6 @@ func (n *notice) describeExpiry(state *approvalapi.State) {
 		}
 	}
 	n.details = append(n.details, fixes...)
-}
-
-// administrators returns the active people with an e-mail address who are tenant admins or registrars.
-func administrators(state *approvalapi.State) (people []person) {
-	for _, id := range state.PeopleWith(roles.TenantAdmin, roles.Registrar) {
-		if entry, ok := state.Approver(id); ok && bareAddress(entry.GetEmail()) != "" {
-			people = append(people, person{id, entry})
-		}
-	}
-	return people
 }
 
 // expiryData returns a digest's groups for a webhook, without names.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/ledger/outbox"
-	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -29,17 +27,43 @@ type notice struct {
 	position
 	request   *request             // nil unless the topic is about an approval
 	threshold *meterkind.Threshold // nil for other topics
+	budget    *budget              // of a threshold
 	expiring  *expiry.DigestBody   // nil for other topics
 	people    []person             // the recipients who still need it
 
 	// title is safe for subjects and previews. summary can hold names.
 	title, summary string
 	details        []string // paragraphs after the summary
+	subject        string   // of a mail, if it is not the title; it can hold names
 }
 
 type person struct {
 	id nhi.ID
 	*cretov1.Approver
+	address string // empty if mail cannot reach them
+	page    string // of a threshold: the path in the tenant's console that they can open
+	mayAsk  bool   // of a threshold: it limits their own agents, and they can request more
+}
+
+// activePerson returns a person with their contact address, or else the address that their identity
+// provider sent, or else their name if that is an address.
+func activePerson(state *approvalapi.State, id nhi.ID) (person, bool) {
+	entry, ok := state.Approver(id)
+	if !ok || entry.GetStatus() != "active" {
+		return person{}, false
+	}
+	name := strings.TrimSuffix(entry.GetName(), names.Suffix(id))
+	return person{id: id, Approver: entry, address: bareAddress(cmp.Or(entry.GetEmail(), state.Personal(id).SignInEmail, name))}, true
+}
+
+// reachable returns those of some people who are active and have an e-mail address.
+func reachable(state *approvalapi.State, ids []nhi.ID) (people []person) {
+	for _, id := range ids {
+		if p, ok := activePerson(state, id); ok && p.address != "" {
+			people = append(people, p)
+		}
+	}
+	return people
 }
 
 func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
@@ -68,6 +92,10 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 		}
 		n.title, n.summary = n.request.title(), cmp.Or(summaries[m.Topic], "The request is "+n.request.State.String()+".")
 		n.details = []string{n.request.brief.Sentence()}
+		n.subject = fmt.Sprintf("%s wants to run %s: %s", n.request.brief.Agent, n.request.Action.Operation, n.title)
+		if n.request.Budget != nil {
+			n.describeBudgetRequest()
+		}
 		if cutoff := n.request.RestoredTo(); cutoff != 0 && asksForVotes(m.Topic) {
 			n.summary += " " + kind.RestoreNotice(cutoff)
 		}
@@ -76,8 +104,8 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 		if slices.Contains(m.Reached, id) || asksForVotes(m.Topic) && !slices.Contains(n.request.Eligible, id) {
 			continue
 		}
-		if entry, ok := state.Approver(id); ok && entry.GetStatus() == "active" {
-			n.people = append(n.people, person{id, entry})
+		if p, ok := activePerson(state, id); ok && (p.address != "" || m.Topic != oversight.TopicBudgetDecided) {
+			n.people = append(n.people, p)
 		}
 	}
 	return n, nil
@@ -96,24 +124,6 @@ func (n *notice) obsolete() bool {
 	return asksForVotes(n.Message.Topic) && !slices.ContainsFunc(n.Message.To, func(id nhi.ID) bool { return slices.Contains(n.request.Eligible, id) })
 }
 
-func (n *notice) describeThreshold(state *approvalapi.State) {
-	t := n.threshold
-	noun, used, limit := "Quota", strconv.FormatUint(t.Used, 10), strconv.FormatUint(t.Limit, 10)+" "+t.Meter
-	if currency, ok := money.Currency(t.Meter); ok {
-		noun, used, limit = "Budget", money.Format(t.Used, currency), money.Format(t.Limit, currency)
-	}
-	n.title = fmt.Sprintf("%s reached %d%%", noun, t.Percent)
-	n.summary = display.Line(fmt.Sprintf("Account %s has used %s of %s (period: %s).", accountName(state, t.Account), used, limit, t.Period))
-}
-
-func accountName(state *approvalapi.State, id nhi.ID) string {
-	var personal names.Personal
-	if account, ok := meter.LookupAccount(state.View, id); ok && id != state.Tenant().ID {
-		personal = state.PersonalAt(account.Created)
-	}
-	return cmp.Or(personal.Name, id.String())
-}
-
 // request is an approval request as messages show it.
 type request struct {
 	*oversight.Approval
@@ -121,6 +131,8 @@ type request struct {
 
 	summary display.Summary
 	brief   display.Summary // without parameters, for channels that must not have them
+
+	budget *budget // nil unless a person asks for a higher budget
 }
 
 func readRequest(state *approvalapi.State, id uint64) (*request, error) {
@@ -132,7 +144,12 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 	shown := state.Displayed(a)
 	summary := display.Summarize(shown)
 	shown.Parameters, shown.Memory = nil, nil
-	return &request{a, detail, summary, display.Summarize(shown)}, nil
+	r := &request{Approval: a, detail: detail, summary: summary, brief: display.Summarize(shown)}
+	if b := a.Budget; b != nil {
+		period, _ := meterkind.ParsePeriod(b.Period)
+		r.budget = readBudget(state, b.Account, b.Meter, period)
+	}
+	return r, nil
 }
 
 func (r *request) pending() bool { return r.State == kind.StatePending }
@@ -143,7 +160,12 @@ func (r *request) parameters() []byte { return []byte(r.detail.GetAction().GetPa
 
 func (r *request) erased() bool { return r.detail.GetArgumentsErased() }
 
-func (r *request) title() string { return fmt.Sprintf("Approval request %d (%s)", r.ID, r.ShortCode) }
+func (r *request) title() string {
+	if r.Budget != nil {
+		return "Budget request"
+	}
+	return fmt.Sprintf("Approval request %d (%s)", r.ID, r.ShortCode)
+}
 
 func (r *request) name(id string) string { return cmp.Or(r.detail.GetNames()[id], id) }
 
@@ -164,6 +186,12 @@ func (r *request) outcome() string {
 		}
 	}
 	by := display.Line(strings.Join(deciders, ", "))
+	switch {
+	case r.Budget != nil && r.State == kind.StateExecuted:
+		return fmt.Sprintf("Approved by %s. The limit is raised until %s.", by, r.budget.date(r.Budget.Until))
+	case r.Budget != nil && r.State == kind.StateFailed:
+		return "Approved by " + by + ", but the limit could not be raised. The budget may have changed; ask a tenant admin."
+	}
 	switch r.State {
 	case kind.StateDenied:
 		return cmp.Or(map[string]string{"edited": "Changes suggested by ", "responded": "Answered by "}[r.Outcome()], "Denied by ") + by + "."
@@ -189,6 +217,9 @@ func (r *request) outcome() string {
 type fact struct{ Label, Value string }
 
 func (r *request) facts() []fact {
+	if r.Budget != nil {
+		return r.budgetFacts()
+	}
 	var delegation, reserved, why []string
 	for _, rule := range r.detail.GetRules() { // without what the call lacks, which would reveal its arguments
 		why = append(why, approvalapi.RuleSentence(r.Approval, rule.GetId(), rule.GetReason()))

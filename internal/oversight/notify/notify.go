@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -94,9 +95,15 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		if e, unusable = openEndpoint(state, d.Channel); unusable == nil {
 			n, unusable = readNotice(state, d)
 		}
-		if unusable == nil && n.expiring != nil && d.Channel.Type == channel.Email && len(e.Settings.To) == 0 {
-			n.people = slices.DeleteFunc(administrators(state), func(p person) bool { return slices.Contains(d.Message.Reached, p.id) })
+		if unusable != nil || d.Channel.Type != channel.Email {
+			return nil
 		}
+		if fixed := len(e.Settings.To) > 0; n.threshold != nil {
+			n.people = n.thresholdRecipients(state, fixed)
+		} else if n.expiring != nil && !fixed {
+			n.people = reachable(state, state.PeopleWith(roles.TenantAdmin, roles.Registrar))
+		}
+		n.people = slices.DeleteFunc(n.people, func(p person) bool { return slices.Contains(d.Message.Reached, p.id) })
 		return nil
 	})
 	switch {

@@ -164,7 +164,7 @@ func card(r *request, call string) slack.MsgOption {
 	}
 	blocks = append(blocks, slack.NewSectionBlock(nil, fields, nil, expanded))
 	parameters, whole := slackParameters(r.parameters())
-	if !r.erased() {
+	if !r.erased() && r.Budget == nil {
 		blocks = append(blocks, section(parameters))
 	}
 	for _, f := range []fact{{"Reason", r.detail.GetReason()}, {"Agent's comment", r.agentComment()}} {

@@ -49,6 +49,9 @@ func webhookBody(n *notice) ([]byte, error) {
 		if r.pending() {
 			data["deadline"] = timestamp(r.Deadline)
 		}
+		if b := r.Budget; b != nil {
+			data["budget"] = object{"account": b.Account.String(), "meter": b.Meter, "period": b.Period, "by": strconv.FormatInt(b.By, 10), "until": timestamp(b.Until)}
+		}
 		if r.erased() {
 			data["arguments_erased"] = true
 		}

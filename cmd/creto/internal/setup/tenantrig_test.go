@@ -81,7 +81,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	c.Listen.API = l.API.Addr().String()
 	c.PlainAPI, c.Listen.Admin, c.Console.URL, c.RaftLog.FileBytes = true, "off", r.url, 8<<20
 	c.Console.OIDC = []datadir.OIDCConfig{{
-		Tenant: recovery.Tenant, Issuer: r.idp.Issuer(), ClientID: r.idp.ClientID, Scopes: []string{"profile", "groups"},
+		Tenant: recovery.Tenant, Issuer: r.idp.Issuer(), ClientID: r.idp.ClientID, Scopes: []string{"profile", "email", "groups"},
 		ClientSecretFile: writeTestFile(r.dir, "oidc.secret", r.idp.ClientSecret),
 	}}
 	c.Inference = datadir.InferenceConfig{

@@ -1,0 +1,159 @@
+package setup
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime/quotedprintable"
+	"net"
+	"net/http"
+	"net/mail"
+	"net/textproto"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/ledger/verify"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// startSMTP accepts every mail, and passes it on as "RECIPIENT SUBJECT\nBODY".
+func startSMTP(t *testing.T) (address string, _ <-chan string) {
+	l, mails := orPanic(net.Listen("tcp", "127.0.0.1:0")), make(chan string, 100)
+	t.Cleanup(func() { l.Close() })
+	serve := func(c *textproto.Conn) {
+		defer c.Close()
+		for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
+			line, _ := c.ReadLine()
+			if reply = "250 ok"; line == "QUIT" {
+				reply = "221 bye"
+			} else if line == "DATA" && c.PrintfLine("354 go on") == nil {
+				m := orPanic(mail.ReadMessage(c.DotReader()))
+				mails <- m.Header.Get("To") + " " + m.Header.Get("Subject") + "\n" + string(orPanic(io.ReadAll(quotedprintable.NewReader(m.Body))))
+			}
+		}
+	}
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go serve(textproto.NewConn(conn))
+		}
+	}()
+	return l.Addr().String(), mails
+}
+
+func TestMail(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	smtp, mails := startSMTP(t)
+	tenant := r.cfg.Recovery.Tenant
+	describe := func(mail string) {
+		r.describe("ada, cleo@example.org", testTeams("5000USD/month", "off"))
+		r.cfg.File = orPanic(Load(writeTestFile(r.dir, "creto.yaml", string(r.cfg.File.text)+mail)))
+	}
+	// want takes as many mails as it has patterns, in any order.
+	want := func(patterns ...string) {
+		t.Helper()
+		for len(patterns) > 0 {
+			select {
+			case got := <-mails:
+				t.Log(got)
+				i := slices.IndexFunc(patterns, func(p string) bool { return regexp.MustCompile("(?s)" + p).MatchString(got) })
+				if i < 0 || strings.Contains(got, "secret plan") {
+					t.Fatalf("got the mail above, want one of %q and no reason", patterns)
+				}
+				patterns = slices.Delete(patterns, i, i+1)
+			case <-time.After(time.Minute):
+				t.Fatalf("got no mail, want %q", patterns)
+			}
+		}
+	}
+
+	describe("")
+	if r.apply("create the tenant"); !strings.Contains(r.printed, "Nobody gets budget alerts") {
+		t.Errorf("got %q, want a line about mail", r.printed)
+	}
+	describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org}\n", smtp))
+	r.apply("send mail from creto@example.org")
+	if r.apply(); strings.Contains(r.printed, "Nobody gets") || !strings.Contains(r.printed, "ada gets no mail") || strings.Contains(r.printed, "org gets no mail") {
+		t.Errorf("got %q, want a line only about ada's address", r.printed)
+	}
+
+	now := r.clock.Now().UTC()
+	r.advance(time.Date(now.Year(), now.Month()+1, 16, 12, 0, 0, 0, time.UTC).Sub(now))
+	bob, mia := r.person("bob", "engineering"), r.person("mia", "engineering")
+	bob.user.Email, mia.user.Email = "bob@example.org", "mia@example.org"
+	login, eng, run := bob.login(200), teamAccount(tenant, "eng"), r.reader()
+	orPanic(0, run.submit(t.Context(), kind.SetManagers, &kind.ManagersBody{Account: eng, Managers: []nhi.ID{orPanic(nhi.ParseID(mia.login(200).Creto.Person))}}))
+	spend := func(account nhi.ID, usd uint64) {
+		orPanic(0, change.Submit(t.Context(), change.SignedBy(run.authority), meterkind.Usage, account,
+			&meterkind.UsageBody{Quantities: []verify.Quantity{{Meter: "cost_usd", N: usd * 1e9}}}))
+	}
+	var own struct{ Account nhi.ID }
+	req := orPanic(http.NewRequestWithContext(t.Context(), http.MethodGet, r.url+"/v1/tenants/-/budgets", nil))
+	req.Header.Set("Authorization", "Bearer "+login.Token)
+	resp := orPanic(http.DefaultClient.Do(req))
+	defer resp.Body.Close()
+	orPanic(0, json.NewDecoder(resp.Body).Decode(&own))
+
+	spend(own.Account, 41)
+	const alert = `\[Creto\] Budget of bob-agent reached 80%\nbob-agent has used 41.00 of 50.00 USD this month.*runs out by \w+ 19.*resets on \w+ 1, 00:00 UTC.*`
+	want("<bob@example.org> "+alert+`/budgets\n.*creto budget request \+AMOUNT`, "<mia@example.org> "+alert+"/teams/"+eng.String()+"\n$")
+	spend(eng, 2900)
+	want("<mia@.*Budget of eng reached 50%.*runs out by")
+	spend(teamAccount(tenant, "sales"), 100) // it has no manager, and crosses three thresholds
+	want("<cleo@example.org>.*Budget of sales reached 100%.*/budgets\\?account=")
+
+	client := orPanic(creto.Dial(t.Context(), creto.Options{Addrs: r.cfg.Cluster.Addrs, CA: r.cfg.Cluster.CA, Token: login.Token}))
+	defer client.Close()
+	mia.signIn()
+	for choice, result := range map[string]string{"approve": "was approved\n.*Approved by mia. The limit is raised until", "deny": "was denied\n.*Denied by mia"} {
+		id := orPanic(cretov1.NewBudgetRequestServiceClient(client).RequestBudget(t.Context(),
+			&cretov1.RequestBudgetRequest{Tenant: tenant[:], Amount: "20", Currency: "USD", Reason: "secret plan"})).GetRequestId()
+		path := fmt.Sprint("/approvals/", id)
+		want(`<mia@example.org> \[Creto\] bob asks for 20.00 USD more this month\n.*Limit: +[57]0.00 USD\nUsed: +41.00 USD this month.*` + path + "\n")
+		page, _ := mia.visit(200, "~"+path, nil)
+		mia.visit(200, "~"+path+"/decide", url.Values{"choice": {choice}, "ballot": regexp.MustCompile(`name="ballot" value="([^"]*)"`).FindStringSubmatch(page)[1:]})
+		want(`<bob@example.org> \[Creto\] Your request for 20.00 USD more ` + result)
+	}
+
+	// The half of a budget that will last is no news, so the next mail is the one at 80%.
+	r.advance(11 * 24 * time.Hour)
+	run = r.reader()
+	orPanic(0, run.submit(t.Context(), meterkind.Set, &meterkind.QuotaBody{
+		Account: eng, Meter: "tokens", Period: meterkind.Month, Limit: 1000, Mode: meterkind.Block, Thresholds: []uint16{50, 80},
+	}))
+	for _, n := range []uint64{500, 300} {
+		orPanic(0, change.Submit(t.Context(), change.SignedBy(run.authority), meterkind.Usage, eng, &meterkind.UsageBody{Quantities: []verify.Quantity{{Meter: "tokens", N: n}}}))
+	}
+	want("<mia@.*Quota of eng reached 80%.*800 of 1,000 tokens this month")
+
+	invitations := []string{"invite ada", "invite cleo"} // the first ones have expired
+	for _, password := range []string{"first-password", "second-password"} {
+		writeTestFile(r.dir, "smtp.secret", password+"\n")
+		describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org, username: creto, password_file: smtp.secret}\n", smtp))
+		r.apply(append([]string{"send mail"}, invitations...)...)
+		r.apply()
+		if invitations = nil; strings.Contains(string(orPanic(os.ReadFile(TenantStatePath(r.cfg.File.Path)))), password) {
+			t.Error("the state file has the password")
+		}
+	}
+	if got := nodeConfig(r.cfg.File, r.cfg.Recovery, 0, func(name, _ string) string { return name }).Channels; got.SMTPRelay != smtp || got.AllowNetworks != nil {
+		t.Errorf("got %+v, want only the relay %s", got, smtp)
+	}
+	describe("")
+	r.apply("remove the mail channel")
+	r.apply()
+	if len(mails) > 0 {
+		t.Errorf("got another mail: %s", <-mails)
+	}
+}
