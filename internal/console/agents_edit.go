@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/meter/money"
@@ -113,6 +114,7 @@ func (c *Console) agentSpec(r *request, name string) (spec agents.Spec, err erro
 		if err != nil {
 			return spec, asInputError(err)
 		}
+		budget.Thresholds = budgets.DefaultThresholds()
 		spec.Quotas = append(spec.Quotas, budget)
 	}
 	return spec, nil

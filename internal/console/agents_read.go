@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -13,8 +12,11 @@ import (
 
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -86,12 +88,13 @@ func (a agentRow) Budget() *agentBudget {
 	return nil
 }
 
-// agentBudget is a budget of an agent's account, or of an account above it.
+// agentBudget is a budget or quota of an agent's account, or of an account above it.
 type agentBudget struct {
-	Account          namedID
-	Spent, Limit     report.Amount
-	Currency, Period string
-	Used             price.Decimal // percent of the limit that is spent or held
+	budgets.Unit
+	Account      namedID
+	Spent, Limit report.Amount
+	Period       string
+	Used         price.Decimal // percent of the limit that is spent or held
 }
 
 // Per describes the period after an amount.
@@ -150,29 +153,27 @@ func (c *Console) addAgentBudgets(ctx context.Context, s *session, a *agentRow) 
 	if a.BudgetsHidden = a.Account.IsZero() || a.Revoked || !s.CanOpen(roles.MeterRead); a.BudgetsHidden {
 		return nil
 	}
-	res, err := cretov1.NewBudgetServiceClient(c.cfg.Conn).GetBudget(ctx,
-		&cretov1.GetBudgetRequest{Tenant: s.Tenant[:], Account: a.Account[:], Consistency: cretov1.Consistency_CONSISTENCY_STALE})
+	res, err := cretov1.NewMeterServiceClient(c.cfg.Conn).GetQuota(ctx,
+		&cretov1.GetQuotaRequest{Tenant: s.Tenant[:], Account: a.Account[:], Consistency: cretov1.Consistency_CONSISTENCY_STALE})
 	if code := status.Code(err); code == codes.PermissionDenied || code == codes.NotFound { // a member, after the delegation has ended
 		a.BudgetsHidden = true
 		return nil
 	}
-	for _, b := range res.GetBudgets() {
-		limit, limitErr := price.ParseAmount(b.GetLimit())
-		spent, spentErr := price.ParseAmount(b.GetSpent())
-		left, leftErr := price.ParseAmount(b.GetRemaining())
-		if err := cmp.Or(limitErr, spentErr, leftErr); err != nil {
-			return fmt.Errorf("read budget: %w", err)
-		}
-		budget := agentBudget{
-			Spent: report.NewAmount(spent, b.GetCurrency()), Limit: report.NewAmount(limit, b.GetCurrency()),
-			Currency: b.GetCurrency(), Period: b.GetPeriod(), Used: price.Int(100),
-		}
-		budget.Account.ID, _ = nhi.ParseID(b.GetAccount())
-		if limit.Sign() > 0 {
-			budget.Used = limit.Sub(left).Mul(price.Int(100)).QuoRound(limit, 2, price.HalfUp)
-		}
-		a.Budgets = append(a.Budgets, budget)
+	if err != nil || len(res.GetCounters()) == 0 {
+		return err
 	}
+	err = c.cfg.Approvals.Read(ctx, s.Tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) error {
+		for _, q := range res.GetCounters() {
+			unit, limit := budgets.UnitOf(state.View, q.GetMeter()), money.Count(q.GetLimit())
+			spent := (&meter.Counter{Charged: q.GetCharged(), Excess: q.GetExcess(), Over: q.GetOver(), Earlier: q.GetEarlier()}).Spent()
+			b := agentBudget{Unit: unit, Spent: amountIn(unit, spent), Limit: amountIn(unit, q.GetLimit()), Period: q.GetPeriod(), Used: price.Int(100)}
+			if copy(b.Account.ID[:], q.GetAccount()); limit.Sign() > 0 {
+				b.Used = limit.Sub(money.Count(q.GetRemaining())).Mul(price.Int(100)).QuoRound(limit, 2, price.HalfUp)
+			}
+			a.Budgets = append(a.Budgets, b)
+		}
+		return nil
+	})
 	slices.SortStableFunc(a.Budgets, func(a, b agentBudget) int { return b.Used.Cmp(a.Used) })
 	return err
 }

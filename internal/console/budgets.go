@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -183,16 +182,21 @@ func writeBudgetsCSV(r *request, rows []budgetRow) error {
 			owner[0] = "delegation"
 		}
 		if len(row.Budgets) == 0 {
-			records = append(records, append(owner, make([]string, 9)...))
+			records = append(records, append(owner, make([]string, 15)...))
 		}
 		for _, b := range row.Views() {
-			number := func(units uint64) string { return money.Amount(units).String() }
-			records = append(records, slices.Concat(owner, []string{
-				b.Currency, b.Span(), b.Quota.Mode.String(), number(b.Limit), number(b.Spent()), number(b.Over), number(b.Open), number(b.Remaining), csvTime(b.ResetsAt()),
-			}))
+			number := func(units uint64) string { return b.Decimal(units).String() }
+			// A quota has its own columns, so that a sum of the others stays money.
+			amounts := []string{number(b.Limit), number(b.Spent()), number(b.Over), number(b.Open), number(b.Remaining)}
+			quota := make([]string, 5)
+			if b.Currency == "" {
+				amounts, quota = quota, []string{b.Meter, amounts[0], amounts[1], amounts[3], amounts[4]}
+			}
+			records = append(records, slices.Concat(owner, []string{b.Currency, b.Span(), b.Quota.Mode.String()}, amounts, []string{csvTime(b.ResetsAt()), csvTime(b.RunsOut)}, quota))
 		}
 	}
 	return r.writeCSV("budgets", []string{
 		"type", "id", "name", "path", "refused_today", "currency", "period", "mode", "limit", "spent", "over", "held", "remaining", "resets_at",
+		"runs_out_by", "quota_meter", "quota_limit", "quota_used", "quota_held", "quota_remaining",
 	}, records)
 }

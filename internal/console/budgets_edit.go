@@ -19,11 +19,8 @@ import (
 // CanEditBudgets reports whether the person can set budgets without a delegation. The ledger enforces it.
 func (s *session) CanEditBudgets() bool { return s.Roles.Has(roles.TenantAdmin) }
 
-// editedAccount returns the account in the path, if the person can change its budgets.
+// editedAccount returns the account in the path, if the person can see its budgets.
 func (c budgetPages) editedAccount(r *request) (row budgetindex.Row, err error) {
-	if !r.CanEditBudgets() {
-		return row, failure(http.StatusForbidden, "Only a tenant admin can change budgets. An agent can ask for a raise with creto budget request.")
-	}
 	id, err := nhi.ParseID(r.PathValue("id"))
 	if err != nil {
 		return row, errNotFound
@@ -51,6 +48,9 @@ func (c budgetPages) showBudgetForm(r *request) error {
 }
 
 func (c budgetPages) changeBudget(r *request) error {
+	if !r.CanEditBudgets() {
+		return failure(http.StatusForbidden, "Only a tenant admin can change budgets. To ask for a raise, choose Request more.")
+	}
 	row, err := c.editedAccount(r)
 	if err != nil {
 		return err
@@ -82,19 +82,23 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 	action, per := field("do"), periodPhrase(period.Span(last))
 	i := slices.IndexFunc(row.Budgets, func(b budgetindex.Budget) bool { return b.Currency == currency && b.Quota.Period == period })
 	switch {
-	case !slices.Contains([]string{"set", "raise", "remove"}, action):
-		return "", fmt.Errorf("the action %q is not set, raise or remove", action)
+	case !slices.Contains([]string{"set", "raise", "remove", "alerts-on", "alerts-off"}, action):
+		return "", fmt.Errorf("the action %q is not set, raise, remove, alerts-on or alerts-off", action)
 	case action != "set" && (i < 0 || row.Budgets[i].FromAbove):
 		return "", fmt.Errorf("this account has no budget of its own in %s %s; reload the page", currency, per)
 	case action == "remove":
 		return "Budget removed.", budgets.Remove(r.Context(), p, row.Account, currency, field("period"), field("reason"))
+	case action == "alerts-on":
+		return "Alerts turned on.", budgets.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, budgets.DefaultThresholds())
+	case action == "alerts-off":
+		return "Alerts turned off.", budgets.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, nil)
 	}
 	amount, err := budgets.ParseAmount(currency, strings.TrimPrefix(field("amount"), "+"))
 	if err != nil {
 		return "", err
 	}
 	if action == "set" {
-		b := kind.QuotaBody{Account: row.Account, Meter: kind.MoneyMeter(currency), Period: period, Limit: amount, Mode: kind.Block}
+		b := kind.QuotaBody{Account: row.Account, Meter: kind.MoneyMeter(currency), Period: period, Limit: amount, Mode: kind.Block, Thresholds: budgets.DefaultThresholds()}
 		if i >= 0 {
 			b = budgets.WithLimit(&row.Budgets[i].Counter, amount)
 		}

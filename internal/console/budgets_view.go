@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -38,12 +39,21 @@ func (r budgetRow) Views() []budgetView {
 	return views
 }
 
-// Tightest returns the most used budget, or nil.
+// HasOwnBudget reports whether the row is an account with a budget that can be raised.
+func (r budgetRow) HasOwnBudget() bool {
+	return r.Link.IsZero() && slices.ContainsFunc(r.Budgets, func(b budgetindex.Budget) bool { return !b.FromAbove })
+}
+
+// Tightest returns the most used budget, or nil. Those at risk come first.
 func (r budgetRow) Tightest() *budgetView {
 	if len(r.Budgets) == 0 {
 		return nil
 	}
-	return new(slices.MaxFunc(r.Views(), func(a, b budgetView) int { return cmp.Compare(a.Used(), b.Used()) }))
+	views := r.Views()
+	if atRisk := slices.DeleteFunc(r.Views(), func(b budgetView) bool { return !b.AtRisk() }); len(atRisk) > 0 {
+		views = atRisk
+	}
+	return new(slices.MaxFunc(views, func(a, b budgetView) int { return cmp.Compare(a.Used(), b.Used()) }))
 }
 
 // nameBudgets adds the names that the person can read.
@@ -92,9 +102,14 @@ func (c *Console) nameBudgets(r *request, rows []budgetindex.Row) ([]budgetRow, 
 // budgetView formats a budget.
 type budgetView struct{ *budgetindex.Budget }
 
-// Amount prepares a quantity of the budget's currency for display.
-func (b budgetView) Amount(units uint64) report.Amount {
-	return report.NewAmount(money.Amount(units), b.Currency)
+// Amount prepares a quantity of the budget's meter for display.
+func (b budgetView) Amount(units uint64) report.Amount { return amountIn(b.Unit, units) }
+
+func amountIn(u budgets.Unit, n uint64) report.Amount {
+	if u.Currency == "" {
+		return report.Amount{Exact: u.Decimal(n).String(), Text: u.Number(n)}
+	}
+	return report.NewAmount(money.Amount(n), u.Currency)
 }
 
 // BaseLimit is the limit without raises, as a form field's value.
@@ -117,18 +132,7 @@ func periodPhrase(span string) string {
 }
 
 // Current names the current period.
-func (b budgetView) Current() string {
-	switch span := b.Span(); span {
-	case "day":
-		return "today"
-	case "hour", "week", "month":
-		return "this " + span
-	case "total":
-		return "in total"
-	default:
-		return "in the last " + span
-	}
-}
+func (b budgetView) Current() string { return budgets.CurrentPeriod(b.Span()) }
 
 // ResetsAt is the end of the period in ns, or 0.
 func (b budgetView) ResetsAt() int64 { return b.Proto().GetResetsAtNs() }
@@ -138,7 +142,7 @@ func (b budgetView) State() string {
 	switch {
 	case b.Remaining == 0:
 		return "exhausted"
-	case b.Low():
+	case b.AtRisk():
 		return "low"
 	}
 	return "ok"

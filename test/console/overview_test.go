@@ -116,8 +116,17 @@ func TestOverview(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"miner", "scout"} {
-		member.get("budgets/"+ids[name]+"/edit", 403)
 		post(member, name, "do=set&amount=9&currency=USD&period=total", 403, "Only a tenant admin")
+	}
+	member.get("budgets/"+ids["scout"]+"/edit", 404)
+	for _, path := range []string{"overview", "budgets", "budgets/" + ids["miner"] + "/edit"} {
+		link := "/budgets/" + ids["miner"] + "/request"
+		if page := member.get(path, 200, "Request more"); !strings.Contains(page, link) || strings.Contains(page, `name="do"`) {
+			t.Errorf("%s: a member has no link to %s, or can change a budget", path, link)
+		}
+		if strings.Contains(admin.get(path, 200), link) {
+			t.Errorf("%s: an admin has a link to %s", path, link)
+		}
 	}
 	admin.get("budgets/x/edit", 404)
 	admin.get("changes?after=x", 400)
@@ -142,6 +151,37 @@ func TestOverview(t *testing.T) {
 	admin = newViewer(t, d, "dev-owner")
 	if page := admin.get("budgets", 200); strings.Contains(page, "raised") || strings.Contains(page, "refused today") {
 		t.Error("a later day still shows a raise or refusals")
+	}
+
+	seedForecast(t, d)
+	admin = newViewer(t, d, "dev-owner")
+	for _, path := range []string{"overview", "budgets", "budgets/" + ids["sales"] + "/edit"} {
+		admin.get(path, 200, "at risk", "At this rate it runs out by")
+	}
+	admin.get("budgets?account=research", 200, "At this rate it lasts")
+	admin.get("overview", 200, "900 of 1,000 tokens per month", "Refused today1 ", "40.50 USD", "of 150.00 in 2 budgets")
+	admin.get("budgets?account=counter", 200, "1,000 tokens", "1 refused today")
+	var agent struct{ ID string }
+	check(t, json.Unmarshal([]byte(d.creto(t, "agent", "show", "counter", "-o", "json")), &agent))
+	admin.get("agents/"+agent.ID, 200, "900 of 1,000 tokens per month")
+	if got := admin.get("budgets?format=csv&account=counter", 200); !strings.Contains(got, ",1,,month,block,,,,,,") || !strings.Contains(got, ",tokens,1000,900,0,100") {
+		t.Errorf("got %s, want the quota only in its own columns", got)
+	}
+}
+
+// seedForecast moves to day 7 of a month, on which sales has spent 79% and research 1%. The agent
+// counter has used 90% of a token quota, and is refused once.
+func seedForecast(t *testing.T, d *devCluster) {
+	for _, command := range []string{
+		"dev clock advance next-month", "dev clock advance 150h", "agent create closer --account sales", "agent create counter --quota tokens=1000/month",
+		"usage add cost_usd=39500000000 --agent closer", "usage add cost_usd=1000000000 --agent scout", "usage add tokens=900 --agent counter",
+	} {
+		d.creto(t, strings.Fields(command)...)
+	}
+	cmd := exec.CommandContext(t.Context(), d.bin, "usage", "add", "tokens=200", "--agent", "counter")
+	cmd.Env = d.environ()
+	if out, err := cmd.CombinedOutput(); err == nil {
+		t.Fatalf("usage above the quota was accepted: %s", out)
 	}
 }
 

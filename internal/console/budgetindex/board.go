@@ -10,13 +10,11 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/access/owned"
+	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -29,10 +27,12 @@ const (
 	maxBoardAge = 5 * time.Minute
 )
 
-// Budget is the state of a budget in its current period.
+// Budget is the state of a budget or another quota in its current period.
 type Budget struct {
 	meter.Counter
-	Currency string
+	budgets.Unit
+	RunsOut int64 // ns; 0 unless it will run out before it resets
+	Lasts   bool  // until it resets; false if that is unknown
 }
 
 // Counted is the part of the spending that reduces what remains. The rest is Over.
@@ -50,6 +50,9 @@ func (b *Budget) Used() float64 {
 // Low reports whether at most a fifth of the budget remains.
 func (b *Budget) Low() bool { return b.Used() >= lowShare }
 
+// AtRisk reports whether the budget is low, or will run out before it resets.
+func (b *Budget) AtRisk() bool { return b.Low() || b.RunsOut != 0 }
+
 const lowShare = 0.8
 
 // holder is an open account, or a valid delegation with a budget.
@@ -65,6 +68,7 @@ type holder struct {
 
 	budgets []Budget // replaced, never modified
 	used    float64  // the highest of budgets
+	atRisk  bool     // any of budgets
 	touched int64    // the time of the last update that found spending here or below
 }
 
@@ -247,7 +251,7 @@ func (b *Board) readLinks(s State) error {
 				h.agent = agent
 			}
 		}
-		if !slices.ContainsFunc(link.Budgets, func(b registry.Budget) bool { _, ok := money.Currency(b.Meter); return ok }) {
+		if len(link.Budgets) == 0 {
 			continue
 		}
 		h := &holder{link: id, agent: agent, created: chain.Since, parent: b.nearest[id], chain: []nhi.ID{chain.Root}}
@@ -273,17 +277,14 @@ func (b *Board) read(s State, h *holder) error {
 	if err != nil {
 		return err
 	}
-	h.budgets, h.used = nil, 0
+	h.budgets, h.used, h.atRisk = nil, 0, false
 	for _, c := range counters {
 		if c.Account != h.account || c.Link != h.link {
 			continue
 		}
-		currency, ok := catalog.Currency(s.View, c.Meter, versions.Latest)
-		if !ok {
-			continue
-		}
-		budget := Budget{c, currency}
-		h.budgets, h.used = append(h.budgets, budget), max(h.used, budget.Used())
+		budget := Budget{Counter: c, Unit: budgets.UnitOf(s.View, c.Meter)}
+		budget.RunsOut, budget.Lasts = budgets.Forecast(s.View, &c, h.created, s.Now)
+		h.budgets, h.used, h.atRisk = append(h.budgets, budget), max(h.used, budget.Used()), h.atRisk || budget.AtRisk()
 		ends := []int64{c.End, c.Quota.Until}
 		for _, raise := range c.Quota.Raises {
 			ends = append(ends, raise.Until)

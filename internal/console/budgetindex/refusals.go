@@ -9,14 +9,13 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // maxRefusals is the most refusals that one update reads, newest first.
 const maxRefusals = 20 * ledger.MaxPage
 
-// refusals counts the events that a budget refused today, in the tenant's time zone.
+// refusals counts the events that a budget or quota refused today, in the tenant's time zone.
 type refusals struct {
 	day     meter.Instance
 	next    uint64 // the first event that is not counted
@@ -50,10 +49,8 @@ func (r *refusals) update(ctx context.Context, s State, zone *time.Location) err
 			return err
 		}
 		for _, e := range page.Events {
-			if detail, err := kind.DecodeRefusal(e.Detail); err == nil {
-				if _, isMoney := money.Currency(detail.Meter); isMoney {
-					found[refusal{cmp.Or(e.Leaf.Account, detail.Account), detail.Link}]++
-				}
+			if detail, err := kind.DecodeRefusal(e.Detail); err == nil && detail.Meter != "" {
+				found[refusal{cmp.Or(e.Leaf.Account, detail.Account), detail.Link}]++
 			}
 		}
 		q.Cursor, read = page.Next, read+ledger.MaxPage

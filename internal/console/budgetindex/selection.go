@@ -200,12 +200,12 @@ func (s Selection) Delegations() []Row {
 	return s.rows(list, len(list))
 }
 
-// AtRisk returns the first of the accounts, and optionally delegations, that are low or were refused
+// AtRisk returns the first of the accounts, and optionally delegations, that are at risk or were refused
 // today, and the number of all of them. Refused excludes subaccounts.
 func (s Selection) AtRisk(limit int, delegations bool) (first []Row, total int) {
 	var list []*holder
 	add := func(h *holder) {
-		if h.used >= lowShare || s.refused(h) > 0 {
+		if h.atRisk || s.refused(h) > 0 {
 			list = append(list, h)
 		}
 	}
@@ -240,22 +240,29 @@ type Total struct {
 // and the sum of those of their budgets whose currency and period have the most spending. These are a
 // member's own accounts. For the whole tenant they are usually teams, after the root account.
 func (s Selection) Outermost(limit int) (first []Row, count int, total Total) {
+	// A quota does not hide the money budgets below it.
+	hasMoney := func(h *holder) bool {
+		return s.owns(h) && slices.ContainsFunc(h.budgets, func(b Budget) bool { return b.Currency != "" })
+	}
 	var list []*holder
 	for _, h := range s.visibleAccounts() {
 		if len(h.budgets) == 0 || !s.owns(h) {
 			continue
 		}
 		above := h.parent
-		for above != nil && (len(above.budgets) == 0 || !s.owns(above) || above == s.board.root) {
+		for above != nil && (!hasMoney(above) || above == s.board.root) {
 			above = above.parent
 		}
 		if above == nil && h != s.board.root {
 			list = append(list, h)
 		}
 	}
-	summed, refused := list, s.refusedBelow()
-	if root := s.board.root; len(root.budgets) > 0 && s.owns(root) {
-		summed, first = []*holder{root}, []Row{s.row(root, refused[root])}
+	summed, refused, root := list, s.refusedBelow(), s.board.root
+	if len(root.budgets) > 0 && s.owns(root) {
+		first = []Row{s.row(root, refused[root])}
+	}
+	if hasMoney(root) {
+		summed = []*holder{root}
 	}
 	count = len(first) + len(list)
 	slices.SortFunc(list, func(a, b *holder) int { return cmp.Or(cmp.Compare(b.used, a.used), cmp.Compare(a.created, b.created)) })
@@ -270,11 +277,14 @@ func largestTotal(list []*holder) Total {
 	for _, h := range list {
 		for j := range h.budgets {
 			b := &h.budgets[j]
+			if b.Currency == "" {
+				continue
+			}
 			i := slices.IndexFunc(totals, func(t Total) bool {
 				return t.Currency == b.Currency && t.Quota.Period == b.Quota.Period && t.Quota.Last == b.Quota.Last
 			})
 			if i < 0 {
-				i, totals = len(totals), append(totals, Total{Budget: Budget{Currency: b.Currency}})
+				i, totals = len(totals), append(totals, Total{Budget: Budget{Unit: b.Unit}})
 				totals[i].Quota.Period, totals[i].Quota.Last = b.Quota.Period, b.Quota.Last
 			}
 			t := &totals[i]

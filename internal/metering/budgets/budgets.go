@@ -52,6 +52,20 @@ func WithLimit(c *meter.Counter, limit uint64) kind.QuotaBody {
 	return b
 }
 
+// SetThresholds changes only the thresholds of an account's budget. That ends its raises, so it
+// repeats them.
+func SetThresholds(ctx context.Context, to change.Submitter, c *meter.Counter, thresholds []uint16) error {
+	b := WithLimit(c, c.Quota.Limit)
+	b.Thresholds = thresholds
+	err := Set(ctx, to, b)
+	for _, r := range c.Quota.Raises {
+		if err == nil {
+			err = Raise(ctx, to, kind.RaiseBody{Account: c.Account, Meter: c.Meter, Period: b.Period, By: r.By, Until: r.Until, Reason: r.Reason})
+		}
+	}
+	return err
+}
+
 // ParseAmount parses an amount in a known currency, with or without its code.
 func ParseAmount(currency, text string) (uint64, error) {
 	if !strings.ContainsFunc(text, unicode.IsLetter) {

@@ -54,6 +54,17 @@ await browse(async (newPage) => {
   await edit.click();
   await page.getByText("launch day").waitFor();
   await checkPage(page, "budget-edit");
+
+  // Switching alerts keeps the raise.
+  await page.getByRole("button", { name: "Turn alerts off" }).click();
+  await page.getByText("Alerts turned off.").waitFor();
+  assert.deepEqual([budget().limit, budget().thresholds], ["22.50", undefined]);
+  await edit.click();
+  await page.getByRole("button", { name: "Turn alerts on" }).click();
+  await page.getByText("Alerts turned on.").waitFor();
+  assert.deepEqual([budget().limit, budget().thresholds], ["22.50", [50, 80, 100]]);
+
+  await edit.click();
   await page.getByRole("button", { name: "Remove budget" }).click();
   await page.getByText("Budget removed.").waitFor();
 
@@ -61,5 +72,22 @@ await browse(async (newPage) => {
   await page.getByLabel("Amount").fill("3");
   await page.getByRole("button", { name: "Add budget" }).click();
   await page.getByText("Budget set to 3.00 USD per day.").waitFor();
-  assert.deepEqual([budget().limit, budget().period], ["3.00", "day"]);
+  assert.deepEqual([budget().limit, budget().period, budget().thresholds], ["3.00", "day", [50, 80, 100]]);
+
+  // Somebody who is not an admin sees a forecast and a quota, and can ask for more.
+  creto("dev", "clock", "advance", "150h");
+  creto("approver", "invite", "bob");
+  creto("role", "set", "bob", "billing");
+  creto("usage", "add", "cost_usd=2000000000", "--agent", "scout");
+  creto("agent", "create", "closer", "--account", "sales", "--quota", "tokens=1000/month");
+  creto("usage", "add", "cost_usd=38000000000", "tokens=900", "--agent", "closer");
+  const other = await newPage();
+  await enroll(other, "bob", "overview");
+  await other.getByRole("listitem").filter({ hasText: /sales.*at risk.*runs out by.*Request more/s }).waitFor();
+  await checkPage(other, "overview-forecast");
+  await other.goto(url("budgets"));
+  await checkPage(other, "budgets-forecast");
+  await other.getByRole("link", { name: "View budget of sales" }).click();
+  await other.getByRole("link", { name: "Request more" }).waitFor();
+  await checkPage(other, "budget-view");
 });
