@@ -31,7 +31,7 @@ type FetchOptions struct {
 // Fetch downloads the evidence of a call and returns it with the call's status. It needs only the
 // read access that the agent role has to its own calls. It does not verify the evidence.
 func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id uint64, o FetchOptions) (*Evidence, Status, error) {
-	leaf, err := getReservation(ctx, conn, tenant, id)
+	reservation, err := getReservation(ctx, conn, tenant, id)
 	if err != nil {
 		return nil, "", err
 	}
@@ -56,7 +56,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id
 	if o.Names {
 		e.Names = fetchNames(ctx, conn, proof)
 	}
-	end, err := awaitEnd(ctx, conn, tenant, leaf, o.Wait)
+	end, err := awaitEnd(ctx, conn, tenant, reservation.leaf, o.Wait)
 	if err != nil || end == nil {
 		return e, Open, err
 	}

@@ -20,6 +20,7 @@ type Record struct {
 	Reservation *kind.CallReserveBody
 	Status      Status               // Open means that the call is running
 	End         *kind.CallSettleBody // nil if the gateway has not reported
+	EndLeaf     *verify.Leaf         // of End; only Get sets it, for a call that it read from the log
 	Sent        int64                // when the call used its spare, by the gateway's clock, or 0
 }
 

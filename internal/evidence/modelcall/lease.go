@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -31,8 +30,7 @@ func checkLease(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 	}
 	for _, c := range page.GetCalls() {
 		if c.GetId() == id && c.GetUnresolved() {
-			r.Status = Unresolved
-			r.End = &kind.CallSettleBody{Call: id, Unresolved: true, Reason: c.GetReason(), RequestID: c.GetRequestId(), Reported: c.GetReported()}
+			r.markUnresolved(c)
 		}
 	}
 	return nil

@@ -65,8 +65,8 @@ func GetOpen(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 	return nil, fmt.Errorf("call %d is %w", id, ErrEnded)
 }
 
-// getReservation returns the leaf of an accepted reservation.
-func getReservation(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id uint64) (*verify.Leaf, error) {
+// getReservation returns an accepted reservation.
+func getReservation(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id uint64) (*event, error) {
 	r, err := cretov1.NewEventServiceClient(conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id})
 	if err != nil {
 		return nil, fmt.Errorf("read call %d: %w", id, err)
@@ -80,7 +80,7 @@ func getReservation(ctx context.Context, conn grpc.ClientConnInterface, tenant n
 	case !leaf.Outcome.Code.Accepted():
 		return nil, fmt.Errorf("event %d is %w: the reservation was refused (%s)", id, ErrNotCall, leaf.Outcome.Code)
 	}
-	return leaf, nil
+	return &event{leaf, r.GetEvent().GetPayload()}, nil
 }
 
 func decodeReservation(payload []byte) (*kind.CallReserveBody, error) {

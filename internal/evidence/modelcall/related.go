@@ -80,7 +80,7 @@ func FindHolds(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 		}
 		indexes = append(indexes, id)
 		filter := &cretov1.EventFilter{
-			Kind: kind.CallSettle, Agent: reserve.Agent[:], FromIndex: id + 1, ToIndex: below, ToTimeNs: reserve.Time + int64(kind.MaxCallTimeout),
+			Kind: kind.CallSettle, Agent: reserve.leaf.Agent[:], FromIndex: id + 1, ToIndex: below, ToTimeNs: reserve.leaf.Time + int64(kind.MaxCallTimeout),
 		}
 		for e, err := range acceptedEvents(ctx, conn, &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: filter}) {
 			if err != nil {
