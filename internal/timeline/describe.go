@@ -60,14 +60,19 @@ func (a *action) describe() Row {
 		r.Text = Sentence{words(a.verb("call", "Called") + " "), a.model(r.Model)}
 		if a.spare() {
 			r.Text[0] = words(a.verb("make", "Made") + " a spare reservation for ")
+		} else if a.accepted() {
+			r.Call = a.Index
 		}
 	case a.settle != nil && a.settle.Unused:
 		r.Text = Sentence{words(a.verb("return", "Returned") + " the unused "), numbered(LinkEvent, "spare reservation", a.settle.Call)}
 	case a.settle != nil:
 		r.Model, r.Session = a.dim("model"), a.dim(meter.DimSession)
 		r.Text = Sentence{words(a.verb("settle", "Settled") + " "), numbered(LinkEvent, "model call", a.settle.Call)}
+		if a.accepted() {
+			r.Call = a.settle.Call
+		}
 		if a.settle.Unresolved && a.accepted() {
-			r.Text[0] = words("Could not measure ")
+			r.Text[0], r.Status = words("Could not measure "), Unresolved
 		}
 		if r.Model != "" {
 			r.Text = append(r.Text, words(" to "), a.model(r.Model))
@@ -81,7 +86,7 @@ func (a *action) describe() Row {
 		r.Text = a.phrase()
 	}
 	if len(others) > 0 && r.Category != Message {
-		r.note(words(strings.Join(others, ", ")))
+		r.note(metered(strings.Join(others, ", ")))
 	}
 	if a.refusal != nil && !a.refusedFor(oversight.ReasonNotNeeded) {
 		r.refuse(a.event)
@@ -129,7 +134,7 @@ func (r *Row) refuse(e *event) {
 	cause := cmp.Or(e.refusalMessage(), strings.ReplaceAll(cmp.Or(e.refusal.Rule, e.Outcome.Code.String()), "_", " "))
 	if m := e.refusal.Meter; m != nil && !m.Account.IsZero() {
 		if before, after, ok := strings.Cut(cause, m.Account.String()); ok {
-			r.note(words(capital(before)), account(m.Account), words(after))
+			r.note(words(capital(before)), account(m.Account), metered(after))
 			return
 		}
 	} else if m != nil {
@@ -172,7 +177,7 @@ func (a *action) describeUsage(r *Row) {
 			amounts = append(amounts, grouped(q.N)+" "+q.Meter)
 		}
 	}
-	r.Text = Sentence{words(a.verb("use", "Used") + " " + strings.Join(amounts, ", "))}
+	r.Text = Sentence{metered(a.verb("use", "Used") + " " + strings.Join(amounts, ", "))}
 	if r.Model, r.Session = a.dim("model"), a.dim(meter.DimSession); r.Model != "" {
 		r.Text = append(r.Text, words(" of "), a.model(r.Model))
 	} else if tool := a.dim("tool"); tool != "" {
@@ -181,7 +186,7 @@ func (a *action) describeUsage(r *Row) {
 }
 
 func (a *action) finishCall(r *Row) {
-	if a.reserve == nil && a.call != nil {
+	if r.Call = a.Index; a.reserve == nil && a.call != nil {
 		r.Model = a.call.GetModel()
 		r.Text = Sentence{words("Called "), a.model(r.Model)}
 	}
@@ -195,7 +200,7 @@ func (a *action) finishCall(r *Row) {
 	case a.end != nil:
 		r.Events, r.Suspect = []uint64{a.end.Index}, r.Suspect || a.end.suspect
 		if others := r.count(a.end.Quantities, false); len(others) > 0 {
-			r.note(words(strings.Join(others, ", ")))
+			r.note(metered(strings.Join(others, ", ")))
 		}
 		if served := a.end.dim("model"); served != "" && served != r.Model {
 			r.note(words("Served by "), a.model(served))

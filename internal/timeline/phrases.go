@@ -56,11 +56,12 @@ func textOf(kind string, body object) string {
 	return text
 }
 
-// phrase describes an event by its kind's phrase. A kind without one is named as it is.
+// phrase describes an event by its kind's phrase. Exports name a kind without one as it is.
 func (e *event) phrase() Sentence {
 	k := kinds.Of(e.Kind)
 	if k.Timeline == "" {
-		return Sentence{words(e.verb("record", "Recorded") + " " + e.Kind)}
+		verb := e.verb("record", "Recorded") + " "
+		return Sentence{reworded(verb+e.Kind, verb+kinds.Subject(e.Kind))}
 	}
 	body, _ := fields.Decode(e.body, bodyType(e.Kind)).(object)
 	infinitive, past, rest := kinds.CutVerb(textOf(e.Kind, body))
@@ -115,6 +116,9 @@ func (e *event) format(body object, path, format string) Sentence {
 		name, _ := body["meter"].(string)
 		if currency, ok := money.Currency(name); ok {
 			return Sentence{words(money.Format(n, currency))}
+		}
+		if kinds.IsPlainWord(name) {
+			return Sentence{words(grouped(n) + " "), metered(name)}
 		}
 		return Sentence{words(grouped(n) + " "), value(name)}
 	}

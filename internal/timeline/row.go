@@ -46,6 +46,7 @@ const (
 type Row struct {
 	Index    uint64   // of the event that started it
 	Events   []uint64 // other events of the action: its confirmation, votes and usage
+	Call     uint64   // the model call that it is about, or 0
 	Time     time.Time
 	Kind     string
 	Category Category

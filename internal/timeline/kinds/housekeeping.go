@@ -1,0 +1,39 @@
+package kinds
+
+import (
+	"slices"
+
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/ledger/verify"
+	message "github.com/creto-systems/creto/messaging/kind"
+	meter "github.com/creto-systems/creto/meter/kind"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
+)
+
+var housekeeping = []string{
+	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, ledger.KindPruned,
+	oversight.Session, oversight.SignOut, oversight.Confirm, access.Person, access.Token, access.SignOut, workload.KindExchange,
+	meter.CallProgress, meter.LeaseExpired, meter.BookStore, meter.StripeBatch, meter.StripeSent, meter.StripeRefresh,
+	message.Prekeys, sandbox.Offer, sandbox.Allocated, sandbox.Sample, sandbox.Token,
+}
+
+// Housekeeping reports whether an event is routine upkeep, such as a token refresh or a spare
+// reservation. No refused event is, except a spare.
+func Housekeeping(leaf *verify.Leaf, body []byte) bool {
+	switch {
+	case leaf.Outcome.Code != verify.OutcomeAccepted:
+		return RefusedSpare(leaf, body)
+	case leaf.Kind == meter.CallReserve:
+		b, err := meter.DecodeCallReserveBody(body)
+		return err == nil && b.Spare > 0
+	case leaf.Kind == meter.CallSettle:
+		b, err := meter.DecodeCallSettleBody(body)
+		return err == nil && b.Unused
+	}
+	return slices.Contains(housekeeping, leaf.Kind)
+}
