@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
@@ -25,6 +26,11 @@ import (
 
 // AccountType is the type of an agent's own account.
 const AccountType = "agent"
+
+// IsOwnAccount reports whether accounts of a type belong to one agent or person, and so are not teams.
+func IsOwnAccount(accountType string) bool {
+	return accountType == AccountType || accountType == access.AccountType
+}
 
 // Spec describes an agent to create.
 type Spec struct {

@@ -186,7 +186,7 @@ func (m *Manager) Teams(ctx context.Context, limit int) (labels []string, err er
 	}
 	var ids []nhi.ID
 	for _, a := range r.GetAccounts() {
-		if id := names.ToID(a.GetId()); id != m.Tenant && a.GetType() != AccountType && a.GetClosedIndex() == 0 && len(ids) < limit {
+		if id := names.ToID(a.GetId()); id != m.Tenant && !IsOwnAccount(a.GetType()) && a.GetClosedIndex() == 0 && len(ids) < limit {
 			ids = append(ids, id)
 		}
 	}

@@ -234,7 +234,7 @@ func (c *Console) addAgentTeams(r *request, rows []agentRow) error {
 		a := &rows[i]
 		team := a.Account
 		for range len(accounts) { // the bound ends a cycle, which reads during an account move can show
-			if accounts[team].Type == agents.AccountType {
+			if agents.IsOwnAccount(accounts[team].Type) {
 				team = accounts[team].Parent
 			} else {
 				break

@@ -35,7 +35,7 @@ func (c *Console) agentCandidates(r *request, search names.Search) (map[nhi.ID]b
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		accounts, _ := meter.ListAccounts(state.View, nhi.ID{}, math.MaxInt)
 		for _, a := range accounts[1:] { // the first is the root
-			if a.Type != agents.AccountType && containsFold(state.PersonalAt(a.Created).Name, search.Text) {
+			if !agents.IsOwnAccount(a.Type) && containsFold(state.PersonalAt(a.Created).Name, search.Text) {
 				related[a.ID] = true
 			}
 		}
