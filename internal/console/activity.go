@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // maxExportedActions limits a CSV file, which is built within one request's timeout.
@@ -217,32 +216,24 @@ func (c *Console) selectSubject(r *request, a *activity, name string) error {
 	return nil
 }
 
-// selectPeriod defaults to the day of the last action, in the time zone of the tenant's budgets.
+// selectPeriod defaults to the day of the last action. Only an export can choose another zone than UTC.
 func (a *activity) selectPeriod(r *request) (err error) {
-	zone := strings.TrimSpace(r.Form.Get("zone"))
-	if zone == "" {
-		tenant, err := cretov1.NewIdentityServiceClient(a.reader.Conn).GetTenant(r.Context(), &cretov1.GetTenantRequest{Tenant: r.Tenant[:]})
-		if err != nil {
-			return err
-		}
-		zone = tenant.GetZone()
+	var zone string
+	if r.wantsCSV() {
+		zone = strings.TrimSpace(r.Form.Get("zone"))
 	}
 	if a.Zone, err = timeline.Zone(zone); err != nil {
 		return failure(http.StatusBadRequest, "%v.", err)
 	}
 	a.Today = time.Unix(0, r.Now).In(a.Zone)
-	q, linked := &a.query, a.Today
-	if r.Form.Get("zone") == "" { // other pages link to a range in UTC
-		linked = linked.UTC()
-	}
+	q := &a.query
 	var day time.Time
 	for _, field := range []struct {
 		name string
 		to   *time.Time
-		now  time.Time
-	}{{"day", &day, a.Today}, {"from", &q.From, linked}, {"to", &q.To, linked}} {
+	}{{"day", &day}, {"from", &q.From}, {"to", &q.To}} {
 		if text := r.Form.Get(field.name); text != "" {
-			if *field.to, err = timeline.ParseTime(text, field.now); err != nil {
+			if *field.to, err = timeline.ParseTime(text, a.Today); err != nil {
 				return failure(http.StatusBadRequest, "%v.", err)
 			}
 		}
@@ -274,7 +265,6 @@ func (a *activity) read(r *request) error {
 	}
 	for i := range page.Rows {
 		row := &page.Rows[i]
-		row.Time = row.Time.In(a.Zone)
 		if date, _ := timeline.Day(row.Time); len(a.Days) == 0 || !a.Days[len(a.Days)-1].Date.Equal(date) {
 			a.Days = append(a.Days, activityDay{Date: date})
 		}

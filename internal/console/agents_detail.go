@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -14,8 +14,10 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -28,6 +30,7 @@ import (
 const (
 	maxSubagents = 25
 	maxAgentKeys = 10
+	maxRecent    = 8
 )
 
 // agentView is an agent's page.
@@ -37,7 +40,8 @@ type agentView struct {
 	Keys          []agentKey // the newest first
 	Subagents     []agentRow
 	MoreSubagents bool
-	StoppedBy     string // who set the kill switch, if the person may know
+	Recent        []activityRow // the newest first
+	StoppedBy     string        // who set the kill switch, if the person may know
 
 	CanManage, CanEditBudget, CanStop, CanResume bool
 }
@@ -47,6 +51,9 @@ type agentScope struct {
 	Resource string
 	Caps     []string
 }
+
+// Groups returns the actions in words.
+func (s agentScope) Groups() []report.Fact { return groupActions(s.Actions) }
 
 type agentKey struct {
 	Digest  string // the start of its SHA-256, as "creto token list" shows it
@@ -108,6 +115,16 @@ func (c *Console) agentPage(r *request, v *agentView) error {
 	if err := c.addSubagents(r, v); err != nil {
 		return err
 	}
+	if r.Opens("timeline") {
+		reader := &timeline.Reader{Conn: c.cfg.Conn, Tenant: r.Tenant, OmitLarge: true}
+		recent, err := reader.Page(r.Context(), timeline.Query{Identity: v.ID, Before: math.MaxInt64, Limit: maxRecent})
+		if err != nil {
+			return err
+		}
+		for i := range slices.Backward(recent.Rows) {
+			v.Recent = append(v.Recent, activityRow{&recent.Rows[i], activityAmounts(recent.Rows[i].Cost)})
+		}
+	}
 	slices.SortFunc(v.Tokens, func(a, b *cretov1.Token) int { return cmp.Compare(b.GetCreatedIndex(), a.GetCreatedIndex()) })
 	for _, t := range v.Tokens[:min(len(v.Tokens), maxAgentKeys)] {
 		v.Keys = append(v.Keys, agentKey{
@@ -126,7 +143,7 @@ func (c *Console) addAgentScopes(r *request, v *agentView) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range link.Scopes {
+	for i, s := range link.Scopes {
 		scope := agentScope{Actions: s.Actions, Resource: s.Resource}
 		text, isAccount := strings.CutPrefix(s.Resource, "account:")
 		switch id, err := nhi.ParseID(text); {
@@ -143,9 +160,13 @@ func (c *Console) addAgentScopes(r *request, v *agentView) error {
 			scope.Resource = "the account " + d.Label(id)
 		}
 		for _, meter := range slices.Sorted(maps.Keys(s.Caps)) {
-			scope.Caps = append(scope.Caps, fmt.Sprintf("at most %d %s", s.Caps[meter], meter))
+			scope.Caps = append(scope.Caps, "at most "+report.Quantity(meter, s.Caps[meter]))
 		}
-		v.Scopes = append(v.Scopes, scope)
+		if last := len(v.Scopes) - 1; last >= 0 && link.Scopes[i-1].Resource == s.Resource && len(link.Scopes[i-1].Caps)+len(s.Caps) == 0 {
+			v.Scopes[last].Actions = slices.Concat(v.Scopes[last].Actions, s.Actions)
+		} else {
+			v.Scopes = append(v.Scopes, scope)
+		}
 	}
 	return nil
 }

@@ -26,6 +26,8 @@ const (
 
 func (c *Console) callRoutes() {
 	c.private("GET /calls", needs(roles.MeterSplit, "model calls", "billing", c.callsPage))
+	c.private("GET /calls/{id}", c.callPage)
+	c.private("GET /calls/{id}/proof", needs(roles.LedgerProof, "proofs", "auditor", c.callProof))
 	c.private("POST /calls/review", c.reviewResolution)
 	c.private("POST /calls/resolve", c.resolveCalls)
 }

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
 var templateFuncs = template.FuncMap{
 	"text":     display.Text,
+	"meters":   timeline.MeterWords,
 	"json":     display.JSON,
 	"time":     func(ns int64) template.HTML { return timeElement(ns, "absolute") },
 	"relative": func(ns int64) template.HTML { return timeElement(ns, "relative") },
@@ -22,7 +24,7 @@ var templateFuncs = template.FuncMap{
 	"list":     func(items ...any) []any { return items },
 }
 
-// timeElement shows a time in UTC. console.js rewrites it in the browser's time zone.
+// timeElement shows a time in UTC, like every page. console.js rewrites a relative one.
 func timeElement(ns int64, style string) template.HTML {
 	t := time.Unix(0, ns).UTC()
 	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-style="%s">%s</time>`, t.Format(time.RFC3339), style, t.Format("Jan 2, 2006, 15:04 UTC")))

@@ -29,7 +29,8 @@ type session struct {
 	Human  nhi.ID
 	Name   string // the ID if the name was erased
 	Roles  roles.Set
-	Now    int64 // the cluster's time in ns
+	Now    int64  // the cluster's time in ns
+	Zone   string // of the tenant's budget periods
 
 	digest   nhi.Digest // of the token
 	passkeys [][]byte   // IDs of the credentials that work on this console's host
@@ -68,7 +69,7 @@ func (c *Console) authenticate(r *request) error {
 	}
 	s := &session{Tenant: tenant, digest: digest, engine: c.roles}
 	err := c.cfg.Approvals.Current(r.Context(), tenant, func(state *approvalapi.State) error {
-		s.Now = state.Info.GetTimeNs()
+		s.Now, s.Zone = state.Info.GetTimeNs(), state.Tenant().Zone
 		row, ok := approver.GetSession(state.View, digest, s.Now)
 		if !ok {
 			return errSignedOut

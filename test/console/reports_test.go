@@ -126,7 +126,7 @@ func TestReports(t *testing.T) {
 
 	t.Run("SpendEqualsCLIAndInvoice", func(t *testing.T) {
 		v := newViewer(t, d, "dev-owner")
-		page := v.get("spend?period=last-month", 200, "5,000 llm_tokens_input", "0.45 EUR")
+		page := v.get("spend?period=last-month", 200, "5,000 input tokens", "0.45 EUR")
 		type row struct{ Amount, Total string }
 		var cost struct {
 			Amount, Rounded string
@@ -217,7 +217,7 @@ func TestReports(t *testing.T) {
 		v := newViewer(t, d, "dev-owner")
 		v.get("invoices", 200, "INV-000001", "Acme", "30.89 USD")
 		v.get("invoices?state=paid", 200, "No matching invoices")
-		v.get("invoices/INV-000001", 200, "25.96", "VAT 19%", "30.89", "0.45 EUR reported directly")
+		v.get("invoices/INV-000001", 200, "input tokens", "25.96", "VAT 19%", "30.89", "0.45 EUR reported directly")
 		issued, err := os.ReadFile(filepath.Join(d.dir, "INV-000001.pdf"))
 		check(t, err)
 		if v.get("invoices/INV-000001/pdf", 200) != string(issued) {
@@ -239,18 +239,18 @@ func TestReports(t *testing.T) {
 			t.Fatalf("got events %v, want %v", found, want)
 		}
 		v.get("events?to=2020-01-01T00:00", 200, "No matching events")
-		v.get("events/"+found[4], 200, "dev-owner › planner › coder", `"model": "large"`)
+		v.get("events/"+found[4], 200, "dev-owner › planner › coder", "1,234,567 input tokens", "modellarge", `"model": "large"`)
 		file := filepath.Join(t.TempDir(), "event.creto-proof")
 		check(t, os.WriteFile(file, []byte(v.get("events/"+found[4]+"/proof", 200)), 0o600))
 		if out := d.creto(t, "verify", file); !strings.Contains(out, "usage") {
 			t.Errorf("creto verify does not name the event:\n%s", out)
 		}
 
-		for len(find(`rel="(next)"`, v.get("events", 200))) == 0 {
+		for len(find(`rel="(next)"`, v.get("events?housekeeping=on", 200))) == 0 {
 			newViewer(t, d, "dev-owner") // each sign-in is an event
 		}
 		var all []string
-		for next := []string{""}; len(next) > 0; {
+		for next := []string{"?housekeeping=on"}; len(next) > 0; {
 			page := v.get("events"+next[0], 200)
 			all, next = append(all, find(link, page)...), find(`rel="next" href="([^"]*)`, page)
 		}
@@ -259,6 +259,18 @@ func TestReports(t *testing.T) {
 				t.Fatalf("the pages list %v, want every index once, newest first", all)
 			}
 		}
+
+		// Without housekeeping, the page and its export reach the first event past the sign-ins.
+		page := v.get("events", 200)
+		shown := find(link, page)
+		if strings.Contains(page, "Signed in") || len(shown) != 50 && shown[len(shown)-1] != "0" {
+			t.Errorf("got a sign-in, or a short page with the events %v", shown)
+		}
+		if exported := csvColumns(t, v.get("events?format=csv", 200), "index"); len(exported) >= len(all) || !slices.Equal(exported[:len(shown)], shown) {
+			t.Errorf("got the export %v, want the page's events %v", exported, shown)
+		}
+		v.get("events?kind=approver.session", 200, "Signed in")
+		v.get("events?outcome=refused", 200, "No matching events")
 	})
 
 	t.Run("BadInput", func(t *testing.T) {
@@ -267,7 +279,7 @@ func TestReports(t *testing.T) {
 			"spend?period=week": "is unknown", "spend?from=2020-01-01&to=2029-01-01": "at most 731 days", "spend?by=color": "cannot be grouped",
 			"spend?book=other": "not in force", "spend?link=12": "not the ID of a delegation", "budgets?account=nobody": "No account",
 			"budgets?page=x": "no page", "invoices?page=-1": "no page", "events?agent=nobody": "No identity",
-			"events?from=yesterday": "not a date", "events?outcome=fine": "is unknown", "events?cursor=%21": "ursor",
+			"events?from=yesterday": "not a date", "events?outcome=fine": "is unknown", "events?cursor=%21": "ursor", "events?cursor=x~": "ursor",
 			"sandboxes?state=asleep": "is unknown", "sandboxes?agent=nobody": "No identity", "sandboxes?cursor=%21": "ursor",
 		} {
 			v.get(path, 400, message)

@@ -32,7 +32,8 @@ func startTimeline(t *testing.T) (d *devCluster, request string) {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"id": "c", "object": "chat.completion", "model": "large",
-			"choices": [{"index": 0, "finish_reason": "stop", "message": {"role": "assistant", "content": "Done."}}]%s}`, usage)
+			"choices": [{"index": 0, "finish_reason": "stop", "message": {"role": "assistant", "content": "Done.",
+			"tool_calls": [{"id": "1", "type": "function", "function": {"name": "Bash", "arguments": "{}"}}]}}]%s}`, usage)
 	}))
 	t.Cleanup(provider.Close)
 	prices := filepath.Join(t.TempDir(), "prices.json")
@@ -122,7 +123,7 @@ func TestTimeline(t *testing.T) {
 	expect(owner, "timeline?session=fix-42", called, ran, "other|Called large|done|0.052", refused)
 	expect(ada, "timeline?session=fix-42", called, ran, refused)
 	expect(owner, "timeline?person=dev-reviewer&day=today", "dev-reviewer|Signed in to the console (dev)|done|", "dev-reviewer|Approved request "+request+"|done|")
-	owner.get("timeline?agent=coder", 200, "Approved by dev-reviewer", "20 in, 50 out", "account coder has", "is held", "Times in UTC")
+	owner.get("timeline?agent=coder", 200, "Approved by dev-reviewer", "20 in, 50 out", "account coder has", ", 00:00 UTC", "is held", "Times in UTC")
 	owner.get("timeline?agent=coder&day=yesterday", 200, "Registered the agent coder")
 	owner.get("timeline/totals?agent=coder&day=today", 200, "0.05 USD", "1 unresolved")
 	owner.get("events?person=dev-reviewer", 200, "Approved request "+request)
@@ -149,9 +150,38 @@ func TestTimeline(t *testing.T) {
 	if strings.Index(before, "go test") > strings.LastIndex(before, "Registered") {
 		t.Error("the page before a request starts with its oldest action")
 	}
-	for query, message := range map[string]string{"day=soon": "not today", "zone=Mars": "not a time zone", "before=x": "number of an event", "from=today&to=yesterday": "after the start"} {
+	for query, message := range map[string]string{"day=soon": "not today", "format=csv&zone=Mars": "not a time zone", "before=x": "number of an event", "from=today&to=yesterday": "after the start"} {
 		owner.get("timeline?agent=coder&"+query, 400, message)
 	}
+	t.Run("calls", func(t *testing.T) { testCallPages(t, d) })
 	d.runScript(t, "timeline.mjs", "REQUEST="+request)
 	t.Run("denials", func(t *testing.T) { testDenials(t, d) })
+}
+
+// testCallPages continues with the cluster of startTimeline.
+func testCallPages(t *testing.T, d *devCluster) {
+	owner, ada := newViewer(t, d, "dev-owner"), newViewer(t, d, "ada")
+	calls := find(`/calls/(\d+)"`, owner.get("timeline?agent=coder", 200))
+	if len(calls) != 2 {
+		t.Fatalf("the timeline links to the calls %v, want the finished and the unresolved one", calls)
+	}
+	ada.get("calls/"+calls[0], 200, "completed", "Agentcoder", "On behalf ofada", "Cost0.052 USD", "20 input tokens", "50 output tokens", "seconds", "1 tool call", "go test <b>")
+	ada.get("calls/"+calls[1], 200, "unresolved", "Agenttester", "CostNot known yet", "USD is held")
+	ada.get("events/"+calls[1], 200, "started", "Call details")
+	ada.get("events?kind=inference.settle&agent=tester", 200, "unresolved")
+	file := filepath.Join(t.TempDir(), "call.creto-call")
+	check(t, os.WriteFile(file, []byte(ada.get("calls/"+calls[0]+"/proof", 200)), 0o600))
+	if out := d.creto(t, "verify", file); !strings.Contains(out, "0.052") {
+		t.Errorf("creto verify does not print the call's cost:\n%s", out)
+	}
+
+	foreign := find(`/calls/(\d+)"`, owner.get("timeline?agent=other", 200))[0]
+	ada.get("calls/"+foreign, 403)
+	ada.get("calls/"+foreign+"/proof", 403)
+	for _, path := range []string{"calls/x", "calls/999999", "calls/3/proof"} {
+		owner.get(path, 404)
+	}
+	// What is not a call, or cannot be read as one, opens as an event.
+	owner.get("calls/3", 200, "Event 3")
+	newViewer(t, d, "dev-reviewer").get("calls/"+calls[0], 200, "Event "+calls[0])
 }

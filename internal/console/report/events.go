@@ -8,15 +8,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/timeline"
+	"github.com/creto-systems/creto/internal/timeline/fields"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/invoice"
 	meterkind "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -27,7 +29,10 @@ import (
 // maxListCalls limits the calls that fill one page of events. Each scans a bounded range.
 const maxListCalls = 20
 
-const exportPageSize = 1000
+const (
+	exportPageSize = 1000
+	minListSize    = 200 // more than a page, because the page hides some events
+)
 
 // Events is a page of events, newest first.
 type Events struct {
@@ -38,11 +43,11 @@ type Events struct {
 // Event is one entry of the tenant's log.
 type Event struct {
 	*timeline.Row
-	Outcome    string
-	Accepted   bool
+	Outcome    string // the ledger's code
 	Quantities []string
 
 	// Only Reader.Event sets these.
+	Facts                                                      []Fact
 	Account, Delegation, TimeQuality, LeafHash, KeyID, Addenda string
 	AccountID                                                  nhi.ID
 	Published                                                  bool
@@ -62,15 +67,38 @@ func (*Events) Kinds() []string {
 	}
 }
 
-// Outcomes returns the names of all outcomes.
-func (*Events) Outcomes() (list []string) {
-	for code := verify.OutcomeCode(0); !strings.HasPrefix(code.String(), "outcome-"); code++ {
-		list = append(list, code.String())
+// otherRefusal selects the refusals that have no state of their own.
+const otherRefusal = "refused"
+
+// states are the outcomes that people tell apart, by the value of the outcome filter.
+var states = []Option{
+	{"accepted", "recorded"}, {"needs_approval", "needs approval"}, {"denied", "denied"},
+	{"quota_exhausted", "over limit"}, {otherRefusal, "refused"}, {"accepted_flagged", "flagged"},
+}
+
+// Outcomes returns the choices of the outcome filter.
+func (*Events) Outcomes() []Option { return states }
+
+func stateOf(outcome string) string {
+	if i := slices.IndexFunc(states, func(o Option) bool { return o.Value == outcome }); i >= 0 {
+		return states[i].Label
 	}
-	return list
+	return otherRefusal
+}
+
+// State returns the outcome in words. A call's reservation says nothing about how the call ended.
+func (e Event) State() string {
+	switch {
+	case e.Status == timeline.Unresolved:
+		return timeline.Unresolved
+	case e.Call != 0 && e.Kind == meterkind.CallReserve:
+		return "started"
+	}
+	return stateOf(e.Outcome)
 }
 
 // Events searches the log. The query can have kind, agent or person, outcome, from, to and cursor.
+// Housekeeping events are omitted unless it has housekeeping or kind.
 func (r *Reader) Events(ctx context.Context, q url.Values) (*Events, error) {
 	return r.searchEvents(ctx, q, q.Get("cursor"), pageSize)
 }
@@ -98,27 +126,50 @@ func (r *Reader) searchEvents(ctx context.Context, q url.Values, cursor string, 
 	if err != nil {
 		return page, err
 	}
+	// A page can end inside a batch, so a cursor is an index bound and the API's cursor below it.
+	if bound, rest, ok := strings.Cut(cursor, "~"); ok {
+		if filter.ToIndex, err = strconv.ParseUint(bound, 10, 63); err != nil {
+			return page, InputError("The cursor is malformed. Choose Newest.")
+		}
+		cursor = rest
+	}
 	var views []*cretov1.EventView
-	req := &cretov1.ListEventsRequest{Tenant: r.tenant[:], Filter: filter, NewestFirst: true, Cursor: cursor}
-	for range maxListCalls {
-		req.PageSize = uint32(size - len(views))
+	req := &cretov1.ListEventsRequest{Tenant: r.tenant[:], Filter: filter, NewestFirst: true, Cursor: cursor, PageSize: uint32(max(size, minListSize))}
+	for calls := 1; page.Next == ""; calls++ {
 		res, err := log.List(ctx, req)
 		if err != nil {
 			return page, err
 		}
-		views = append(views, res.GetEvents()...)
-		if req.Cursor = res.GetNextCursor(); req.Cursor == "" || len(views) >= size {
+		views = append(views, slices.DeleteFunc(res.GetEvents(), func(view *cretov1.EventView) bool {
+			leaf, err := verify.DecodeLeaf(view.GetLeaf()) // eventsOf reports the error
+			return err == nil && (q.Get("outcome") == otherRefusal && stateOf(leaf.Outcome.Code.String()) != otherRefusal ||
+				filter.Kind == "" && q.Get("housekeeping") == "" && kinds.Housekeeping(leaf, bodyOf(view)))
+		})...)
+		if req.Cursor = res.GetNextCursor(); len(views) > size {
+			views, page.Next = views[:size], fmt.Sprint(views[size].GetIndex()+1, "~")
+		} else if req.Cursor == "" {
 			break
+		} else if calls == maxListCalls {
+			page.Next = fmt.Sprint(filter.ToIndex, "~", req.Cursor)
 		}
 	}
-	page.Next = req.Cursor
 	page.Rows, err = r.eventsOf(ctx, log, views...)
 	return page, err
 }
 
+// bodyOf returns an event's body. The ledger's own events have no envelope.
+func bodyOf(view *cretov1.EventView) []byte {
+	if signed, err := nhi.DecodeEvent(view.GetPayload()); err == nil {
+		return signed.Body
+	}
+	return view.GetPayload()
+}
+
 func (r *Reader) eventFilter(ctx context.Context, q url.Values) (*cretov1.EventFilter, error) {
 	f := &cretov1.EventFilter{Kind: strings.TrimSpace(q.Get("kind")), Outcome: q.Get("outcome")}
-	if _, ok := verify.ParseOutcomeCode(f.Outcome); f.Outcome != "" && !ok {
+	if f.Outcome == otherRefusal {
+		f.Outcome = ""
+	} else if _, ok := verify.ParseOutcomeCode(f.Outcome); f.Outcome != "" && !ok {
 		return nil, inputErrorf("The outcome %q is unknown.", f.Outcome)
 	}
 	for _, bound := range []struct {
@@ -160,13 +211,9 @@ func (r *Reader) eventsOf(ctx context.Context, log *timeline.Reader, views ...*c
 		if err != nil {
 			return nil, fmt.Errorf("read event %d: %w", view.GetIndex(), err)
 		}
-		e := Event{Row: &rows[i], Outcome: leaf.Outcome.Code.String(), Accepted: leaf.Outcome.Code.Accepted()}
+		e := Event{Row: &rows[i], Outcome: leaf.Outcome.Code.String()}
 		for _, q := range leaf.Quantities {
-			number, unit := strconv.FormatUint(q.N, 10), q.Meter
-			if currency, ok := money.Currency(q.Meter); ok {
-				number, unit = money.Number(q.N, currency), currency
-			}
-			e.Quantities = append(e.Quantities, invoice.Grouped(number)+" "+unit)
+			e.Quantities = append(e.Quantities, Quantity(q.Meter, q.N))
 		}
 		events[i] = e
 	}
@@ -202,18 +249,9 @@ func (r *Reader) Event(ctx context.Context, index uint64, decode BodyDecoder) (*
 	e.Account, e.TimeQuality, e.Reverses = r.accountName(ctx, leaf.Account), leaf.Quality.Code.String(), leaf.Reverses
 	e.LeafHash, e.KeyID = hex.EncodeToString(view.GetLeafHash()), hex.EncodeToString(view.GetKeyId())
 	e.Addenda, e.Published = view.GetAddendaState(), view.GetHeight() == "published"
-	if !leaf.Link.IsZero() {
-		e.Delegation = leaf.Link.String()
-		req := &cretov1.GetChainRequest{Tenant: r.tenant[:], LinkId: leaf.Link[:]}
-		// A refused event can name a delegation that does not exist.
-		if chain, err := cretov1.NewIdentityServiceClient(r.conn).GetChain(ctx, req); err == nil {
-			e.Delegation = r.chainName(ctx, chain.GetLinks())
-		}
-	}
-	body := view.GetPayload() // the ledger's own events have no envelope
-	if signed, err := nhi.DecodeEvent(body); err == nil {
-		body = signed.Body
-	}
+	body := bodyOf(view)
+	e.Delegation = r.chainName(ctx, r.chain(ctx, leaf.Link))
+	e.Facts = r.addFacts(ctx, nil, "", fields.Decode(body, reflect.TypeOf(kinds.Of(leaf.Kind).Body)))
 	_, result, err := creto.OpenDetail(leaf.Outcome.Code, view.GetDetail())
 	if err != nil {
 		result = view.GetDetail()

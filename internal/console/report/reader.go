@@ -100,6 +100,16 @@ func (r *Reader) identityName(ctx context.Context, id nhi.ID) string {
 	return r.name(ctx, names.Identity, id)
 }
 
+// chain returns a delegation and its ancestors from the root, or nil if they cannot be read. A refused
+// event can name a delegation that does not exist.
+func (r *Reader) chain(ctx context.Context, link nhi.LinkID) []*cretov1.Link {
+	if link.IsZero() {
+		return nil
+	}
+	res, _ := cretov1.NewIdentityServiceClient(r.conn).GetChain(ctx, &cretov1.GetChainRequest{Tenant: r.tenant[:], LinkId: link[:]})
+	return res.GetLinks()
+}
+
 // chainName names a delegation chain from its root, as in "ada › planner › coder".
 func (r *Reader) chainName(ctx context.Context, links []*cretov1.Link) string {
 	var path []string

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -186,7 +187,7 @@ func (s *Spend) exclude(meter, units string) {
 	case isMoney && err == nil:
 		s.Reported = append(s.Reported, invoice.Grouped(money.Number(n, currency))+" "+currency)
 	default:
-		s.Unpriced = append(s.Unpriced, invoice.Grouped(units)+" "+meter)
+		s.Unpriced = append(s.Unpriced, invoice.Grouped(units)+" "+timeline.MeterWords(meter))
 	}
 }
 

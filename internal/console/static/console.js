@@ -1,4 +1,4 @@
-// Behavior shared by the console's pages: local times, amounts, forms, passkeys and live updates.
+// Behavior shared by the console's pages: relative times, amounts, forms, passkeys and live updates.
 
 /** @param {string} text @returns {Uint8Array} */
 export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
@@ -6,9 +6,6 @@ export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCod
 /** @param {ArrayBuffer} bytes @returns {string} */
 export const toBase64 = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
 
-const absolute = new Intl.DateTimeFormat(undefined, {
-  year: "numeric", month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short",
-});
 const relative = new Intl.RelativeTimeFormat("en");
 const units = [["day", 86400], ["hour", 3600], ["minute", 60]];
 
@@ -29,11 +26,10 @@ function fromNow(date) {
 }
 
 function showTimes() {
-  for (const element of document.querySelectorAll("time[data-style]")) {
-    const date = new Date(element.dateTime);
-    const text = element.dataset.style === "relative" ? fromNow(date) : absolute.format(date);
+  for (const element of document.querySelectorAll('time[data-style="relative"]')) {
+    element.title ||= element.textContent; // the time in UTC
+    const text = fromNow(new Date(element.dateTime));
     if (element.textContent !== text) element.textContent = text;
-    element.title = element.dataset.style === "relative" ? absolute.format(date) : element.dateTime;
   }
 }
 
@@ -168,12 +164,12 @@ export function showError(form, message, addPasskey) {
 // A form with data-submit is posted in the background, so an error keeps what was typed. With
 // data-submit="passkey" it is signed first. An HTML response replaces the content of data-result,
 // which may contain the form. Leaving the page discards it, because it can hold a secret.
-// The form is then reset, unless it has data-keep.
+// The form is then reset, unless it has data-keep. data-confirm is a question to ask first.
 document.addEventListener("submit", async (event) => {
   const form = event.target;
   if (!("submit" in form.dataset)) return;
   event.preventDefault();
-  if (form.ariaBusy === "true") return;
+  if (form.ariaBusy === "true" || (form.dataset.confirm && !window.confirm(form.dataset.confirm))) return;
   const url = form.getAttribute("action");
   const fields = new URLSearchParams(new FormData(form, event.submitter));
   form.querySelector(".form-error")?.remove();
@@ -199,9 +195,9 @@ document.addEventListener("submit", async (event) => {
   }
 });
 
-// A filter form applies a changed select at once.
+// A filter form applies a changed select or checkbox at once.
 document.addEventListener("change", (event) => {
-  if (event.target.matches("form.filters select")) event.target.form.requestSubmit();
+  if (event.target.matches('form.filters select, .event-filters [type="checkbox"]')) event.target.form.requestSubmit();
 });
 
 // An element with data-live polls through htmx. It is replaced only if the response changed.

@@ -82,6 +82,7 @@ await browse(async (newPage) => {
   for (const action of ["stop", "resume", "renew", "key", "revoke"]) assert.equal((await post(erin, `agents/${planner}/${action}`)).status(), 404, action);
   for (const action of ["renew", "key", "revoke"]) assert.equal((await post(erin, `agents/${bot}/${action}`)).status(), 403, action);
   await erin.getByRole("link", { name: "refund-bot" }).click();
+  erin.once("dialog", (dialog) => dialog.accept());
   await click(erin, "Stop agent");
   await state(erin, "Stopped");
   assert.deepEqual(await erin.locator("main button").allInnerTexts(), ["Resume agent"]);

@@ -121,6 +121,7 @@ async function useControls(approver, reviewer, owner, urgent) {
   assert.equal((await describe(await refund(70001))).outcome, "pending");
 
   await approver.locator("#switches").getByLabel("Agent", { exact: true }).fill("support-agent");
+  approver.once("dialog", (dialog) => dialog.accept());
   await click(approver, "Stop agent");
   await see(approver, "A kill switch is stopping support-agent");
   await assert.rejects(refund(80000), /kill switch/);

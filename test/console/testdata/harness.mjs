@@ -56,7 +56,7 @@ export async function browse(fn) {
   const problems = [];
   const pages = [];
   async function newPage() {
-    const context = await browser.newContext({ viewport: desktop, locale: "en-US", timezoneId: "UTC" });
+    const context = await browser.newContext({ viewport: desktop, locale: "en-US", timezoneId: "America/Los_Angeles" });
     context.setDefaultTimeout(60_000);
     const page = await context.newPage();
     pages.push(page);

@@ -43,5 +43,5 @@ await browse(async (newPage) => {
   await page.getByRole("button", { name: "Menu" }).click();
   await page.getByRole("link", { name: "Invoices" }).click();
   await page.getByRole("link", { name: "INV-000001" }).click();
-  await page.getByText(/:\d\d\s[AP]M UTC$/).waitFor();
+  await page.getByText(/\d\d:\d\d UTC$/).waitFor();
 });

@@ -227,6 +227,7 @@ async function editPolicy(maria) {
 
 async function stopAgent(maria, otherKey) {
   await openPayroll(maria);
+  maria.once("dialog", (dialog) => dialog.accept());
   await press(maria, "Stop agent");
   await maria.getByRole("button", { name: "Resume agent" }).waitFor();
   assert.match(await callModel(PAYROLL_KEY, "fake-small", 10), /^403 .*kill switch/);
