@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,6 +111,19 @@ func TestSignIn(t *testing.T) {
 	contains(t, "call with the ended token", call(ended+" "+l.url), "401\n", "creto run")
 
 	contains(t, "budget", string(output(t, l.creto(t, "budget", "get"))), "5.00", "ada")
+	var login struct {
+		AgentName string `json:"agent_name"`
+	}
+	check(t, json.Unmarshal(output(t, l.creto(t, "auth", "status", "-o", "json")), &login))
+	for _, command := range []string{
+		"budget get NAME", "budget get engineering/NAME", "usage cost", "usage cost --agent NAME", "inference calls --all --agent NAME",
+	} {
+		table := output(t, l.creto(t, strings.Fields(strings.ReplaceAll(command, "NAME", login.AgentName))...))
+		if contains(t, command, string(table), login.AgentName); regexp.MustCompile(`\b[a-z2-7]{26}\b`).Match(table) {
+			t.Errorf("%s: got an ID in\n%s", command, table)
+		}
+	}
+	contains(t, "the team's budget", string(output(t, l.creto(t, "budget", "get", "engineering"))), "100.00")
 	s.checkBill(t, l.gateway)
 	if calls := output(t, l.creto(t, "inference", "calls", "--all", "-q")); len(bytes.Fields(calls)) != 2 {
 		t.Errorf("got calls %q, want one for each token", calls)

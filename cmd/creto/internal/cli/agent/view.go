@@ -56,8 +56,8 @@ func (b budgetView) String() string {
 type quotaView struct {
 	Meter     string       `json:"meter"`
 	Period    string       `json:"period"`
-	Limit     cmdenv.Count `json:"limit"`
-	Remaining cmdenv.Count `json:"remaining"`
+	Limit     cmdenv.Count `json:"limit" table:"quantity"`
+	Remaining cmdenv.Count `json:"remaining" table:"quantity"`
 }
 
 func (q quotaView) String() string {

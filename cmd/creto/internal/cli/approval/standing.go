@@ -22,7 +22,7 @@ type standingView struct {
 	Approver  string         `json:"approver" table:"identity"`
 	Agent     string         `json:"agent" table:"identity"`
 	Operation string         `json:"operation"`
-	Resource  string         `json:"resource"`
+	Resource  string         `json:"resource" table:"account"`
 	Equal     conditions     `json:"equal,omitempty"`
 	AtMost    conditions     `json:"at_most,omitempty"`
 	Uses      uint32         `json:"uses,omitzero"`

@@ -31,7 +31,7 @@ type approvalView struct {
 	State         string                  `json:"state"`
 	ShortCode     string                  `json:"short_code"`
 	Operation     string                  `json:"operation"`
-	Resource      string                  `json:"resource"`
+	Resource      string                  `json:"resource" table:"account"`
 	Parameters    json.RawMessage         `json:"parameters" table:"-"`
 	Reasons       string                  `json:"agent_reasons,omitempty" table:"-"` // as the agent wrote them; nobody checked them
 	ReasonsState  string                  `json:"agent_reasons_state,omitempty" table:"-"`

@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -33,9 +34,10 @@ const devClusterRuns = "a development cluster is running; stop it, or set CRETO_
 
 // shortLived is the state of a login or a workload's token exchange.
 type shortLived struct {
-	source     *session.Source // nil if neither is in use
-	problem    error           // why the configured one cannot be used
-	unused     string          // why a stored login is not used
+	source     *session.Source       // nil if neither is in use
+	problem    error                 // why the configured one cannot be used
+	unused     string                // why a stored login is not used
+	own        map[names.Kind]string // the IDs of a login's agent and account
 	workload   bool
 	otherAgent bool // the command has --agent, so the token's account is no default
 	background bool // the command refreshes the token itself
@@ -92,6 +94,7 @@ func (s *Settings) chooseSession(getenv func(string) string, c *cobra.Command) {
 	}
 	if l.problem = SessionError(err); err == nil {
 		l.source = store.Source(r)
+		l.own = map[names.Kind]string{names.Identity: r.Grant.Details.Agent, names.Account: r.Grant.Details.Account}
 		s.LoginPerson, _ = nhi.ParseID(r.Grant.Details.Person) // stays zero if the server named none
 		s.From["token"], s.Values["token"] = FromLogin, FromLogin
 	}

@@ -82,8 +82,29 @@ func (env *Env) lookup(ctx context.Context, kind names.Kind, name string) (*name
 	env.names.mu.Lock()
 	defer env.names.mu.Unlock()
 	return env.readNames(ctx, kind, func(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (*names.Directory, error) {
-		return names.Lookup(ctx, conn, tenant, kind, name)
+		d, err := names.Lookup(ctx, conn, tenant, kind, name)
+		if own, _ := nhi.ParseID(env.Settings.shortLived.own[kind]); !own.IsZero() && status.Code(err) == codes.PermissionDenied {
+			return ownNames(ctx, conn, tenant, kind, own)
+		}
+		return d, err
 	})
+}
+
+// ownNames returns a login's agent, or its account and those above it. A login can read their names,
+// but cannot search for one.
+func ownNames(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind names.Kind, id nhi.ID) (*names.Directory, error) {
+	var entries []names.Entry
+	for !id.IsZero() && id != tenant && !slices.ContainsFunc(entries, func(e names.Entry) bool { return e.ID == id }) {
+		d, err := names.Describe(ctx, conn, tenant, kind, []nhi.ID{id}, maxLabelEntries)
+		if err != nil {
+			return nil, err
+		}
+		e, _ := d.Get(id)
+		entries, id = append(entries, e), e.Parent
+	}
+	d := names.NewDirectory(kind, tenant, entries)
+	d.Partial = true
+	return d, nil
 }
 
 // ForgetNames discards the names read so far. Call it after creating a named object.
@@ -142,6 +163,9 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 	id, err := d.Resolve(text)
 	if ambiguous, ok := errors.AsType[*names.AmbiguousError](err); ok {
 		return id, LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
+	}
+	if err != nil && d.Partial && env.Settings.shortLived.own != nil {
+		return id, LocalError(err, "a login can name only its own agent, account and team; `creto budget get` shows them")
 	}
 	if err != nil && d.Partial {
 		return id, LocalError(err, "these credentials do not see every name; "+namesHint)
@@ -218,6 +242,9 @@ func (env *Env) enableLabels(ctx context.Context) {
 			if cache.failed[kind] = err != nil; err == nil { // on failure, IDs are printed
 				for id := range missing {
 					cache.labels[labelKey{kind, id}] = d.Label(id)
+					if e, _ := d.Get(id); kind == names.Identity && e.Name == "" && e.Type == "authority" && env.Settings.Output != CSV {
+						cache.labels[labelKey{kind, id}] = "(authority)"
+					}
 				}
 			}
 		}

@@ -63,7 +63,8 @@ type Identified interface{ QuietID() string }
 //
 // Names come from the json tags; a field tagged table:"-" is left out of tables. In a field
 // tagged table:"account", "identity" or "customer", tables show names instead of IDs. A Count
-// tagged table:"quantity" is shown as money if the field Meter beside it names a money meter.
+// tagged table:"quantity" is shown as money if the field Meter beside it names a money meter, and
+// so is a Count in a map by meter.
 func (env *Env) PrintObject(v Identified) error {
 	if env.Settings.Quiet {
 		_, err := fmt.Fprintln(env.Stdout(), v.QuietID())
@@ -215,22 +216,21 @@ type field struct {
 
 // text is the field of a value in a table.
 func (f field) text(env *Env, v any) string {
-	x := reflect.Indirect(reflect.ValueOf(v)).FieldByIndex(f.index)
-	if f.omit && x.IsZero() {
-		return ""
-	}
-	if f.kind == "quantity" {
-		return env.Quantity(reflect.Indirect(reflect.ValueOf(v)).FieldByName("Meter").String(), x.Uint())
-	}
-	return short(f.cell(env, x))
+	return short(f.cell(env, reflect.Indirect(reflect.ValueOf(v))))
 }
 
-// cell is the text of the field's value x, with IDs replaced by names if the field is tagged.
-func (f field) cell(env *Env, x reflect.Value) string {
-	if f.kind == "" || f.kind == "quantity" {
+// cell is the text of the field in a struct, with names and money if the field is tagged.
+func (f field) cell(env *Env, in reflect.Value) string {
+	switch x := in.FieldByIndex(f.index); {
+	case f.omit && x.IsZero():
+		return ""
+	case f.kind == "":
 		return cell(env, x)
+	case f.kind == "quantity":
+		return env.Quantity(in.FieldByName("Meter").String(), x.Uint())
+	default:
+		return env.Label(f.kind, cell(env, x))
 	}
-	return env.Label(f.kind, cell(env, x))
 }
 
 // maxCell bounds one line of a cell, in characters: keys and signatures are for JSON.
@@ -299,18 +299,18 @@ func cell(env *Env, v reflect.Value) string {
 		}
 		var parts []string
 		for _, k := range v.MapKeys() {
-			parts = append(parts, cell(env, k)+"="+cell(env, v.MapIndex(k)))
+			text := cell(env, v.MapIndex(k))
+			if n, ok := v.MapIndex(k).Interface().(Count); ok {
+				text = env.Quantity(cell(env, k), uint64(n))
+			}
+			parts = append(parts, cell(env, k)+"="+text)
 		}
 		sort.Strings(parts)
 		return strings.Join(parts, " ")
 	case reflect.Struct:
 		var parts []string
 		for _, f := range fields(v.Type()) {
-			x := v.FieldByIndex(f.index)
-			if f.omit && x.IsZero() {
-				continue
-			}
-			if s := f.cell(env, x); s != "" {
+			if s := f.cell(env, v); s != "" {
 				parts = append(parts, f.name+"="+s)
 			}
 		}

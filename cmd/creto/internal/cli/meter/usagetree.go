@@ -21,7 +21,7 @@ type delegatedRow struct {
 	TotalEvents cmdenv.Count `json:"total_events"`
 	Depth       uint32       `json:"depth"`
 	Issuer      string       `json:"issuer" table:"identity"`
-	Parent      string       `json:"parent,omitempty"`
+	Parent      string       `json:"parent,omitempty" table:"-"`
 	Link        string       `json:"link,omitempty"`
 	Exact       bool         `json:"exact" table:"-"`
 	AsOf        asOf         `json:"as_of" table:"-"`

@@ -32,23 +32,23 @@ type watchedView struct {
 func (v watchedView) QuietID() string { return v.Index.String() }
 
 type refusedView struct {
-	Account   string         `json:"account,omitempty"`
+	Account   string         `json:"account,omitempty" table:"account"`
 	Link      string         `json:"link_id,omitempty"`
 	Meter     string         `json:"meter,omitempty"`
 	Period    string         `json:"period,omitempty"`
-	Want      cmdenv.Count   `json:"want"`
-	Remaining cmdenv.Count   `json:"remaining"`
-	Limit     cmdenv.Count   `json:"limit"`
+	Want      cmdenv.Count   `json:"want" table:"quantity"`
+	Remaining cmdenv.Count   `json:"remaining" table:"quantity"`
+	Limit     cmdenv.Count   `json:"limit" table:"quantity"`
 	ResetsAt  cmdenv.Instant `json:"resets_at,omitzero"`
 }
 
 type thresholdView struct {
-	Account string       `json:"account"`
+	Account string       `json:"account" table:"account"`
 	Meter   string       `json:"meter"`
 	Period  string       `json:"period"`
 	Percent uint32       `json:"percent"`
-	Limit   cmdenv.Count `json:"limit"`
-	Used    cmdenv.Count `json:"used"`
+	Limit   cmdenv.Count `json:"limit" table:"quantity"`
+	Used    cmdenv.Count `json:"used" table:"quantity"`
 }
 
 func watchedOf(p *cretov1.WatchResponse) watchedView {

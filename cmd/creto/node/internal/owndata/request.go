@@ -129,13 +129,20 @@ func (o Owner) getIdentity(s State, r *cretov1.GetIdentityRequest) bool {
 // getNames lets a signed-in person's token read the names of its agent, its account and the accounts
 // above it, as that person can in the console. It drops other IDs from the request.
 func (o Owner) getNames(s State, r *cretov1.GetNamesRequest) bool {
+	path := o.loginAccounts(s)
+	r.Ids = slices.DeleteFunc(r.Ids, func(id []byte) bool { return !o.is(id) && !slices.Contains(path, idOf(id)) })
+	return path != nil
+}
+
+// loginAccounts returns the account of a signed-in person's token and those above it, or nil for
+// any other caller.
+func (o Owner) loginAccounts(s State) []nhi.ID {
 	account, ok := meter.LookupAccount(s.View, o.Account)
 	if !ok || account.Type != access.AccountType {
-		return false
+		return nil
 	}
 	path, _ := meter.Path(s.View, o.Account, nil)
-	r.Ids = slices.DeleteFunc(r.Ids, func(id []byte) bool { return !o.is(id) && !slices.Contains(path, idOf(id)) })
-	return true
+	return path
 }
 
 func (o Owner) getKey(s State, r *cretov1.GetKeyRequest) bool {
@@ -177,7 +184,11 @@ func (o Owner) getBudget(s State, r *cretov1.GetBudgetRequest) bool {
 	if len(r.GetLinkId()) == 0 && !o.Link.IsZero() {
 		r.LinkId = o.Link[:]
 	}
-	return o.getQuota(s, &cretov1.GetQuotaRequest{Account: r.GetAccount(), LinkId: r.GetLinkId()})
+	account := r.GetAccount()
+	if slices.Contains(o.loginAccounts(s), idOf(account)) { // its own account's budgets include these
+		account = o.Account[:]
+	}
+	return o.getQuota(s, &cretov1.GetQuotaRequest{Account: account, LinkId: r.GetLinkId()})
 }
 
 // isMoneyMeter lets a viewer find out whether a meter counts money.
