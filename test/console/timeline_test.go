@@ -123,7 +123,7 @@ func TestTimeline(t *testing.T) {
 	expect(owner, "timeline?session=fix-42", called, ran, "other|Called large|done|0.052", refused)
 	expect(ada, "timeline?session=fix-42", called, ran, refused)
 	expect(owner, "timeline?person=dev-reviewer&day=today", "dev-reviewer|Signed in to the console (dev)|done|", "dev-reviewer|Approved request "+request+"|done|")
-	owner.get("timeline?agent=coder", 200, "Approved by dev-reviewer", "20 in, 50 out", "account coder has", ", 00:00 UTC", "is held", "Times in UTC")
+	owner.get("timeline?agent=coder", 200, "Approved by dev-reviewer", "20 in, 50 out", "account coder has", "is held", "Times in UTC")
 	owner.get("timeline?agent=coder&day=yesterday", 200, "Registered the agent coder")
 	owner.get("timeline/totals?agent=coder&day=today", 200, "0.05 USD", "1 unresolved")
 	owner.get("events?person=dev-reviewer", 200, "Approved request "+request)

@@ -94,7 +94,7 @@ await browse(async (newPage) => {
   const csv = await (await page.request.get(url("agents?q=REFUND&format=csv"))).text();
   assert.match(csv, new RegExp(`^name,.*\\nrefund-bot,${bot},erin,support,stopped,[-\\dT:]+Z,0\\.\\d+,5,USD,day\\n$`));
   await page.getByRole("link", { name: "planner", exact: true }).first().click();
-  await page.getByRole("link", { name: "planner-search" }).waitFor();
+  await page.locator("section", { hasText: "Sub-agents" }).getByRole("link", { name: "planner-search" }).waitFor();
   await page.getByText("Revoke…").click();
   await checkPage(page, "agent");
   await click(page, "Renew agent"); // it has a signing key, and so has its owner
