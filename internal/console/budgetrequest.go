@@ -4,20 +4,17 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -31,26 +28,13 @@ func (c *Console) budgetRequestRoutes() {
 // budgetTrend is a budget or a quota, as its requester and their approvers see it.
 type budgetTrend struct {
 	meter.Counter
+	budgets.Unit
 	Name     string // of the account
 	Previous uint64 // spent in the period before
 	PerDay   uint64 // in this period; 0 for a period of a day or less
 	RunsOut  int64  // ns; 0 if it lasts, or if that is unknown
 	Until    int64  // when a raise would end
 	Pending  uint64 // the person's request that is waiting
-}
-
-// Quantity rounds money for display.
-func (b budgetTrend) Quantity(n uint64) string {
-	if currency, ok := money.Currency(b.Meter); ok {
-		return report.NewAmount(money.Amount(n), currency).Text + " " + currency
-	}
-	return formatQuantity(n, b.Meter)
-}
-
-// Unit is the currency or the meter.
-func (b budgetTrend) Unit() string {
-	currency, _ := money.Currency(b.Meter)
-	return cmp.Or(currency, b.Meter)
 }
 
 // Per describes the period.
@@ -67,7 +51,7 @@ func (c *Console) readTrends(state *approvalapi.State, account nhi.ID) (trends [
 	now := state.Info.GetTimeNs()
 	counters, err := c.meter.QueryQuota(state.View, account, "", nhi.LinkID{}, now)
 	for _, counter := range counters {
-		b := budgetTrend{Counter: counter, Name: "the organization", Until: budgetrequest.Until(&counter, now)}
+		b := budgetTrend{Counter: counter, Unit: budgets.UnitOf(state.View, counter.Meter), Name: "the organization", Until: budgetrequest.Until(&counter, now)}
 		if a, ok := meter.LookupAccount(state.View, b.Account); ok && b.Account != state.Tenant().ID {
 			b.Name = cmp.Or(state.PersonalAt(a.Created).Name, "an account without a name")
 		}
@@ -94,7 +78,7 @@ type requestedBudget struct {
 }
 
 func (c *Console) readRequestedBudget(state *approvalapi.State, a *oversight.Approval) *requestedBudget {
-	out := &requestedBudget{By: formatQuantity(uint64(a.Budget.By), a.Budget.Meter)}
+	out := &requestedBudget{By: budgets.UnitOf(state.View, a.Budget.Meter).Format(uint64(a.Budget.By))}
 	trends, _ := c.readTrends(state, a.Budget.Account) // fails if the account is gone
 	for _, b := range trends {
 		switch {
@@ -152,12 +136,8 @@ func (c *Console) requestBudget(r *request) error {
 	}
 	ask := budgetrequest.Ask{Human: r.Human, Budget: &own[i].Counter, Reason: strings.TrimSpace(r.PostForm.Get("text"))}
 	amount := strings.TrimPrefix(strings.TrimSpace(r.PostForm.Get("amount")), "+")
-	if currency, ok := money.Currency(own[i].Meter); ok {
-		if ask.By, err = budgets.ParseAmount(currency, amount); err != nil {
-			return asInputError(err)
-		}
-	} else if ask.By, err = strconv.ParseUint(amount, 10, 63); err != nil {
-		return failure(http.StatusBadRequest, "The amount %q is not a whole number.", amount)
+	if ask.By, err = own[i].Parse(amount); err != nil {
+		return asInputError(err)
 	}
 	id, err := budgetrequest.Submit(r.Context(), c.cfg.Approvals, r.Tenant, ask)
 	if st := status.Convert(err); st.Code() == codes.PermissionDenied {

@@ -1,6 +1,8 @@
 package budgets
 
 import (
+	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
@@ -59,6 +61,18 @@ func (u Unit) Number(n uint64) string {
 
 // Format is Number with the label.
 func (u Unit) Format(n uint64) string { return u.Number(n) + " " + u.Label }
+
+// Parse reads an amount of money, or a whole number of a quota's units.
+func (u Unit) Parse(text string) (uint64, error) {
+	if u.Currency != "" {
+		return ParseAmount(u.Currency, text)
+	}
+	n, err := strconv.ParseUint(text+strings.Repeat("0", int(u.Scale)), 10, 63)
+	if err != nil {
+		return 0, fmt.Errorf("the amount %q is not a whole number, or is too large", text)
+	}
+	return n, nil
+}
 
 // CurrentPeriod names the current period of a span such as "month" or "7d".
 func CurrentPeriod(span string) string {

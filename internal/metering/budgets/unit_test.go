@@ -16,3 +16,15 @@ func TestFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestParseUnit(t *testing.T) {
+	for _, c := range []struct {
+		unit Unit
+		text string
+		want uint64
+	}{{Unit{Currency: "USD"}, "2.5", 2.5e9}, {Unit{}, "7", 7}, {Unit{Scale: 3}, "7", 7000}, {Unit{Scale: 3}, "7.5", 0}, {Unit{}, "1,000", 0}} {
+		if got, err := c.unit.Parse(c.text); got != c.want || (err != nil) != (c.want == 0) {
+			t.Errorf("%+v, %s: got %d, %v, want %d", c.unit, c.text, got, err, c.want)
+		}
+	}
+}
