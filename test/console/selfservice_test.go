@@ -44,7 +44,7 @@ func TestSelfService(t *testing.T) {
 	origin, file := fmt.Sprint("http://localhost:", port), filepath.Join(dir, "creto.yaml")
 	for name, text := range map[string]string{
 		"passphrase": "a long passphrase", "oidc.secret": idp.ClientSecret,
-		"prices.json": `{"small": {"litellm_provider": "openai", "mode": "chat", "max_input_tokens": 8000, "input_cost_per_token": 0.01, "output_cost_per_token": 0.01}}`,
+		"prices.json": `{"small": {"litellm_provider": "openai", "mode": "chat", "max_input_tokens": 8000, "input_cost_per_token": 1e-6, "output_cost_per_token": 0.025}}`,
 		"creto.yaml": fmt.Sprintf(`url: %s
 hosts: ["127.0.0.1:%d"]
 sign_in: {issuer: %q, client_id: %q, client_secret_file: oidc.secret}

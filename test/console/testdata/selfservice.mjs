@@ -42,7 +42,7 @@ await browse(async (newPage) => {
   await admin.getByLabel("Name").first().fill("Research");
   await admin.getByLabel("Group").fill("research");
   await admin.getByLabel("Team budget").fill("500");
-  await admin.getByLabel("Member budget").fill("2");
+  await admin.getByLabel("Member budget").fill("1");
   await click(admin, "Create team");
   await admin.getByRole("heading", { name: "Research", level: 1 }).waitFor();
 
@@ -53,30 +53,24 @@ await browse(async (newPage) => {
   await admin.getByRole("status").getByText("saved").waitFor();
 
   creto("login", ORIGIN);
-  const [base, key] = creto("run", "--", "sh", "-c", 'echo "$OPENAI_BASE_URL $OPENAI_API_KEY"').split(" ");
-  const call = () =>
-    fetch(`${base}/chat/completions`, {
-      method: "POST",
-      headers: { Authorization: `Bearer ${key}`, "Content-Type": "application/json" },
-      body: JSON.stringify({ model: "small", max_tokens: 16, messages: [{ role: "user", content: "Hello." }] }),
-    });
-  const refusal = await until("the budget to run out", async () => {
-    const response = await call();
-    return response.status === 400 && (await response.json()).error;
-  });
+  const body = JSON.stringify({ model: "small", max_tokens: 16, messages: [{ role: "user", content: "Hello." }] });
+  const curl = 'curl -s "$OPENAI_BASE_URL/chat/completions" -H "Authorization: Bearer $OPENAI_API_KEY" -H "Content-Type: application/json" -d "$0"';
+  const call = () => JSON.parse(creto("run", "--", "sh", "-c", curl, body));
+  await until("the gateway", () => call().object === "chat.completion");
+  const refusal = await until("the budget to run out", () => [call().error].find((error) => error?.code === "budget_exceeded"));
   assert.match(refusal.message, /ask for more with `creto budget request \+1USD`/);
   const asked = creto("budget", "request", "+20USD", "--reason", "Finishing the migration");
   assert.match(asked, /manager/);
-  assert.equal((await call()).status, 400);
+  assert.equal(call().error.code, "budget_exceeded");
 
   const { Text } = await mail("manager", /engineer.*20\.00 USD/);
   await manager.goto(Text.match(/http\S+/)[0]);
-  await see(manager, "2.00 USD per month");
+  await see(manager, "1.00 USD per month");
   await see(manager, "Finishing the migration");
   await checkPage(manager, "budget-approval");
   await click(manager, "Approve");
   await see(manager, "The budget is raised until");
-  assert.equal((await call()).status, 200);
+  assert.equal(call().object, "chat.completion");
   await mail("engineer", /approved/i);
 
   const engineer = await signOn(await newPage(), `${ORIGIN}/console/`);
