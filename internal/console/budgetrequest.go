@@ -52,12 +52,16 @@ func (c *Console) readTrends(state *approvalapi.State, account nhi.ID) (trends [
 	counters, err := c.meter.QueryQuota(state.View, account, "", nhi.LinkID{}, now)
 	for _, counter := range counters {
 		b := budgetTrend{Counter: counter, Unit: budgets.UnitOf(state.View, counter.Meter), Name: "the organization", Until: budgetrequest.Until(&counter, now)}
+		since := b.Start
 		if a, ok := meter.LookupAccount(state.View, b.Account); ok && b.Account != state.Tenant().ID {
 			b.Name = cmp.Or(state.PersonalAt(a.Created).Name, "an account without a name")
+			if created, ok := state.Leaf(a.Created); ok {
+				since = max(since, created.Time)
+			}
 		}
 		b.RunsOut, _ = budgets.RunsOut(&counter, now)
 		if period := b.Quota.Period; period == meterkind.Week || period == meterkind.Month {
-			b.PerDay = b.Spent() / uint64((now-b.Start)/int64(24*time.Hour)+1)
+			b.PerDay = b.Spent() / uint64((now-since)/int64(24*time.Hour)+1)
 		}
 		if period := b.Quota.Period; b.Quota.Last == 0 && period != meterkind.Total {
 			before, _ := c.meter.QueryQuota(state.View, b.Account, b.Meter, nhi.LinkID{}, b.Start-1) // the page can omit it
