@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
@@ -27,9 +26,12 @@ import (
 // AccountType is the type of an agent's own account.
 const AccountType = "agent"
 
+// PersonalAccountType is the type of the account that sign-in creates for a person.
+const PersonalAccountType = "sign-in"
+
 // IsOwnAccount reports whether accounts of a type belong to one agent or person, and so are not teams.
 func IsOwnAccount(accountType string) bool {
-	return accountType == AccountType || accountType == access.AccountType
+	return accountType == AccountType || accountType == PersonalAccountType
 }
 
 // Spec describes an agent to create.

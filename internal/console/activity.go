@@ -216,24 +216,29 @@ func (c *Console) selectSubject(r *request, a *activity, name string) error {
 	return nil
 }
 
-// selectPeriod defaults to the day of the last action. Only an export can choose another zone than UTC.
+// selectPeriod defaults to the day of the last action. Pages use UTC. An export uses the zone
+// that it names, or else the tenant's.
 func (a *activity) selectPeriod(r *request) (err error) {
 	var zone string
 	if r.wantsCSV() {
-		zone = strings.TrimSpace(r.Form.Get("zone"))
+		zone = cmp.Or(strings.TrimSpace(r.Form.Get("zone")), r.Zone)
 	}
 	if a.Zone, err = timeline.Zone(zone); err != nil {
 		return failure(http.StatusBadRequest, "%v.", err)
 	}
 	a.Today = time.Unix(0, r.Now).In(a.Zone)
-	q := &a.query
+	q, linked := &a.query, a.Today
+	if r.Form.Get("zone") == "" { // other pages link to a range in UTC
+		linked = linked.UTC()
+	}
 	var day time.Time
 	for _, field := range []struct {
 		name string
 		to   *time.Time
-	}{{"day", &day}, {"from", &q.From}, {"to", &q.To}} {
+		now  time.Time
+	}{{"day", &day, a.Today}, {"from", &q.From, linked}, {"to", &q.To, linked}} {
 		if text := r.Form.Get(field.name); text != "" {
-			if *field.to, err = timeline.ParseTime(text, a.Today); err != nil {
+			if *field.to, err = timeline.ParseTime(text, field.now); err != nil {
 				return failure(http.StatusBadRequest, "%v.", err)
 			}
 		}

@@ -10,6 +10,9 @@ import (
 
 // eventsCSV exports every event that the filters select.
 func (c *Console) eventsCSV(r *request) error {
+	if !r.Form.Has("housekeeping") { // an export is complete unless its URL says otherwise
+		r.Form.Set("housekeeping", "on")
+	}
 	rows, complete, err := report.NewReader(c.cfg.Conn, r.Tenant).ExportEvents(r.Context(), r.Form, maxExportedActions)
 	if input, ok := errors.AsType[report.InputError](err); ok {
 		return failure(http.StatusBadRequest, "%s", input)

@@ -266,7 +266,7 @@ func TestReports(t *testing.T) {
 		if strings.Contains(page, "Signed in") || len(shown) != 50 && shown[len(shown)-1] != "0" {
 			t.Errorf("got a sign-in, or a short page with the events %v", shown)
 		}
-		if exported := csvColumns(t, v.get("events?format=csv", 200), "index"); len(exported) >= len(all) || !slices.Equal(exported[:len(shown)], shown) {
+		if exported := csvColumns(t, v.get("events?format=csv&housekeeping=", 200), "index"); len(exported) >= len(all) || !slices.Equal(exported[:len(shown)], shown) {
 			t.Errorf("got the export %v, want the page's events %v", exported, shown)
 		}
 		v.get("events?kind=approver.session", 200, "Signed in")
