@@ -46,13 +46,6 @@ var parallelCases = []testCase{
 	{"ProviderKeyIsReloaded", providerKeyIsReloaded, 0},
 	{"RedirectsAreNotFollowed", redirectsAreNotFollowed, 0},
 
-	{"AliasesFollowWeights", aliasesFollowWeights, 0},
-	{"FallbackFollowsOrder", fallbackFollowsOrder, 0},
-	{"PaidFallbackReservesAgain", paidFallbackReservesAgain, 0},
-	{"NoFallbackAfterFirstByte", noFallbackAfterFirstByte, 1},
-	{"FallbackKeepsResidency", fallbackKeepsResidency, 0},
-	{"HeaderOnlyTightensDataClass", headerOnlyTightensDataClass, 0},
-
 	{"AbandonedStreamIsCharged", abandonedStreamIsCharged, 0},
 	{"RevokedTokenStillSettles", revokedTokenStillSettles, 0},
 	{"RestartKeepsSpend", restartKeepsSpend, 0},
@@ -62,6 +55,27 @@ var parallelCases = []testCase{
 	{"GatewayKillInMidStream", gatewayKillInMidStream, 3},
 
 	{"CodingAgentSpendsItsBudget", codingAgentSpendsItsBudget, 0},
+
+	{"UncheckedToolCallIsRefused", uncheckedToolCallIsRefused, 0},
+	{"CodexIsMatchedByThread", codexIsMatchedByThread, 0},
+
+	{"RoutesFitEveryClient", routesFitEveryClient, 0},
+	{"RefusalStopsEachClient", refusalStopsEachClient, 0},
+	{"StalledUploadsStarveNobody", stalledUploadsStarveNobody, 0},
+	{"ReloadKeepsRunningCalls", reloadKeepsRunningCalls, 0},
+	{"RevokedGatewayTokenIsRenewed", revokedGatewayTokenIsRenewed, 0},
+	{"OutageIsReportedAndResolved", outageIsReportedAndResolved, 0},
+}
+
+// moreCases are parallelCases for routing, token counts and provider faults.
+var moreCases = []testCase{
+	{"AliasesFollowWeights", aliasesFollowWeights, 0},
+	{"FallbackFollowsOrder", fallbackFollowsOrder, 0},
+	{"PaidFallbackReservesAgain", paidFallbackReservesAgain, 0},
+	{"NoFallbackAfterFirstByte", noFallbackAfterFirstByte, 1},
+	{"FallbackKeepsResidency", fallbackKeepsResidency, 0},
+	{"HeaderOnlyTightensDataClass", headerOnlyTightensDataClass, 0},
+
 	{"SubagentsRunTogether", subagentsRunTogether, 0},
 	{"CountsSurviveRestart", countsSurviveRestart, 0},
 	{"RewrittenHistoryStaysWithinBudget", rewrittenHistoryStaysWithinBudget, 0},
@@ -71,9 +85,6 @@ var parallelCases = []testCase{
 	{"ProviderCountIsAnEstimate", providerCountIsAnEstimate, 0},
 	{"UnknownFieldIsAnEstimate", unknownFieldIsAnEstimate, 0},
 
-	{"UncheckedToolCallIsRefused", uncheckedToolCallIsRefused, 0},
-	{"CodexIsMatchedByThread", codexIsMatchedByThread, 0},
-
 	{"ProviderErrorsCostNothing", providerErrorsCostNothing, 1},
 	{"OutagePausesDeployment", outagePausesDeployment, 3},
 	{"OutageHealsOnAllReplicas", outageHealsOnAllReplicas, 1},
@@ -82,13 +93,6 @@ var parallelCases = []testCase{
 	{"ReachedLimitIsRecorded", reachedLimitIsRecorded, 0},
 	{"DisconnectCancelsCall", disconnectCancelsCall, 4},
 	{"ProtocolHeadersReachProvider", protocolHeadersReachProvider, 0},
-
-	{"RoutesFitEveryClient", routesFitEveryClient, 0},
-	{"RefusalStopsEachClient", refusalStopsEachClient, 0},
-	{"StalledUploadsStarveNobody", stalledUploadsStarveNobody, 0},
-	{"ReloadKeepsRunningCalls", reloadKeepsRunningCalls, 0},
-	{"RevokedGatewayTokenIsRenewed", revokedGatewayTokenIsRenewed, 0},
-	{"OutageIsReportedAndResolved", outageIsReportedAndResolved, 0},
 }
 
 // serialCases disturb the whole cluster, or have spares that other cases would outdate. Those that
@@ -120,9 +124,18 @@ func (n *tenant) runCase(t *testing.T, c testCase) {
 // TestGateway runs the acceptance cases on one cluster.
 func TestGateway(t *testing.T) {
 	lane.E2E(t)
+	runCases(t, parallelCases, serialCases)
+}
+
+func TestGatewayRoutingAndFaults(t *testing.T) {
+	lane.E2E(t)
+	runCases(t, moreCases, nil)
+}
+
+func runCases(t *testing.T, parallel, serial []testCase) {
 	n := startTenant(t)
 	t.Run("parallel", func(t *testing.T) {
-		for _, c := range parallelCases {
+		for _, c := range parallel {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
 				n.runCase(t, c)
@@ -130,7 +143,7 @@ func TestGateway(t *testing.T) {
 		}
 	})
 	t.Run("serial", func(t *testing.T) {
-		for _, c := range serialCases {
+		for _, c := range serial {
 			t.Run(c.name, func(t *testing.T) { n.runCase(t, c) })
 		}
 	})
