@@ -90,13 +90,20 @@ func PendingBudgetRequest(v ledger.View, person nhi.ID, raise *kind.BudgetRaise,
 }
 
 // requestBudget asks the managers of the nearest account above the budget that has any. A team's own
-// budget is therefore beyond its managers.
+// budget is therefore beyond its managers. A request replaces the person's pending one for that budget.
 func (o *Oversight) requestBudget(v ledger.View, ev *ledger.Event, b *kind.BudgetRequestBody, at int64) ledger.Decision {
 	if !ev.SignerSystem || !active(v, b.Human) || o.cfg.RaiseBudget == nil {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only a node can request a budget, for an active person"})
 	}
+	var replaced ledger.Decision
 	if id, ok := PendingBudgetRequest(v, b.Human, &b.Raise, at); ok {
-		return refuse(verify.OutcomeExists, kind.Refusal{Reason: kind.ReasonDuplicate, Index: id, Hint: "your earlier request for this budget is still waiting for a decision"})
+		old, _ := load(v, id)
+		if old.Budget.By == b.Raise.By {
+			return refuse(verify.OutcomeExists, kind.Refusal{Reason: kind.ReasonDuplicate, Index: id, Hint: "the same request is waiting for a decision"})
+		}
+		old.become(kind.StateCancelled, at)
+		old.leaf(kind.Closed, kind.Resolution{State: kind.StateCancelled, Time: at})
+		replaced = o.accept(v, old, at, nil)
 	}
 	if _, why := o.cfg.RaiseBudget(v, nil, at, &b.Raise, b.Human, v.NextIndex()); why != nil {
 		return refuse(why.Outcome, kind.Refusal{Reason: kind.ReasonOperation, Hint: why.Hint})
@@ -122,17 +129,18 @@ func (o *Oversight) requestBudget(v ledger.View, ev *ledger.Event, b *kind.Budge
 		})
 	}
 	r.Chains = []kind.Chain{kind.AskManagers(managers, admins)}
-	var writes []ledger.Write
 	if b.Reason != (nhi.Digest{}) {
-		writes = append(writes, approver.NotePersonalData(v, b.Human))
+		replaced.Writes = append(replaced.Writes, approver.NotePersonalData(v, b.Human))
 	}
-	return o.openRequest(v, r, writes, nil, min(b.Raise.Until-at, r.Chains[0].Steps[0].Timeout+r.Chains[0].Steps[1].Timeout), at)
+	d := o.openRequest(v, r, replaced.Writes, nil, min(b.Raise.Until-at, r.Chains[0].Steps[0].Timeout+r.Chains[0].Steps[1].Timeout), at)
+	d.Timers, d.Leaves = append(d.Timers, replaced.Timers...), append(d.Leaves, replaced.Leaves...)
+	return d
 }
 
 // finishBudgetRequest applies a budget request that was just approved, and tells its requester of any
 // decision.
 func (o *Oversight) finishBudgetRequest(v ledger.View, r *request, at int64) {
-	if r.Budget == nil || r.was.State != kind.StatePending || r.status.State == kind.StatePending {
+	if r.Budget == nil || r.was.State != kind.StatePending || r.status.State == kind.StatePending || r.status.State == kind.StateCancelled {
 		return
 	}
 	if r.status.State == kind.StateApproved {
@@ -143,7 +151,7 @@ func (o *Oversight) finishBudgetRequest(v ledger.View, r *request, at int64) {
 		}
 		r.writes, r.status.Result = append(r.writes, writes...), result
 		r.become(state, at)
-		r.leaf(kind.Applied, kind.Resolution{State: state, Time: at})
+		r.leaf(kind.Closed, kind.Resolution{State: state, Time: at})
 	}
 	r.notify(Notice{Topic: TopicBudgetDecided, To: []nhi.ID{r.Agent}})
 }

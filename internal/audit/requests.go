@@ -27,8 +27,8 @@ const (
 	choiceWithdraw = 7
 )
 
-// stateExecuted is the state of a budget request whose raise was applied.
-const stateExecuted = 8
+// closedAs names the states in which an approved budget request ends.
+var closedAs = map[uint64]string{8: "executed", 9: "failed"}
 
 // notNeededDetail is the digest of the outcome detail of a request whose action policy allowed
 // without approval. The ledger accepts such a request if it has an idempotency key.
@@ -262,10 +262,10 @@ func (t *requests) apply(r *request, e *entry) {
 		r.result, r.votes, r.closed = "canceled", []vote{{person: e.Agent}}, true
 	case "approval.claim":
 		r.result, r.execution = resultApproved, "claimed"
-	case "system.approval.applied":
-		r.result, r.execution, r.closed = resultApproved, "failed", true
-		if e.body().at(3).uint() == stateExecuted {
-			r.execution = "executed"
+	case "system.approval.closed":
+		r.result, r.closed = resultApproved, true
+		if r.execution = closedAs[e.body().at(3).uint()]; r.execution == "" {
+			r.result, r.votes = "canceled", nil
 		}
 	case "system.approval.lapsed":
 		r.result, r.execution, r.closed = resultApproved, "lapsed", true

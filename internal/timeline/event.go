@@ -101,7 +101,7 @@ func (e *event) continues() bool {
 	case oversight.Confirm, // each confirmed event has a row
 		oversight.Claim, oversight.Report, oversight.Cancel,
 		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown,
-		meter.CallProgress,
+		meter.CallProgress, meter.BookStore,
 		message.Prekeys, message.Open, // they prepare a message
 		sandbox.Allocated, sandbox.Bind, sandbox.Sample, sandbox.Token, sandbox.Usage, sandbox.Report:
 		return true
@@ -145,6 +145,8 @@ func (e *event) actor() nhi.ID {
 		case *oversight.SessionBody:
 			return b.Human
 		case *oversight.EnrollBody:
+			return b.Human
+		case *oversight.BudgetRequestBody:
 			return b.Human
 		}
 	}

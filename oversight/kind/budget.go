@@ -13,9 +13,9 @@ const (
 	BudgetRequest = "budget.request"
 	SetManagers   = "team.managers"
 
-	// Applied records the result of an approved budget request. Its body is a Resolution whose state
-	// is StateExecuted, or StateFailed if the budget could no longer be raised.
-	Applied = "system.approval.applied"
+	// Closed ends a budget request. Its body is a Resolution whose state is StateExecuted, StateFailed
+	// if the budget could no longer be raised, or StateCancelled if a new request replaced it.
+	Closed = "system.approval.closed"
 )
 
 // MaxManagers is the most managers of one team, and the most admins that a budget request asks.

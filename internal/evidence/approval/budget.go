@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -35,23 +36,30 @@ func (v *verifier) checkBudgetRequest(r *record) (string, error) {
 	v.request, v.action, v.end, r.used = r, action, opened.End, true
 	v.summarizeRequest(&kind.RequestBody{Rendered: statement.Rendered, Reasoning: b.Reason}, &statement)
 	v.summary.BudgetRequest, v.summary.Root = "console", nil
+	v.summary.Raise = fmt.Sprintf("%d %s", b.Raise.By, b.Raise.Meter)
+	if currency, ok := money.Currency(b.Raise.Meter); ok {
+		v.summary.Raise = money.Format(uint64(b.Raise.By), currency)
+	}
+	v.summary.Raise += " until " + formatTime(b.Raise.Until)
 	if b.Login {
 		v.summary.BudgetRequest = "login"
 	}
 	return fmt.Sprintf("the raise and the approvers match the digest of request %d", r.Index), nil
 }
 
-// checkApplied sets the outcome of an approved budget request.
-func (v *verifier) checkApplied() error {
-	applied := v.takeOne(kind.Applied)
-	switch {
-	case applied == nil:
+// checkClosed sets the outcome of a budget request that was approved or replaced.
+func (v *verifier) checkClosed() error {
+	closed := v.takeOne(kind.Closed)
+	if closed == nil {
 		return nil
-	case v.grant == nil:
-		return errors.New("the file lacks the grant")
-	case v.summary.BudgetRequest == "" || applied.body.(*kind.Resolution).ActionDigest != v.action.Digest():
-		return fmt.Errorf("%s is for another action", applied)
 	}
-	v.summary.Outcome = applied.body.(*kind.Resolution).State.String()
+	b := closed.body.(*kind.Resolution)
+	switch {
+	case v.summary.BudgetRequest == "" || b.ActionDigest != v.action.Digest():
+		return fmt.Errorf("%s is for another action", closed)
+	case v.grant == nil && b.State != kind.StateCancelled:
+		return errors.New("the file lacks the grant")
+	}
+	v.summary.Outcome = b.State.String()
 	return nil
 }

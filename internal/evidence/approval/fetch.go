@@ -126,8 +126,13 @@ func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) err
 	if name, ok := endings[state]; ok {
 		kinds = append(kinds, name)
 	}
-	if len(kinds) > 0 && kinds[0] == kind.Granted && f.records[f.request].Kind == kind.BudgetRequest {
-		kinds = append(kinds, kind.Applied)
+	if closed := []kind.State{kind.StateExecuted, kind.StateFailed, kind.StateCancelled}; f.records[f.request].Kind == kind.BudgetRequest && slices.Contains(closed, state) {
+		// A person with a key can also cancel it with an event.
+		if _, err := f.find(ctx, a, f.request, kind.Closed, func(any) bool { return true }); err == nil {
+			kinds = slices.DeleteFunc(kinds, func(name string) bool { return name == kind.Cancel })
+		} else if state != kind.StateCancelled {
+			return err
+		}
 	}
 	since := a.GetRequestId()
 	for _, r := range d.GetRestores() {

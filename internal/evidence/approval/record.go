@@ -94,7 +94,7 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeReportBody(raw)
 	case kind.Granted:
 		return kind.DecodeGrant(raw)
-	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Applied:
+	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Closed:
 		return kind.DecodeResolution(raw)
 	case outbox.KindSent:
 		return unmarshal[outbox.SentBody](raw)

@@ -31,6 +31,7 @@ type Summary struct {
 
 	// BudgetRequest is console or login if a person asked for a higher budget. Policy is then empty.
 	BudgetRequest string `json:"budget_request,omitempty"`
+	Raise         string `json:"raise,omitempty"` // its amount and end
 
 	Proposal *modelcall.Proposal `json:"proposed_by,omitempty"`
 

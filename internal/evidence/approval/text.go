@@ -56,6 +56,9 @@ func (s *Summary) Headline() string {
 
 func (s *Summary) decisionText() string {
 	action := s.Action.Operation + " on " + s.Action.Resource
+	if s.Raise != "" {
+		action = "a raise of " + s.Raise + " for " + s.Action.Resource
+	}
 	if s.Allowed {
 		return "Policy allowed " + action + " without approval. " + s.executionText()
 	}

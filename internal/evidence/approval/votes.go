@@ -285,7 +285,7 @@ func (v *verifier) checkOutcome() (string, error) {
 	if v.takeOne(kind.Lapsed) != nil {
 		s.Outcome, needsGrant = kind.StateLapsed.String(), true
 	}
-	if err := cmp.Or(v.checkExecution(), v.checkApplied()); err != nil {
+	if err := cmp.Or(v.checkExecution(), v.checkClosed()); err != nil {
 		return "", err
 	}
 	for _, r := range v.take(kind.Review) {

@@ -54,7 +54,8 @@ func Until(c *meter.Counter, now int64) int64 {
 	return until - until%int64(time.Second)
 }
 
-// Submit opens a request, or finds the same one if it is pending. Its errors have a gRPC status.
+// Submit opens a request, or finds a pending one for the same amount. Another amount replaces it.
+// Its errors have a gRPC status.
 func Submit(ctx context.Context, approvals *approvalapi.Service, tenant nhi.ID, ask Ask) (request uint64, err error) {
 	body := &kind.BudgetRequestBody{Human: ask.Human, Login: ask.Login}
 	err = approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
@@ -64,11 +65,10 @@ func Submit(ctx context.Context, approvals *approvalapi.Service, tenant nhi.ID, 
 		c := ask.Budget
 		body.Raise = kind.BudgetRaise{Account: c.Account, Meter: c.Meter, Period: c.Quota.Period.String(), By: int64(ask.By), Until: Until(c, state.Info.GetTimeNs())}
 		if id, ok := oversight.PendingBudgetRequest(state.View, ask.Human, &body.Raise, state.Info.GetTimeNs()); ok {
-			if a, _ := oversight.GetApproval(state.View, id); a.Budget.By != body.Raise.By {
-				return status.Errorf(codes.AlreadyExists, "your request %d for this budget is still waiting for a decision", id)
+			if a, _ := oversight.GetApproval(state.View, id); a.Budget.By == body.Raise.By {
+				request = id
+				return nil
 			}
-			request = id
-			return nil
 		}
 		admins := state.PeopleWith(roles.TenantAdmin)
 		body.Admins = admins[:min(len(admins), kind.MaxManagers)]
@@ -110,8 +110,10 @@ func (ask *Ask) check(state *approvalapi.State) error {
 		return status.Error(codes.PermissionDenied, "you can request more only for a budget that limits your agents, or for a team that you manage")
 	case c.FromAbove:
 		return status.Error(codes.FailedPrecondition, "this limit is the default of the account above, so it cannot be raised; ask a tenant admin to give the account its own budget")
-	case ask.By == 0 || ask.By > maxAmount:
-		return status.Error(codes.InvalidArgument, "the amount must be above 0 and at most 9,000,000 in money")
+	case ask.By == 0:
+		return status.Error(codes.InvalidArgument, "the amount must be above 0")
+	case ask.By > maxAmount:
+		return status.Error(codes.InvalidArgument, "the amount is too large; a budget can be raised by at most 9,000,000")
 	case len(ask.Reason) > MaxReason:
 		return status.Errorf(codes.InvalidArgument, "the reason has %d bytes; the limit is %d", len(ask.Reason), MaxReason)
 	}

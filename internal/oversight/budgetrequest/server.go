@@ -89,7 +89,7 @@ func (s *server) tightest(state *approvalapi.State, token *registry.Token, req *
 			req.GetPeriod() != "" && req.GetPeriod() != c.Quota.Period.Span(c.Quota.Last)
 	})
 	if len(counters) == 0 {
-		return nil, status.Errorf(codes.NotFound, "no budget in %s limits your login there; see `creto budget get`", strings.TrimSuffix(req.GetCurrency()+"/"+req.GetPeriod(), "/"))
+		return nil, status.Errorf(codes.FailedPrecondition, "you have no such budget in %s; `creto budget get` lists yours", strings.TrimSuffix(req.GetCurrency()+"/"+req.GetPeriod(), "/"))
 	}
 	return new(slices.MinFunc(counters, func(a, b meter.Counter) int { return cmp.Compare(a.Remaining, b.Remaining) })), nil
 }

@@ -43,12 +43,20 @@ func TestSelfServiceWithOneAdmin(t *testing.T) {
 	}
 	refused("0", "USD", "above 0")
 	refused("9000001", "USD", "at most")
-	refused("20", "EUR", "no budget in EUR")
+	refused("20", "EUR", "no such budget in EUR")
+	typo := orPanic(ask("2000", "USD"))
 	opened := orPanic(ask("20", "USD"))
 	if again := orPanic(ask("20", "USD")); again.GetRequestId() != opened.GetRequestId() || fmt.Sprint(opened.GetApprovers()) != "[mia]" {
 		t.Errorf("got %v and then %v, want one request that asks mia", opened, again)
 	}
-	refused("30", "USD", "still waiting")
+	person := orPanic(nhi.ParseID(bob.login(200).Creto.Person))
+	listed := orPanic(cretov1.NewOversightServiceClient(conn).ListApprovals(t.Context(), &cretov1.ListApprovalsRequest{Tenant: tenant[:], Agent: person[:]})).GetApprovals()
+	if len(listed) != 2 {
+		t.Errorf("the login lists %v, want both requests", listed)
+	}
+	if _, err := cretov1.NewOversightServiceClient(conn).ListApprovals(t.Context(), &cretov1.ListApprovalsRequest{Tenant: tenant[:], Agent: manager[:]}); err == nil {
+		t.Error("the login lists another person's requests")
+	}
 
 	path := fmt.Sprint("~/approvals/", opened.GetRequestId())
 	eve.signIn()
@@ -70,16 +78,18 @@ func TestSelfServiceWithOneAdmin(t *testing.T) {
 		t.Errorf("the login reads the outcome %q, want executed", got)
 	}
 
-	file := orPanic(approval.Fetch(t.Context(), read.conn, tenant, opened.GetRequestId(), approval.FetchOptions{}))
 	trust := orPanic(verify.ParseTrust([]byte(orPanic(cretov1.NewLedgerServiceClient(read.conn).GetTrust(t.Context(), &cretov1.GetTrustRequest{})).GetTrust())))
-	_, summary, err := approval.Verify(bytes.NewReader(file), trust, verify.Options{Now: r.clock.Now()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := summary.Headline() + strings.Join(summary.Lines(), "\n")
-	for _, want := range []string{"mia", "The ledger performed it", "bob", "from their login", "asked as a team manager", "a migration"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the evidence lacks %q:\n%s", want, text)
+	for id, wanted := range map[uint64][]string{
+		opened.GetRequestId(): {"approved a raise of 20.00 USD", "The ledger performed it", "from their login", "asked as a team manager", "a migration"},
+		typo.GetRequestId():   {"2000.00 USD", "was cancelled"},
+	} {
+		file := orPanic(approval.Fetch(t.Context(), read.conn, tenant, id, approval.FetchOptions{}))
+		_, summary, err := approval.Verify(bytes.NewReader(file), trust, verify.Options{Now: r.clock.Now()})
+		text := orPanic(summary, err).Headline() + strings.Join(summary.Lines(), "\n")
+		for _, want := range wanted {
+			if !strings.Contains(text, want) {
+				t.Errorf("the evidence lacks %q:\n%s", want, text)
+			}
 		}
 	}
 

@@ -21,11 +21,11 @@ type company struct {
 	*office
 	team, personal                     nhi.ID
 	admin, manager, outsider, engineer *party
-	until                              int64
+	by, until                          int64
 }
 
 func newCompany(t *testing.T) *company {
-	c := &company{office: newOffice(t, level.BudgetRequests)}
+	c := &company{office: newOffice(t, level.BudgetRequests), by: 20}
 	c.must(ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true})
 	member := func() *party { return c.add(registry.Human, roles.Member) }
 	c.admin, c.manager, c.outsider, c.engineer = c.add(registry.Human, roles.TenantAdmin), member(), member(), member()
@@ -39,11 +39,11 @@ func newCompany(t *testing.T) *company {
 	return c
 }
 
-// ask requests 20 more. The node lists the outsider as an admin, which the ledger must ignore.
+// ask requests more. The node lists the outsider as an admin, which the ledger must ignore.
 func (c *company) ask(who *party, account nhi.ID) ledger.EventResult {
 	return c.do(c.Node, approval.BudgetRequest, &approval.BudgetRequestBody{
 		Human: who.ID, Admins: approval.Union([]nhi.ID{c.admin.ID}, []nhi.ID{c.outsider.ID}),
-		Raise: approval.BudgetRaise{Account: account, Meter: "tokens", Period: "total", By: 20, Until: c.until},
+		Raise: approval.BudgetRaise{Account: account, Meter: "tokens", Period: "total", By: c.by, Until: c.until},
 	})
 }
 
@@ -82,6 +82,11 @@ func TestManagerRaisesAMembersBudget(t *testing.T) {
 	id := c.Accepted(c.ask(c.engineer, c.personal)).Index
 	c.wantAsked(id, c.manager)
 	c.Want(verify.OutcomeExists, c.ask(c.engineer, c.personal))
+	c.by = 2000
+	typo := c.Accepted(c.ask(c.engineer, c.personal)).Index
+	c.by = 20
+	id = c.Accepted(c.ask(c.engineer, c.personal)).Index
+	c.Accepted(c.decide(c.manager, approval.Approve, typo)) // it was replaced
 	c.Want(verify.OutcomeSelfApproval, c.decide(c.engineer, approval.Approve, id))
 	c.Want(verify.OutcomeUnauthorized, c.decide(c.outsider, approval.Approve, id))
 	c.Accepted(c.decide(c.manager, approval.Deny, id))

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/nhi"
@@ -61,6 +63,9 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 				req.Eligible = id[:]
 			}
 			lists := []*cretov1.ListApprovalsRequest{req}
+			if usesLogin(env) && eligible == "" && !allowed { // the person's budget requests
+				lists = slices.Insert(lists, 0, &cretov1.ListApprovalsRequest{State: state, Agent: env.Settings.LoginPerson[:]})
+			}
 			if pending := kind.StatePending.String(); usesLogin(env) && eligible == "" && !allowed && cmp.Or(state, pending) == pending {
 				lists = slices.Insert(lists, 0, &cretov1.ListApprovalsRequest{State: pending, Eligible: env.Settings.LoginPerson[:]})
 				defer env.Infof("decide requests at %s", queueURL(env))
@@ -118,6 +123,9 @@ func pagesOf(ctx context.Context, rpc cretov1.OversightServiceClient, tenant []b
 		req := lists[0]
 		req.Tenant, req.PageSize = tenant, size
 		r, err := rpc.ListApprovals(ctx, req)
+		if len(lists) > 1 && status.Code(err) == codes.PermissionDenied { // an older node
+			r, err = new(cretov1.ListApprovalsResponse), nil
+		}
 		if err != nil {
 			return nil, err
 		}

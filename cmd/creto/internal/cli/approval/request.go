@@ -166,6 +166,11 @@ cancel it. From feature level 4, so can a tenant admin. An approver denies the r
 				return printResult(env)(w.Do(ctx, kind.Cancel, body))
 			}, func(ctx context.Context, _ *creto.Client, api *creto.Approvals) error {
 				err := api.Cancel(ctx, id)
+				if creto.ApprovalReason(err) == kind.ReasonScope && usesLogin(env) {
+					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a login cannot cancel this request"), Hints: []string{
+						"to replace a budget request, run `creto budget request` with another amount",
+					}}
+				}
 				if creto.ApprovalReason(err) == kind.ReasonScope {
 					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the token cannot cancel requests"), Hints: []string{
 						"sign with --as NAME, as a tenant admin or the agent's owner, or pass --agent NAME",

@@ -21,7 +21,8 @@ func newBudgetRequestCmd(env *cmdenv.Env) *cobra.Command {
 	c.Long = `Ask for a higher budget.
 
 After "creto login", this asks your team's managers. Their approval raises the budget until its
-period ends. Without ACCOUNT and PERIOD, it picks the budget that has the least left.
+period ends. Without ACCOUNT and PERIOD, it picks the budget that has the least left. Asking
+for another amount replaces a request that is still waiting.
 
 An agent with a signing key names ACCOUNT, --for and --reason, as for "creto quota request". Policy
 then chooses the approvers, and sees the action quota.raise with a money meter, such as cost_usd, and
@@ -114,6 +115,9 @@ func requestAsPerson(c *cobra.Command, env *cmdenv.Env, account, raise string) e
 			return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("request %d was approved, but the budget has changed and could not be raised", view.Request)}
 		}
 		if err := cmdenv.StateError(decided.GetApproval()); err != nil {
+			if d, _ := creto.DescribeApproval(c.Context(), cl, env.Settings.Tenant, r.GetRequestId()); d.GetDetail().GetResponse() != "" {
+				env.Infof("the approver's reason: %q", d.GetDetail().GetResponse())
+			}
 			return err
 		}
 		view.State = "approved"

@@ -243,7 +243,8 @@ func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
 }
 
 func (o Owner) listApprovals(s State, r *cretov1.ListApprovalsRequest) bool {
-	return r.GetState() == approvalkind.StatePending.String() && o.isLoginOf(s, idOf(r.GetEligible())) || narrow(&r.Agent, o.ID)
+	return r.GetState() == approvalkind.StatePending.String() && o.isLoginOf(s, idOf(r.GetEligible())) ||
+		o.isLoginOf(s, idOf(r.GetAgent())) && len(r.GetEligible()) == 0 || narrow(&r.Agent, o.ID)
 }
 
 // isLoginOf reports whether the caller is the agent that a person's sign-in created, acting for them.

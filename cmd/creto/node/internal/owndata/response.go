@@ -16,9 +16,11 @@ func (o Owner) Filter(req, resp any) bool {
 	case *cretov1.ListEventsResponse:
 		r.Events = slices.DeleteFunc(r.Events, o.hidesEvent)
 	case *cretov1.ListApprovalsResponse:
-		// Only a login's list of the requests that ask its person is not narrowed to the agent.
-		if list, ok := req.(*cretov1.ListApprovalsRequest); !ok || o.is(list.GetAgent()) || len(list.GetEligible()) == 0 {
+		// Only a login's lists of its person's requests, and of those that ask them, are not narrowed to the agent.
+		if list, ok := req.(*cretov1.ListApprovalsRequest); !ok || o.is(list.GetAgent()) || len(list.GetEligible())+len(list.GetAgent()) == 0 {
 			r.Approvals = keepOwned(o, r.Approvals)
+		} else if len(list.GetEligible()) == 0 { // of the person's own requests, only those for a budget have no rules
+			r.Approvals = slices.DeleteFunc(r.Approvals, func(a *cretov1.Approval) bool { return len(a.GetPolicies()) > 0 || a.GetAllowed() })
 		}
 	case *cretov1.ListCallsResponse:
 		r.Calls = keepOwned(o, r.Calls)
