@@ -78,18 +78,19 @@ func (c *Console) readTrends(state *approvalapi.State, account nhi.ID) (trends [
 type requestedBudget struct {
 	Raised *budgetTrend  // nil if the budget was removed
 	Above  []budgetTrend // which the raise does not change
+	Units  uint64
 	By     string
 }
 
 func (c *Console) readRequestedBudget(state *approvalapi.State, a *oversight.Approval) *requestedBudget {
-	out := &requestedBudget{By: budgets.UnitOf(state.View, a.Budget.Meter).Format(uint64(a.Budget.By))}
+	out := &requestedBudget{Units: uint64(a.Budget.By), By: budgets.UnitOf(state.View, a.Budget.Meter).Format(uint64(a.Budget.By))}
 	trends, _ := c.readTrends(state, a.Budget.Account) // fails if the account is gone
 	for _, b := range trends {
 		switch {
 		case b.Meter != a.Budget.Meter:
 		case b.Account == a.Budget.Account && b.Quota.Period.String() == a.Budget.Period:
 			out.Raised = &b
-		case b.Account == a.Budget.Account || b.Account == a.Team || b.Remaining < uint64(a.Budget.By):
+		case b.Account == a.Budget.Account || b.Account == a.Team || b.Remaining < out.Units:
 			out.Above = append(out.Above, b)
 		}
 	}

@@ -10,8 +10,10 @@ import (
 	"github.com/creto-systems/creto/internal/billing/modelprice"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/pricebook/models"
+	"github.com/creto-systems/creto/meter/inference"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -92,7 +94,9 @@ func (c *Console) readSpend(r *request, m *modelCatalog) {
 func (m *modelCatalog) names() []string {
 	all, seen := slices.Clone(m.used), make(map[string]bool)
 	if m.Gateway != nil && m.Gateway.Served != nil {
-		all = slices.Concat(all, m.Gateway.Named, m.Gateway.Served())
+		served := m.Gateway.Served() // price lists also name each model once per reseller
+		slices.SortStableFunc(served, func(a, b string) int { return cmp.Compare(strings.Count(a, "/"), strings.Count(b, "/")) })
+		all = slices.Concat(all, m.Gateway.Named, served)
 	}
 	if m.book != nil {
 		all = append(all, models.Names(m.book)...)
@@ -173,7 +177,24 @@ func (c *Console) modelsPage(r *request) error {
 			p.Omitted++
 		}
 	}
-	return c.render(r, "models", page{Title: "Models", Section: "models", Data: p})
+	return c.renderModels(r, "models", "Models", p)
+}
+
+// renderModels first marks the deployments that the ledger has disabled for a model.
+func (c *Console) renderModels(r *request, name, title string, p *modelsPage) error {
+	if err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		for _, row := range p.Rows {
+			for i, d := range row.Deployments {
+				if inference.Disabled(state.View, &meterkind.CallReserveBody{Deployment: d.Name, Revision: d.Revision, Model: d.Model}) {
+					row.Deployments[i].Health, row.Deployments[i].Failing = "disabled: a call exceeded its reservation; correct the provider's limits, or raise its revision", true
+				}
+			}
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	return c.render(r, name, page{Title: title, Section: "models", Data: p})
 }
 
 func (c *Console) modelPage(r *request) error {
@@ -199,7 +220,7 @@ func (c *Console) modelPage(r *request) error {
 			p.Teams = append(p.Teams, teamAccess{t, !slices.ContainsFunc(covered, func(name string) bool { return !listsModel(forbidden[t.Account], name) })})
 		}
 	}
-	return c.render(r, "model", page{Title: name, Section: "models", Data: p})
+	return c.renderModels(r, "model", name, p)
 }
 
 // policyNames returns the names under which policy sees calls to a model. Those of an alias are its deployments'.

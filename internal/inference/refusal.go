@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -89,6 +91,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
 	case why.Cause == refusal.Policy:
 		x.caller.noteDenial(denial{t, x.class})
+		if why.Policy != nil && slices.ContainsFunc(why.Policy.Policies, models.IsTeamRule) {
+			return permanent(http.StatusForbidden, "policy_denied", "Your team may not use the model %q. Choose another, or ask a tenant admin to allow it on the console's Models page.", t.model)
+		}
 		return permanent(http.StatusForbidden, "policy_denied",
 			"The tenant's policy refused the call: %s. Call attributes: model %q, deployment %q, region %q, data class %s.",
 			why.Text(), t.model, t.Name, asked.Region, x.class)
@@ -137,9 +142,9 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 	}
 	level, advice := "parent account "+r.Account.String(), "ask a budget administrator to run `"+raiseCommand(r)+"`"
 	if c.login && isMoney {
-		// A fifth of the limit lasts a while, unlike the cost of one call.
+		// Half of the limit lasts a while, unlike the cost of one call.
 		level, advice = "your team or organization", fmt.Sprintf("ask for more with `creto budget request +%d%s` or with Request more on the console's Budgets page",
-			max(wholeAmount(r.Want), wholeAmount(r.Limit/5)), currency)
+			max(wholeAmount(r.Want), wholeAmount(r.Limit/2)), currency)
 	} else if isMoney {
 		advice = "choose Request more on the console's Budgets page, or " + advice
 	}

@@ -31,7 +31,7 @@ func (g *Gateway) Status() *models.Status {
 				if err != nil {
 					entry.Provider, entry.Model = m.Provider, m.model
 				}
-				d := models.Deployment{Name: m.Name, Host: m.base.Host, Provider: entry.Provider, Model: entry.Model}
+				d := models.Deployment{Name: m.Name, Host: m.base.Host, Provider: entry.Provider, Model: entry.Model, Revision: m.revision}
 				d.Health, d.Failing = m.describeHealth()
 				list = append(list, d)
 			}

@@ -39,7 +39,7 @@ func TestOnePersonPricing(t *testing.T) {
 func TestTenantAdminContinuesOnePersonPricing(t *testing.T) {
 	w := newWorldAt(t, level.PriceApproval)
 	w.ok(w.Authority, ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true})
-	admin := w.person("admin", roles.TenantAdmin)
+	admin := w.person("chief", roles.TenantAdmin)
 	propose := func(by *ledgertest.Identity, text string) kind.BookBody {
 		body := kind.BookBody{SHA256: sha256.Sum256([]byte(text)), ID: "prices", Currency: "EUR", Effective: ledgertest.Start.UnixNano()}
 		w.ok(by, kind.BookPropose, body)

@@ -133,7 +133,7 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if d, own := catalog.Lookup(v, kind.MoneyMeter(b.Currency), versions.Latest); own && !d.Retired && d.Scale != kind.MoneyScale {
 		return meter.Refuse(verify.OutcomeInvalid, "the tenant defines the currency's money meter with a scale other than 9")
 	}
-	if _, disabled := v.Get(TableDisabled, disabledKey(b)); disabled {
+	if Disabled(v, b) {
 		return meter.Refuse(verify.OutcomeClosed, HintDisabled)
 	}
 	if b.Estimated {

@@ -78,6 +78,12 @@ func EachCall(v ledger.View, from uint64, fn func(id uint64, c *Call) (more bool
 	})
 }
 
+// Disabled reports whether an overrun has disabled the model on the reservation's deployment.
+func Disabled(v ledger.View, b *kind.CallReserveBody) bool {
+	_, disabled := v.Get(TableDisabled, disabledKey(b))
+	return disabled
+}
+
 // disabledKey identifies one model of one revision of a deployment.
 func disabledKey(b *kind.CallReserveBody) []byte {
 	sum := sha256.Sum256([]byte(string(b.Revision[:]) + b.Deployment + "\x00" + b.Model))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
 )
 
 var (
@@ -54,4 +55,11 @@ func Names(book *price.Book) (names []string) {
 		}
 	}
 	return names
+}
+
+// IsTeamRule reports whether a policy's ID is that of a rule with which the console forbids models to a team.
+func IsTeamRule(id string) bool {
+	account, ok := strings.CutPrefix(id, "models-")
+	_, err := nhi.ParseID(account)
+	return ok && err == nil
 }

@@ -15,6 +15,7 @@ type Status struct {
 type Deployment struct {
 	Name, Host      string
 	Provider, Model string // as the price book and policies name them
+	Revision        [8]byte
 	Health          string
 	Failing         bool
 }

@@ -76,7 +76,7 @@ await browse(async (newPage) => {
   const engineer = await signOn(await newPage(), `${ORIGIN}/console/`);
   await open(engineer, "Budgets");
   await engineer.getByRole("link", { name: "Request more for engineer" }).click();
-  await see(engineer, "including 20.00 USD from earlier raises");
+  await see(engineer, "including 20.00 USD in raises");
   await checkPage(engineer, "budget-request");
   await engineer.getByLabel("Extra USD").fill("5");
   await click(engineer, "Send request");

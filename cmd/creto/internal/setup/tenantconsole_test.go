@@ -111,7 +111,9 @@ func TestTeamsAndModelsInConsole(t *testing.T) {
 		ada.confirm("~/models/access", form)
 		form.Set("passkey", "prepare")
 		ada.see(409, "~/models/access", form, "after you opened the page")
-		r.callModel(token, provider.Large, 403)
+		if got := r.callModel(token, provider.Large, 403); !strings.Contains(got, "Your team may not use") {
+			t.Errorf("got %s, want a refusal in plain words", got)
+		}
 		r.callModel(token, provider.Large+"-2026-01-31", 403)
 		r.callModel(token, provider.Small, 200)
 		r.callModel(bob.login(200).Token, provider.Large, 200)
