@@ -23,7 +23,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-var errNoLogin = status.Error(codes.FailedPrecondition, "a person's budget request needs the token of `creto login`; otherwise use Request more on the console's Budgets page")
+var errNoLogin = status.Error(codes.PermissionDenied, "a person's budget request needs the token of `creto login`; otherwise use Request more on the console's Budgets page")
 
 type server struct {
 	cretov1.UnsafeBudgetRequestServiceServer
@@ -44,9 +44,6 @@ func (s *server) RequestBudget(ctx context.Context, req *cretov1.RequestBudgetRe
 		return nil, err
 	}
 	ask := Ask{Login: true, Reason: req.GetReason()}
-	if ask.By, err = money.ParseUnits(req.GetAmount()); err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "amount: %v", err)
-	}
 	if err := s.approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		chain, err := registry.ResolveChain(ledger.RegistryView(state.View), token.Link, state.NextIndex())
 		if err != nil || chain.Live(state.Info.GetTimeNs()) != nil || signin.GetPerson(state.View, chain.Root).Agent != token.Agent {
@@ -57,6 +54,9 @@ func (s *server) RequestBudget(ctx context.Context, req *cretov1.RequestBudgetRe
 		return err
 	}); err != nil {
 		return nil, err
+	}
+	if ask.By, err = money.ParseUnits(req.GetAmount()); err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "amount: %v", err)
 	}
 	id, err := Submit(ctx, s.approvals, tenant, ask)
 	if err != nil {

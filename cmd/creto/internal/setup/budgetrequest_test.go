@@ -101,7 +101,13 @@ func TestSelfServiceWithOneAdmin(t *testing.T) {
 
 	ada.confirm("~/models/price", url.Values{"model": {"maple"}, "input": {"2"}, "output": {"8"}})
 	ada.confirm("~"+ada.see(200, "~/prices", nil, `/prices/\w+/approve`), url.Values{})
-	r.callModel(bob.login(200).Token, "maple", 200)
+	token := bob.login(200).Token
+	r.callModel(token, "maple", 200)
+	r.post("/inference/v1/chat/completions", token, `{"model":"maple","max_tokens":1,"messages":[{"role":"user","content":"[[fake ignore=limit output=5000 chunks=1]]"}]}`)
+	r.await("the Models page to show the overrun", func() bool {
+		page, _ := ada.visit(200, "~/models?q=maple", nil)
+		return strings.Contains(page, "disabled: a call exceeded")
+	})
 
 	hard := authz.DefaultHard + `@id("cap") forbid (principal, action == Action::"quota.raise", resource) when { context.by > 100000000000 };`
 	orPanic(0, read.submit(t.Context(), kind.Publish, &kind.PublishBody{Hard: hard}))
