@@ -55,6 +55,7 @@ var listeners = []struct {
 	{name: "creto run, Bedrock relay", file: launch + "bedrock_tls.go", reason: "streams bodies"},
 	{name: "creto login", file: "cmd/creto/internal/session/flows.go", reason: "reads no bodies"},
 	{name: "creto demo, provider", file: "cmd/creto/internal/cli/demo/provider.go", reason: "a mock on loopback, for the demo's own calls"},
+	{name: "creto dev --sample, provider", file: "cmd/creto/internal/sample/provider.go", reason: "a mock on loopback that reads at most 1 MiB"},
 	{name: "sandbox egress", file: "internal/sandboxd/egress/proxy.go", reason: "streams bodies, 256 at a time for a sandbox"},
 	{name: "sandbox tunnels", file: "internal/sandboxd/guest/tunnels_linux.go", reason: "streams, within the sandbox's own memory"},
 }
