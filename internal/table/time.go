@@ -79,6 +79,16 @@ func ParseTime(text string, order DateOrder) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%s is not a valid date or time; write it like 2026-07-31 or 2026-07-31T09:30:00+02:00", textfile.Quote(text))
 }
 
+// HasOffset reports whether a value that ParseTime accepts means the same in every time zone.
+func HasOffset(text string) bool {
+	text = strings.ToUpper(strings.TrimSpace(text))
+	if whole, fraction, _ := strings.Cut(strings.Replace(text, ",", ".", 1), "."); isDigits(whole + fraction) {
+		return len(whole) >= 10
+	}
+	_, clock, _ := strings.Cut(text, ":")
+	return strings.ContainsAny(clock, "Z+-T") // T is in UTC and GMT
+}
+
 // revealedOrder returns the only order in which text can be a date, or "".
 func revealedOrder(text string) DateOrder {
 	if !strings.ContainsAny(text[:min(len(text), 3)], "/-") {
