@@ -87,6 +87,7 @@ const (
 const (
 	CallLeases     = V5 // gateways renew their running calls, so a dead replica's calls become unresolved
 	SpareCalls     = V5 // a gateway can reserve a call before it arrives
+	Reconciliation = V5 // the log records comparisons of model calls with a provider's files
 	ItemizedCalls  = V5 // a model call can be settled at the prices of several models
 	FallbackPrices = V5 // a price book can price the unlisted models of a family
 	PriceApproval  = V5 // the authority can activate a one-person price book, and a passkey can activate any

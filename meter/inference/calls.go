@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -14,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -54,6 +56,7 @@ func (h Calls) Kinds() []ledger.Kind {
 		{Name: kind.CallSettle, Since: level.Inference, Class: ledger.Fact, Handler: h, Relayed: true, Cites: citesCall, Check: checkSettle, Hold: atLevel},
 		{Name: kind.CallResolve, Right: ledger.AdminRight(), Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: checkSettle, Hold: atLevel},
 		{Name: kind.CallProgress, Since: level.CallLeases, Class: ledger.Fact, Handler: h, Check: checkProgress},
+		{Name: kind.CallReconcile, Right: ledger.AdminRight(roles.Billing), Since: level.Reconciliation, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: eventbody.Check(kind.DecodeReconcileBody)},
 	}
 }
 
@@ -72,8 +75,11 @@ func (Calls) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 
 // Decide implements ledger.Handler.
 func (h Calls) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if ev.Kind == kind.CallProgress {
+	switch ev.Kind {
+	case kind.CallProgress:
 		return progress(v, ev, at)
+	case kind.CallReconcile:
+		return reconcile(v, ev)
 	}
 	if err := checkLevel(v, ev.Event); err != nil {
 		return meter.RefuseBody(err)

@@ -256,10 +256,20 @@ var methods = map[string]rule{
 	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": accessPublic,
 }
 
+// listsCalls reports whether a request asks only for the bodies of events about model calls. They
+// have what usage by model and the list of open calls show, and no content.
+func listsCalls(req any) bool {
+	r, _ := req.(*cretov1.ListEventsRequest)
+	kind := r.GetFilter().GetKind()
+	return r.GetWithPayload() && r.GetWithoutSignatures() && (strings.HasPrefix(kind, "inference.") || kind == "system.inference.resolved")
+}
+
 // more are the actions that a request asks for besides its method's.
 func more(req any) []roles.Action {
 	var out []roles.Action
-	if r, ok := req.(interface{ GetWithPayload() bool }); ok && r.GetWithPayload() {
+	if listsCalls(req) {
+		out = append(out, roles.MeterSplit)
+	} else if r, ok := req.(interface{ GetWithPayload() bool }); ok && r.GetWithPayload() {
 		out = append(out, roles.EventPayload)
 	}
 	if r, ok := req.(interface{ GetWithPayloads() bool }); ok && r.GetWithPayloads() {

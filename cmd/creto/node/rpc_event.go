@@ -352,7 +352,7 @@ func (e *eventService) ListEvents(ctx context.Context, req *cretov1.ListEventsRe
 			if !ok {
 				continue
 			}
-			v, err := e.s.eventView(snap, t, stored, viewOptions{payload: req.GetWithPayload(), evidence: req.GetWithPayload()})
+			v, err := e.s.eventView(snap, t, stored, viewOptions{payload: req.GetWithPayload(), evidence: req.GetWithPayload() && !req.GetWithoutSignatures()})
 			if err != nil {
 				return err
 			}

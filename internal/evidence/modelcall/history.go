@@ -33,7 +33,7 @@ func History(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 		if !f.Agent.IsZero() {
 			filter.Agent = f.Agent[:]
 		}
-		return acceptedEvents(ctx, conn, &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: filter, NewestFirst: true})
+		return acceptedEvents(ctx, conn, &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: filter, NewestFirst: true, WithoutSignatures: true})
 	}
 	return func(yield func(*Record, error) bool) {
 		resolutions, settlements := newEndings(events(kind.CallResolved, 0)), newEndings(events(kind.CallSettle, 0))

@@ -210,6 +210,8 @@ var table = map[string]Kind{
 	meter.BookStore: {Body: meter.BookTextBody{}},
 	meter.CallProgress: {Body: meter.CallProgressBody{},
 		Timeline: "report/Reported its running model calls"},
+	meter.CallReconcile: {Body: meter.ReconcileBody{},
+		Timeline: "compare/Compared model calls with a provider's records"},
 	meter.CallReserve: {Body: meter.CallReserveBody{}, Result: meter.CallGrant{},
 		Timeline: "call/Called {model}", Fallback: "a model"},
 	meter.CallResolve: {Body: meter.CallSettleBody{},

@@ -1035,9 +1035,12 @@ type ListEventsRequest struct {
 	WithPayload bool                   `protobuf:"varint,6,opt,name=with_payload,json=withPayload,proto3" json:"with_payload,omitempty"`
 	Consistency Consistency            `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	// As in GetEventRequest. Pages are then shorter if the addenda are large.
-	WithAddenda   bool `protobuf:"varint,8,opt,name=with_addenda,json=withAddenda,proto3" json:"with_addenda,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithAddenda bool `protobuf:"varint,8,opt,name=with_addenda,json=withAddenda,proto3" json:"with_addenda,omitempty"`
+	// Leaves out the signatures that with_payload adds. If the filter's kind starts with "inference."
+	// or is system.inference.resolved, the billing role can then read the payloads too.
+	WithoutSignatures bool `protobuf:"varint,9,opt,name=without_signatures,json=withoutSignatures,proto3" json:"without_signatures,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListEventsRequest) Reset() {
@@ -1122,6 +1125,13 @@ func (x *ListEventsRequest) GetConsistency() Consistency {
 func (x *ListEventsRequest) GetWithAddenda() bool {
 	if x != nil {
 		return x.WithAddenda
+	}
+	return false
+}
+
+func (x *ListEventsRequest) GetWithoutSignatures() bool {
+	if x != nil {
+		return x.WithoutSignatures
 	}
 	return false
 }
@@ -1340,7 +1350,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"from_index\x18\v \x01(\x04R\tfromIndex\x12\x19\n" +
 	"\bto_index\x18\f \x01(\x04R\atoIndex\x12!\n" +
 	"\fwith_related\x18\r \x01(\bR\vwithRelated\x12\"\n" +
-	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\"\xd8\x02\n" +
+	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\"\x87\x03\n" +
 	"\x11ListEventsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12-\n" +
 	"\x06filter\x18\x02 \x01(\v2\x15.creto.v1.EventFilterR\x06filter\x12%\n" +
@@ -1349,7 +1359,8 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\fnewest_first\x18\x05 \x01(\bR\vnewestFirst\x12!\n" +
 	"\fwith_payload\x18\x06 \x01(\bR\vwithPayload\x12A\n" +
 	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12!\n" +
-	"\fwith_addenda\x18\b \x01(\bR\vwithAddenda\"\x8a\x01\n" +
+	"\fwith_addenda\x18\b \x01(\bR\vwithAddenda\x12-\n" +
+	"\x12without_signatures\x18\t \x01(\bR\x11withoutSignatures\"\x8a\x01\n" +
 	"\x12ListEventsResponse\x12+\n" +
 	"\x06events\x18\x01 \x03(\v2\x13.creto.v1.EventViewR\x06events\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +

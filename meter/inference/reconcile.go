@@ -1,0 +1,21 @@
+package inference
+
+import (
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// reconcile accepts the record of a reconciliation. The event itself is the only state.
+func reconcile(v ledger.View, ev *ledger.Event) ledger.Decision {
+	b, err := kind.DecodeReconcileBody(ev.Body)
+	if err != nil {
+		return meter.RefuseBody(err)
+	}
+	if b.LogSize > v.NextIndex() {
+		return meter.Refuse(verify.OutcomeInvalid, "the reconciliation covers more entries than the log has")
+	}
+	return billing.Authorize(v, ev)
+}
