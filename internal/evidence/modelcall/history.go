@@ -124,6 +124,21 @@ type event struct {
 	payload []byte
 }
 
+// Event is an accepted leaf and its payload.
+type Event struct {
+	Leaf    *verify.Leaf
+	Payload []byte
+}
+
+// AcceptedEvents yields the accepted events that match a filter, as far as the billing role may
+// read them. It ends after an error.
+func AcceptedEvents(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, f *cretov1.EventFilter, newestFirst bool) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: f, NewestFirst: newestFirst, WithoutSignatures: true}
+		acceptedEvents(ctx, conn, req)(func(e event, err error) bool { return yield(Event{e.leaf, e.payload}, err) })
+	}
+}
+
 // acceptedEvents yields the accepted events of every page of a request. It ends after an error.
 func acceptedEvents(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.ListEventsRequest) iter.Seq2[event, error] {
 	return func(yield func(event, error) bool) {

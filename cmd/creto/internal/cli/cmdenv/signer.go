@@ -184,11 +184,20 @@ type Actor struct {
 
 // Act connects as the identity that signs, in the tenant of its key file, or else of the settings.
 func (env *Env) Act(ctx context.Context, by Role, fn func(ctx context.Context, w *Actor) error) error {
+	return act(ctx, env, by, env.Call, fn)
+}
+
+// ActUnbounded is [Env.Act] without a time limit.
+func ActUnbounded(ctx context.Context, env *Env, by Role, fn func(ctx context.Context, w *Actor) error) error {
+	return act(ctx, env, by, env.CallUnbounded, fn)
+}
+
+func act(ctx context.Context, env *Env, by Role, call func(context.Context, func(context.Context, *creto.Client) error) error, fn func(context.Context, *Actor) error) error {
 	k, signer, err := env.Signer(ctx, by)
 	if err != nil {
 		return err
 	}
-	return env.Call(ctx, func(ctx context.Context, c *creto.Client) error {
+	return call(ctx, func(ctx context.Context, c *creto.Client) error {
 		actAs := env.ActAs
 		if _, setting := env.Settings.signerFile(by); setting == "authority" {
 			actAs = env.ActInOwnName

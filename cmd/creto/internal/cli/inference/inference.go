@@ -12,5 +12,5 @@ func NewInferenceCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("inference", "Run the inference gateway and inspect model calls",
 		`The inference gateway serves the OpenAI and Anthropic APIs. It reserves each call's maximum cost
 before it contacts the provider, and records the actual cost afterwards.`,
-		newRegisterCmd(env), newServeCmd(env), newCallsCmd(env), newResolveCmd(env), newProofCmd(env))
+		newRegisterCmd(env), newServeCmd(env), newCallsCmd(env), newResolveCmd(env), newReconcileCmd(env), newProofCmd(env))
 }

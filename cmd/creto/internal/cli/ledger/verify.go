@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/audit"
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/reconcile"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -58,7 +59,8 @@ audit statements and backups. The file type is detected automatically, and no ne
 invoices, use creto invoice verify.
 
 For a directory written by creto audit, the command recomputes every CSV file and page from the log
-and verifies each sampled item. A changed, missing or added file fails.
+and verifies each sampled item. A changed, missing or added file fails. For the pack of creto
+inference reconcile, it repeats the match.
 
 For a sandbox (creto sandbox evidence), the command checks the receipt against the template and the
 request, and adds up the usage, egress decisions and cost of all samples.
@@ -265,8 +267,11 @@ func writeContent(env *cmdenv.Env, path string, e evidence.Entry) error {
 	return nil
 }
 
-// verifyPath verifies a file or an audit directory.
+// verifyPath verifies a file or a directory.
 func verifyPath(ctx context.Context, env *cmdenv.Env, path string, t *verify.Trust, o evidence.Options) (evidence.Result, error) {
+	if reconcile.IsPack(path) {
+		return reconcile.VerifyPack(ctx, path, t, o)
+	}
 	if !audit.IsDirectory(path) {
 		return env.Verify(ctx, path, t, o)
 	}

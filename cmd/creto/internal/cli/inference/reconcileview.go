@@ -1,0 +1,91 @@
+package inference
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/reconcile"
+)
+
+// shownFindings is how many findings of each type a table shows.
+const shownFindings = 20
+
+type reconciliationView struct{ *reconcile.Result }
+
+func (v reconciliationView) QuietID() string { return fmt.Sprint(v.Entry) }
+
+func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
+	if r.Daily {
+		env.Infof("these files have totals by day and model, so they cannot name a single call")
+	}
+	n := r.Counts
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		if max(n.Different, n.OnlyProvider, n.OnlyCreto) > reconcile.MaxListed {
+			env.Infof("warning: a list has only its first %d entries; --csv FILE writes all", reconcile.MaxListed)
+		}
+		return env.PrintObject(reconciliationView{r})
+	}
+	w := tabwriter.NewWriter(env.Stdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "period\t%s to %s\n", r.From.Format(time.RFC3339), r.To.Format(time.RFC3339))
+	fmt.Fprintf(w, "deployments\t%s\n", plain(cmp.Or(strings.Join(r.Deployments, ", "), "none with calls")))
+	fmt.Fprintf(w, "matched\t%d\ndifferent\t%d\nonly at the provider\t%d\nonly in Creto\t%d\n", r.Matched, n.Different, n.OnlyProvider, n.OnlyCreto)
+	for _, row := range []struct {
+		name  string
+		value uint64
+	}{
+		{"calls resolved", r.Resolved}, {"repeated lines", n.Repeated}, {"lines outside the period", n.Outside},
+		{"failed requests without usage", n.Failed}, {"calls that ran past the end", n.Crossing},
+		{"calls to other deployments", n.OtherCalls}, {"recorded as entry", r.Entry},
+	} {
+		if row.value > 0 {
+			fmt.Fprintf(w, "%s\t%d\n", row.name, row.value)
+		}
+	}
+	for _, list := range []struct {
+		title    string
+		findings []reconcile.Finding
+		count    uint64
+	}{{"Only at the provider", r.OnlyProvider, n.OnlyProvider}, {"Different", r.Different, n.Different}, {"Only in Creto", r.OnlyCreto, n.OnlyCreto}} {
+		if list.count == 0 {
+			continue
+		}
+		fmt.Fprintf(w, "\n%s:\nTIME\tREQUEST ID\tCALL\tMODEL\tPROVIDER\tCRETO\tNOTE\n", list.title)
+		for _, f := range list.findings[:min(len(list.findings), shownFindings)] {
+			call, note := "-", f.Note
+			if f.Call != 0 {
+				call = fmt.Sprint(f.Call)
+			}
+			if f.Caller != "" {
+				note = "made by " + f.Caller
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Time.Format(time.RFC3339), plain(f.RequestID), call, plain(f.Model), figuresText(f.Provider), figuresText(f.Creto), plain(note))
+		}
+		if list.count > shownFindings {
+			fmt.Fprintf(w, "and %d more; --csv FILE writes all\n", list.count-shownFindings)
+		}
+	}
+	return w.Flush()
+}
+
+// plain makes text from a provider's file safe for a terminal.
+func plain(text string) string {
+	quoted := fmt.Sprintf("%q", cmp.Or(text, "-"))
+	return quoted[1 : len(quoted)-1]
+}
+
+func figuresText(f *reconcile.Figures) string {
+	if f == nil {
+		return "-"
+	}
+	var parts []string
+	for _, p := range [][2]string{{f.Input, "in"}, {f.CacheRead, "cache read"}, {f.CacheWrite, "cache write"}, {f.Output, "out"}, {f.Cost, f.Currency}} {
+		if p[0] != "" && (p[0] != "0" || !strings.HasPrefix(p[1], "cache")) {
+			parts = append(parts, strings.TrimSpace(p[0]+" "+p[1]))
+		}
+	}
+	return plain(strings.Join(parts, ", "))
+}

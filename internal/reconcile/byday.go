@@ -1,0 +1,232 @@
+package reconcile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/reconcile/providerfile"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// totalKey identifies the lines that overlapping files repeat.
+type totalKey struct {
+	start, end         int64
+	model, item, scope string
+	columns
+}
+
+type total struct {
+	usage
+	file, line int
+	lines      int64
+}
+
+type totalTable map[totalKey]*total
+
+func (t totalTable) add(file int, r *providerfile.Record) {
+	s := statementOf(r)
+	key := totalKey{r.Start.UnixNano(), r.End.UnixNano(), r.Model, r.Item, r.Scope, s.columns}
+	if t[key] == nil {
+		t[key] = &total{file: file, line: r.Line}
+	}
+	t[key].usage = t[key].plus(s.usage)
+	t[key].lines++
+}
+
+// merge adds another file's totals and counts the repeated lines. Of two versions of a total it
+// keeps the larger, which was exported later in the day.
+func (t totalTable) merge(file totalTable) (repeated uint64) {
+	size := func(n *total) int64 { return n.prompt() + n.output + max(n.cost, -n.cost) }
+	for key, next := range file {
+		old := t[key]
+		if old != nil {
+			repeated += uint64(min(old.lines, next.lines))
+		}
+		if old == nil || size(next) > size(old) {
+			t[key] = next
+		}
+	}
+	return repeated
+}
+
+// span is a day, or a longer time for which a file has one total.
+type span struct{ start, end int64 }
+
+// spanOf widens a total of an hour or a minute to its day.
+func (p *records) spanOf(key totalKey) span {
+	if key.end-key.start >= int64(23*time.Hour) {
+		return span{key.start, key.end}
+	}
+	start, end := p.day(key.start)
+	return span{start, end}
+}
+
+// spans returns the spans of the totals in order.
+func (p *records) spans() ([]span, error) {
+	files := map[span]int{}
+	for key, t := range p.totals {
+		files[p.spanOf(key)] = max(files[p.spanOf(key)], t.file)
+	}
+	spans := slices.SortedFunc(maps.Keys(files), func(a, b span) int { return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.end, b.end)) })
+	for i := 1; i < len(spans); i++ {
+		if a, b := spans[i-1], spans[i]; b.start < a.end {
+			return nil, fileError("%s has totals for %s, and %s for %s; export them with the same days and time zone",
+				p.files[files[a]].Name, a, p.files[files[b]].Name, b)
+		}
+	}
+	return spans, nil
+}
+
+func (s span) String() string {
+	return utc(s.start).Format(time.RFC3339) + " to " + utc(s.end).Format(time.RFC3339)
+}
+
+// dayRow has both sides' totals of one model and span.
+type dayRow struct {
+	model    string
+	provider statement
+	first    *total // nil if the files lack the row
+	rounding int64  // of all lines' costs together
+
+	// A provider can count a call that crosses midnight on either day, so its total can be anything
+	// from low to high.
+	creto, low, high usage
+	currency         string
+	open             int
+}
+
+func (m *match) byDay(events source) error {
+	spans, err := m.spans()
+	if err != nil {
+		return err
+	}
+	days, listed := map[span]map[string]*dayRow{}, map[string]bool{}
+	row := func(s span, model string) *dayRow {
+		if days[s] == nil {
+			days[s] = map[string]*dayRow{}
+		}
+		key := m.keys.of(model)
+		if days[s][key] == nil {
+			days[s][key] = &dayRow{model: model}
+		}
+		return days[s][key]
+	}
+	inOrder := func(a, b totalKey) int {
+		return cmp.Or(cmp.Compare(m.totals[a].file, m.totals[b].file), cmp.Compare(m.totals[a].line, m.totals[b].line), strings.Compare(fmt.Sprint(a), fmt.Sprint(b)))
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(m.totals), inOrder) {
+		t, s := m.totals[key], m.spanOf(key)
+		if s.end <= m.body.From || s.start >= m.body.To {
+			m.Counts.Outside += uint64(t.lines)
+			continue
+		}
+		if s.start < m.body.From || s.end > m.body.To {
+			return fileError("%s line %d is a total for %s, of which the period has only a part; choose whole days", m.files[t.file].Name, t.line, s)
+		}
+		r, p := row(s, key.model), statement{t.usage, key.columns}
+		if r.provider.priced && p.priced && r.provider.currency != p.currency {
+			return fileError("%s line %d has %s, and another line for its day and model has %s", m.files[t.file].Name, t.line, p.currency, r.provider.currency)
+		}
+		r.provider = statement{r.provider.plus(p.usage), columns{
+			r.provider.tokens || p.tokens, r.provider.cache || p.cache, r.provider.priced || p.priced, cmp.Or(r.provider.currency, p.currency),
+		}}
+		if r.first, listed[m.keys.of(key.model)] = cmp.Or(r.first, t), true; p.priced {
+			r.rounding += t.lines * m.rounding[t.file].limit()
+		}
+	}
+	spanAt := func(at int64) span {
+		if i, _ := slices.BinarySearchFunc(spans, at+1, func(s span, at int64) int { return cmp.Compare(s.end, at) }); i < len(spans) && spans[i].start <= at {
+			return spans[i]
+		}
+		start, end := m.day(at)
+		return span{start, end}
+	}
+	err = followCalls(events, m.body, func(c *call) {
+		starts := m.inPeriod(c.start)
+		if !c.expected() || !starts && !m.inPeriod(c.end) {
+			return
+		}
+		m.see(c, listed[m.keys.of(c.model())])
+		first, last := spanAt(c.start), spanAt(c.end)
+		switch {
+		case !m.compares(c):
+			m.Counts.OtherCalls++
+		case c.settlement == nil:
+			row(spanAt(max(c.start, m.body.From)), c.model()).open++
+		default:
+			for model, u := range c.byModel() {
+				if starts {
+					r := row(first, model)
+					r.creto, r.high, r.currency = r.creto.plus(u), r.high.plus(u), c.reservation.Currency
+					if r.rounding++; first == last {
+						r.low = r.low.plus(u)
+					}
+				}
+				if first != last {
+					r := row(last, model)
+					r.high, r.currency = r.high.plus(u), c.reservation.Currency
+				}
+			}
+		}
+	})
+	for _, s := range slices.SortedFunc(maps.Keys(days), func(a, b span) int { return cmp.Compare(a.start, b.start) }) {
+		m.compareDay(s, days[s])
+	}
+	return err
+}
+
+// byModel returns the usage of a call that has ended.
+func (c *call) byModel() map[string]usage {
+	s := c.settlement
+	if len(s.Items) == 0 {
+		return map[string]usage{c.model(): usageOf(s.Quantities, s.Cost)}
+	}
+	models := map[string]usage{}
+	for _, item := range s.Items {
+		model := cmp.Or(item.Dims[kind.DimModel], c.model())
+		models[model] = models[model].plus(usageOf(item.Quantities, item.Cost))
+	}
+	return models
+}
+
+func (m *match) compareDay(s span, rows map[string]*dayRow) {
+	// Providers bill web searches and the like without a model, but Creto adds them to the call. If
+	// they explain the day's cost, only tokens are compared by model.
+	var day dayRow
+	for _, r := range rows {
+		day.provider.cost, day.rounding = day.provider.cost+r.provider.cost, day.rounding+r.rounding
+		day.low, day.high = day.low.plus(r.low), day.high.plus(r.high)
+	}
+	explained := rows[""] != nil && day.provider.cost > day.low.cost-day.rounding && day.provider.cost < day.high.cost+day.rounding
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
+		r := rows[key]
+		p := r.provider
+		p.priced = p.priced && !explained
+		notes := p.differences(r.low, r.high, cmp.Or(r.currency, p.currency), r.rounding)
+		f, class := Finding{Time: utc(s.start), Model: r.model, Creto: ledgerStatement(r.creto, r.currency).figures()}, different
+		var file *File
+		switch {
+		case r.first == nil && r.low == usage{} && r.open == 0:
+			continue
+		case r.first == nil:
+			class = onlyCreto
+		case len(notes) == 0:
+			m.Matched++
+			continue
+		case r.high == usage{} && r.open == 0:
+			class, notes, f.Creto = onlyProvider, nil, nil
+		}
+		if r.first != nil {
+			f.Provider, f.Line, file = r.provider.figures(), r.first.line, &m.files[r.first.file]
+		}
+		if r.open > 0 {
+			notes = append(notes, fmt.Sprintf("calls that are not settled: %d", r.open))
+		}
+		f.Note = strings.Join(notes, ", ")
+		m.add(class, f, file)
+	}
+}

@@ -1,0 +1,160 @@
+package inference
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/creto-systems/creto/internal/reconcile"
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func TestReconcile(t *testing.T) {
+	lane.E2E(t)
+	reconcileCalls(t, 40)
+}
+
+func TestReconcileAtScale(t *testing.T) {
+	lane.Long(t)
+	reconcileCalls(t, 100_000)
+}
+
+// reconcileCalls hides 7 direct calls, one doubled price and 20 broken streams among other calls.
+func reconcileCalls(t *testing.T, calls int) {
+	s := startTenant(t).newScenario(t)
+	p, a := s.startProvider(provider.Options{Key: providerKey}), s.newAgent(0)
+	g := s.newGateway(passThrough(p, nil))
+	start := time.Now()
+	var load sync.WaitGroup
+	for range 20 {
+		load.Go(func() {
+			for i := range calls / 20 {
+				r := request{api: []string{chat, messages}[i%2], script: fmt.Sprintf("input=%d cache_read=%d output=%d", 20+i%7, i%3, 1+i%9)}
+				if reply, err := g.try(t.Context(), a, r); err != nil || reply.StatusCode != http.StatusOK {
+					t.Errorf("got %v, %v, want a reply", reply, err)
+					return
+				}
+			}
+		})
+	}
+	load.Wait()
+	for i := range 20 {
+		_, _ = g.try(t.Context(), a, request{api: []string{chat, messages}[i%2], stream: true, script: "input=30 cache_read=4 output=50 fail=drop"})
+	}
+	var direct []string
+	for range 7 {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.URL+chat, bytes.NewReader(request{}.encode()))
+		must(t, err)
+		req.Header.Set("Authorization", "Bearer "+providerKey)
+		resp, err := httpClient.Do(req)
+		must(t, err)
+		must(t, resp.Body.Close())
+		direct = append(direct, resp.Header.Get("X-Request-Id"))
+	}
+	awaitUnresolved := func(n int) {
+		waitFor(t, "only the broken streams to be open", func() bool {
+			open := s.openCalls()
+			for _, c := range open {
+				if !c.GetUnresolved() {
+					return false
+				}
+			}
+			return len(open) == n
+		})
+	}
+	awaitUnresolved(20)
+
+	bill, doubled := p.Bill(), 11
+	file := []string{"request_id,time,model,input_tokens,output_tokens,cache_read_tokens,cache_write_tokens,cost"}
+	var throughGateway int64
+	for i, c := range bill.Calls {
+		if !slices.Contains(direct, c.RequestID) {
+			throughGateway += c.Cost
+		}
+		if i == doubled {
+			c.Cost *= 2
+		}
+		file = append(file, fmt.Sprintf("%s,%s,%s,%d,%d,%d,%d,%s", c.RequestID, start.Format(time.RFC3339), c.Model,
+			c.Tokens.Input, c.Tokens.Output, c.Tokens.CacheRead, c.Tokens.CacheWrite, provider.Dollars(c.Cost)))
+	}
+	writeFile(t, s.path("bill.csv"), strings.Join(file, "\n"))
+	period := []string{"--from", start.Add(-time.Hour).Format(time.RFC3339), "--to", start.Add(6 * time.Hour).Format(time.RFC3339)}
+	run := func(n *tenant, args ...string) (r reconcile.Result) {
+		t.Helper()
+		began := time.Now()
+		n.runJSON(t, &r, slices.Concat([]string{"inference", "reconcile", "bill.csv"}, period, args)...)
+		t.Logf("reconcile %v took %s", args, time.Since(began))
+		return r
+	}
+	ids := func(findings []reconcile.Finding) (ids []string) {
+		for _, f := range findings {
+			ids = append(ids, f.RequestID)
+		}
+		return ids
+	}
+
+	s.run(t, "token", "create", "--role", "billing", "--out", "billing.token")
+	finance := *s.tenant
+	finance.env = slices.DeleteFunc(slices.Clone(s.env), func(v string) bool {
+		return strings.HasPrefix(v, "CRETO_AUTHORITY=") || strings.HasPrefix(v, "CRETO_CERT=") || strings.HasPrefix(v, "CRETO_KEY=")
+	})
+	finance.env = append(finance.env, "CRETO_TOKEN_FILE=billing.token")
+	before := run(&finance)
+	if diff := cmp.Diff(direct, ids(before.OnlyProvider)); diff != "" {
+		t.Errorf("calls only at the provider (-want +got):\n%s", diff)
+	}
+	equal(t, "with a billing token", [4]uint64{before.Matched, before.Counts.Different, before.Counts.OnlyCreto, before.Entry}, [4]uint64{uint64(calls - 1), 21, 0, 0})
+	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != 20 {
+		t.Errorf("got %v, want the billing role to be refused --resolve", err)
+	}
+
+	after := run(s.tenant, "--resolve", "--pack", "pack")
+	equal(t, "after --resolve", [4]uint64{after.Resolved, after.Matched, after.Counts.OnlyProvider, after.Counts.OnlyCreto}, [4]uint64{20, uint64(calls + 19), 7, 0})
+	if diff := cmp.Diff([]string{bill.Calls[doubled].RequestID}, ids(after.Different)); diff != "" {
+		t.Errorf("different calls (-want +got):\n%s", diff)
+	}
+	spent, held, _ := s.budget(s.team, "total")
+	equal(t, "spent and held", [2]int64{spent, held}, [2]int64{throughGateway, 0})
+	again := run(s.tenant, "--resolve")
+	equal(t, "a second run", [2]uint64{again.Resolved, again.Entry}, [2]uint64{0, after.Entry})
+
+	s.run(t, "ledger", "trust", "--out", "trust.txt")
+	verify := func() (string, error) { return s.try(t.Context(), "verify", "pack", "--trust", "trust.txt") }
+	if out, err := verify(); err != nil || !strings.Contains(out, "1 different, 7 only at the provider") || !strings.Contains(out, "providers do not sign") {
+		t.Errorf("got %s, %v, want a valid pack", out, err)
+	}
+	for name, edit := range map[string][2]string{
+		"provider/bill.csv": {direct[0], "req_other"}, "differences.csv": {direct[0], "req_other"},
+		"log.creto-complete":  {bill.Calls[0].RequestID, strings.ToUpper(bill.Calls[0].RequestID)},
+		"reconciliation.json": {fmt.Sprintf(`"%d"`, after.Entry), fmt.Sprintf(`"%d"`, after.Entry-1)},
+	} {
+		path := s.path("pack/" + name)
+		original, err := os.ReadFile(path)
+		must(t, err)
+		writeFile(t, path, strings.Replace(string(original), edit[0], edit[1], 1))
+		if out, err := verify(); err == nil || !strings.HasPrefix(out, "FAIL") {
+			t.Errorf("after an edit of %s: got %s, %v, want a failure", name, out, err)
+		}
+		writeFile(t, path, string(original))
+	}
+
+	// A stream that the provider's file lacks costs nothing only in a complete period.
+	_, _ = g.try(t.Context(), a, request{stream: true, script: "fail=drop"})
+	awaitUnresolved(1)
+	open := run(s.tenant, "--resolve")
+	equal(t, "without --complete", [2]uint64{open.Resolved, open.Counts.OnlyCreto}, [2]uint64{0, 1})
+	complete := run(s.tenant, "--resolve", "--complete")
+	equal(t, "with --complete", [2]uint64{complete.Resolved, complete.Counts.OnlyCreto}, [2]uint64{1, 0})
+	spent, held, _ = s.budget(s.team, "total")
+	equal(t, "spent and held at the end", [2]int64{spent, held}, [2]int64{throughGateway, 0})
+	t.Log(finance.run(t, slices.Concat([]string{"inference", "reconcile", "bill.csv", "--as", "owner", "--time-zone", "UTC"}, period)...))
+}
