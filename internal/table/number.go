@@ -35,6 +35,15 @@ func readings(text string) (point, comma string) {
 	return parseNumber(text, ".", ","), parseNumber(text, ",", ".")
 }
 
+// Decimal returns a number that a program wrote, such as 1.5e-3, in the form of Row.Number. It
+// returns "" for other text.
+func Decimal(text string) string {
+	if point, _ := readings(text); !strings.Contains(text, ",") {
+		return point
+	}
+	return ""
+}
+
 func parseNumber(text, mark, thousands string) string {
 	text, negative := strings.CutPrefix(text, "-")
 	if !negative {

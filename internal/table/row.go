@@ -61,6 +61,9 @@ func (r Row) Number(column string) (string, error) {
 		return "", r.Errorf(column, "%w", errEmpty)
 	}
 	point, comma := readings(cell)
+	if point == cell && comma == cell { // only digits
+		return cell, nil
+	}
 	by := map[DecimalMark]string{Point: point, Comma: comma}
 	switch mark := t.options.DecimalMark; {
 	case point == "" && comma == "":

@@ -8,6 +8,7 @@ package table
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -62,6 +63,8 @@ type Options struct {
 	// CellType, if set, gives each cell of a Number column its own type: Text, Number, Count or
 	// Mixed. It is called with the column's Name, possibly before NewReader returns.
 	CellType func(row Row, column string) Type
+	// RowLimit, if set, replaces MaxRowSize.
+	RowLimit int
 	Format
 }
 
@@ -96,6 +99,7 @@ type Reader struct {
 // NewReader reads r up to its header. It decodes r with package textfile. Errors call the input
 // name.
 func NewReader(name string, r io.Reader, o Options) (*Reader, error) {
+	o.RowLimit = cmp.Or(o.RowLimit, MaxRowSize)
 	t := &Reader{name: name, options: o}
 	text := bufio.NewReaderSize(textfile.NewReader(name, r), headerSearchBytes)
 	separator, err := t.findHeader(text)
@@ -176,7 +180,7 @@ func (t *Reader) note(line int, format string, args ...any) {
 // read returns the next data row of the input.
 func (t *Reader) read() (Row, error) {
 	for {
-		t.source.left = MaxRowSize
+		t.source.left = t.options.RowLimit
 		cells, err := t.csv.Read()
 		if err != nil {
 			return Row{}, t.syntaxError(err)
@@ -201,7 +205,7 @@ func (t *Reader) syntaxError(err error) error {
 	var syntax *csv.ParseError
 	switch {
 	case errors.Is(err, errRowTooLong):
-		return t.Errorf(t.source.lastLine+1, "the row is longer than %d bytes; check for an unclosed quote", MaxRowSize)
+		return t.Errorf(t.source.lastLine+1, "the row is longer than %d bytes; check for an unclosed quote", t.options.RowLimit)
 	case errors.As(err, &syntax):
 		return t.Errorf(syntax.StartLine+t.skipped,
 			`unclosed or misplaced quote; put the whole value in quotes and write a quote inside it as ""`)

@@ -61,7 +61,9 @@ func (r *reader) Read(p []byte) (int, error) {
 		r.err = r.detectEncoding()
 	}
 	for r.err == nil && (r.out.Len() == 0 || r.out.Len() < chunkSize && r.src.Buffered() > 0) {
-		r.err = r.decodeNext()
+		if !r.copyASCII() {
+			r.err = r.decodeNext()
+		}
 	}
 	if r.out.Len() > 0 {
 		return r.out.Read(p)
@@ -95,6 +97,24 @@ func (r *reader) detectEncoding() error {
 		r.width = 1
 	}
 	return nil
+}
+
+// copyASCII copies buffered characters that need no decoding, and reports whether there were any.
+func (r *reader) copyASCII() bool {
+	if r.width != 1 || !r.started || r.returns > 0 {
+		return false
+	}
+	run, _ := r.src.Peek(r.src.Buffered())
+	for i, b := range run {
+		if b == 0 || b == '\r' || b >= utf8.RuneSelf {
+			run = run[:i]
+			break
+		}
+	}
+	r.out.Write(run)
+	r.line += bytes.Count(run, []byte{'\n'})
+	n, _ := r.src.Discard(len(run))
+	return n > 0
 }
 
 // decodeNext decodes one character. CRLF, a lone CR, and the CR CR LF of a file that was converted
