@@ -11,8 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/internal/textfile"
 )
 
@@ -48,11 +50,32 @@ type Format struct {
 	Provider string // as in price books; empty if the file can hold any
 }
 
-// headSize is how many bytes are examined to detect the format.
-const headSize = 64 << 10
+const (
+	// headSize is how many bytes are examined to detect the format.
+	headSize = 64 << 10
+	// maxEntrySize limits an entry with prompts. BigQuery logs up to 10 MB, before quoting.
+	maxEntrySize = 24 << 20
 
-// errSkip marks an entry that yields no record.
-var errSkip = errors.New("skipped entry")
+	supported = "the other formats are Bedrock and Vertex AI logs, OpenAI and Anthropic usage and cost exports, and FOCUS"
+)
+
+// These mark entries that yield no record.
+var (
+	errSkip    = errors.New("the entry is not about models")
+	errNoUsage = errors.New("the period has no usage")
+)
+
+// A layout converts the entries of one format.
+type layout struct {
+	Format
+	local  bool // the provider does not document that times are in UTC
+	record func(*row) Record
+
+	// These describe the format's CSV form.
+	markers  []string // columns that identify it
+	columns  []table.Column
+	rowLimit int
+}
 
 // A Reader reads the records of one file.
 type Reader struct {
@@ -60,7 +83,9 @@ type Reader struct {
 	zone    *time.Location
 	format  Format
 	read    func() (Record, error)
+	first   *Record // read by Open
 	err     error
+	records int
 	skipped int
 }
 
@@ -92,13 +117,28 @@ func Open(name string, r io.Reader, zone *time.Location) (*Reader, error) {
 		return nil, err
 	}
 	reader := &Reader{name: name, zone: zone}
-	if err := reader.openCSV(string(head), src); err != nil {
+	switch text := strings.TrimSpace(string(head)); {
+	case jsonStart.MatchString(text):
+		reader.openJSON(src)
+	case exportLine.MatchString(text):
+		reader.openCloudWatchExport(src)
+	default:
+		reader.err = reader.openCSV(text, src)
+	}
+	// The first record completes the format.
+	if first, err := reader.Next(); err == nil {
+		reader.first = &first
+	} else if err != io.EOF {
 		return nil, err
+	}
+	if reader.format.Name == "" {
+		return nil, &textfile.Error{File: name, Problem: "the file has no entries; export a period with usage"}
 	}
 	return reader, nil
 }
 
-// Format returns the file's format.
+// Format returns the file's format. For FOCUS, Provider is that of the records so far, or empty
+// once they have several.
 func (r *Reader) Format() Format { return r.format }
 
 // Skipped returns the number of entries so far that are not about model usage, such as the
@@ -107,17 +147,48 @@ func (r *Reader) Skipped() int { return r.skipped }
 
 // Next returns the next record, or io.EOF after the last one.
 func (r *Reader) Next() (Record, error) {
+	if first := r.first; first != nil {
+		r.first = nil
+		return *first, nil
+	}
 	for r.err == nil {
 		switch record, err := r.read(); err {
 		case nil:
 			return record, nil
 		case errSkip:
 			r.skipped++
+		case errNoUsage:
 		default:
 			r.err = err
 		}
 	}
 	return Record{}, r.err
+}
+
+// convert returns the record of one entry.
+func (r *Reader) convert(l *layout, line int, c cells, has func(string) bool) (Record, error) {
+	entry := row{cells: c, has: has, zone: time.UTC, provider: l.Provider}
+	if l.local {
+		entry.zone = r.zone
+	}
+	record := l.record(&entry)
+	switch {
+	case entry.err != nil:
+		return Record{}, entry.err
+	case r.records == 0:
+		r.format = Format{l.Name, l.PerCall, entry.provider}
+	case l.Name != r.format.Name:
+		return Record{}, r.errorf(line, "found an entry of the %s format in a file of the %s format; save each in its own file", l.Name, r.format.Name)
+	case entry.provider != r.format.Provider:
+		r.format.Provider = ""
+	}
+	r.records++
+	record.Line = line
+	return record, nil
+}
+
+func (r *Reader) errorf(line int, format string, args ...any) error {
+	return &textfile.Error{File: r.name, Line: line, Problem: fmt.Sprintf(format, args...)}
 }
 
 // gunzipped names the file in decompression errors.

@@ -10,14 +10,19 @@ import (
 	"github.com/creto-systems/creto/internal/textfile"
 )
 
-// maxTokens keeps sums of counts from overflowing.
-const maxTokens = 1e15
+// countBits limits a number of tokens, so that sums do not overflow.
+const countBits = 44
 
-// billionths converts a decimal such as "-1234.5" whose unit is 10^-shift of the currency.
-func billionths(number string, shift int) (int64, error) {
+// The units of amounts, as the decimal places of a billionth of the currency.
+const (
+	wholeUnits = 9
+	cents      = 7
+)
+
+// billionths converts a decimal such as "-1234.5" in wholeUnits or cents.
+func billionths(number string, places int) (int64, error) {
 	digits, negative := strings.CutPrefix(number, "-")
 	whole, fraction, _ := strings.Cut(digits, ".")
-	places := 9 - shift
 	fraction += "0000000000"
 	n, err := strconv.ParseUint(whole+fraction[:places], 10, 62)
 	if err != nil {
