@@ -105,7 +105,14 @@ func (m *match) byDay(events source) error {
 		return err
 	}
 	days, listed := map[span]map[string]*dayRow{}, map[string]bool{}
+	byModel := false
+	for key := range m.totals {
+		byModel = byModel || key.model != ""
+	}
 	row := func(s span, model string) *dayRow {
+		if !byModel { // the export has one total for all models
+			model = ""
+		}
 		if days[s] == nil {
 			days[s] = map[string]*dayRow{}
 		}
@@ -150,7 +157,7 @@ func (m *match) byDay(events source) error {
 		if !c.expected() || !starts && !m.inPeriod(c.end) {
 			return
 		}
-		m.see(c, listed[m.keys.of(c.model())])
+		m.see(c, listed[m.keys.of(c.model())] || !byModel && m.providers[""])
 		first, last := spanAt(c.start), spanAt(c.end)
 		switch {
 		case !m.compares(c):

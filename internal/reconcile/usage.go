@@ -95,7 +95,7 @@ func amountText(units int64, currency string) string {
 
 var (
 	modelPrefix = regexp.MustCompile(`^(.*/)?([a-z-]+\.)*`)
-	modelSuffix = regexp.MustCompile(`(-latest|[-@]20\d\d-?\d\d-?\d\d|@default|[-@]00\d)?(-v\d+:\d+|-v1)?$`)
+	modelSuffix = regexp.MustCompile(`(-latest|[-@]20\d\d-?\d\d-?\d\d|@default|[-@]00\d|-[01]\d[0-3]\d)?(-v\d+:\d+|-v1)?$`)
 	modelPart   = regexp.MustCompile(`[a-z]+|\d+`)
 )
 
