@@ -49,6 +49,7 @@ type Job struct {
 // Run compares, resolves, records and writes the pack. After an error in one of the last two steps,
 // it still returns the result.
 func (j *Job) Run(ctx context.Context) (*Result, error) {
+	defer limitHeap()()
 	files, err := listFiles(j.Paths)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -35,6 +36,13 @@ type records struct {
 }
 
 func (p *records) daily() bool { return len(p.totals) > 0 }
+
+// limitHeap makes the collector run often until restore is called. The lines are most of the heap,
+// and cheap to scan. By default, garbage would double their memory.
+func limitHeap() (restore func()) {
+	old := debug.SetGCPercent(25)
+	return func() { debug.SetGCPercent(old) }
+}
 
 // load reads all files. zone is an IANA name or empty.
 func load(ctx context.Context, files []File, zone string) (p *records, err error) {

@@ -104,6 +104,7 @@ const (
 // VerifyPack repeats a pack's match without a network. If the pack is invalid, the error is a
 // *verify.Failure and the result holds the report.
 func VerifyPack(ctx context.Context, dir string, t *verify.Trust, o evidence.Options) (evidence.Result, error) {
+	defer limitHeap()()
 	v := &packVerifier{dir: dir, trust: t, options: o.Options}
 	v.report = &verify.Report{Steps: []verify.Step{}, NotProved: []string{}, Keys: []verify.KeyUse{}}
 	step, err := v.verify(ctx)

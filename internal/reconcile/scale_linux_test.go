@@ -32,6 +32,7 @@ func BenchmarkMillionCalls(b *testing.B) {
 		}
 		return testCall{id: id(i), at: time.Hour}
 	})
+	defer limitHeap()()
 	for b.Loop() {
 		p := must(load(b.Context(), must(listFiles([]string{f.Name()})), ""))
 		body := &kind.ReconcileBody{From: midnight.UnixNano(), To: midnight.AddDate(0, 0, 1).UnixNano(), LogSize: 1 << 40}

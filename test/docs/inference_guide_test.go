@@ -16,10 +16,11 @@ import (
 const (
 	inferenceGuide    = "docs/guides/inference.md"
 	codingAgentsGuide = "docs/guides/coding-agents.md"
+	reconcileGuide    = "docs/guides/reconcile.md"
 	supervisedGuide   = "docs/guides/supervised-agents.md"
 )
 
-// TestInferenceGuide runs three guides with the official OpenAI client. A script
+// TestInferenceGuide runs four guides with the official OpenAI client. A script
 // takes the place of Claude Code, which test/clients runs.
 func TestInferenceGuide(t *testing.T) {
 	lane.System(t)
@@ -49,6 +50,7 @@ func TestInferenceGuide(t *testing.T) {
 	}{
 		{"guide", guide, 6, firstCall},
 		{"coding agents", files[0] + files[1] + FencedScript(read(t, codingAgentsGuide), "sh"), 2, ` 0\.000020\n`},
+		{"reconciliation", files[0] + files[1] + FencedScript(read(t, reconcileGuide), "sh"), 1, `1 matched, 0 different, 1 only at the provider, 0 only in Creto`},
 		{"supervised agents", files[0] + files[1] + FencedScript(read(t, supervisedGuide), "sh"), 1, `parameters +\{"command":"git push --force"\}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -37,7 +37,7 @@ func reconcileCalls(t *testing.T, calls int) {
 	var load sync.WaitGroup
 	for range 20 {
 		load.Go(func() {
-			for i := range calls / 20 {
+			for i := range calls/20 - 1 {
 				r := request{api: []string{chat, messages}[i%2], script: fmt.Sprintf("input=%d cache_read=%d output=%d", 20+i%7, i%3, 1+i%9)}
 				if reply, err := g.try(t.Context(), a, r); err != nil || reply.StatusCode != http.StatusOK {
 					t.Errorf("got %v, %v, want a reply", reply, err)
@@ -49,6 +49,7 @@ func reconcileCalls(t *testing.T, calls int) {
 	load.Wait()
 	for i := range 20 {
 		_, _ = g.try(t.Context(), a, request{api: []string{chat, messages}[i%2], stream: true, script: "input=30 cache_read=4 output=50 fail=drop"})
+		g.succeed(a, request{}) // the gateway stops sending after three broken calls in a row
 	}
 	var direct []string
 	for range 7 {
