@@ -538,6 +538,9 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		if k.System || slices.Contains(onlyNodes, k.Name) || k.Name == oversight.SetManagers { // its handler accepts no delegation
 			continue
 		}
+		if k.Name == "inference.reconcile" && k.Right.Admin { // the list is released, so only its Right keeps registrars out
+			continue
+		}
 		if got, want := registry.Administrative(k.Name), !slices.Contains(delegable, k.Name); got != want {
 			t.Errorf("%s: got administrative %t, want %t", k.Name, got, want)
 		}

@@ -1,0 +1,40 @@
+package report
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/reconcile"
+	"github.com/creto-systems/creto/meter/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Reconciliation is a recorded comparison of model calls with a provider's files.
+type Reconciliation struct {
+	*kind.ReconcileBody
+	Index             uint64
+	First, Last, Time time.Time // the period's first and last moment, and when it was recorded
+	By                string
+}
+
+// lastReconciliation returns nil if there is none, or if the viewer may not read it.
+func (r *Reader) lastReconciliation(ctx context.Context) (*Reconciliation, error) {
+	for event, err := range modelcall.AcceptedEvents(ctx, r.conn, r.tenant, &cretov1.EventFilter{Kind: kind.CallReconcile}, true) {
+		if status.Code(err) == codes.PermissionDenied {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		e, err := reconcile.DecodeEntry(event.Leaf, event.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return &Reconciliation{e.Body, e.Index, utc(e.Body.From), utc(e.Body.To - 1), utc(e.Time), r.identityName(ctx, e.Signer)}, nil
+	}
+	return nil, nil
+}
