@@ -31,6 +31,13 @@ func readings(text string) (point, comma string) {
 		plain := plainDecimal(text, len(text))
 		return plain, plain
 	}
+	// Most amounts have one point that cannot separate thousands.
+	if whole, fraction, _ := strings.Cut(text, "."); len(fraction) != 3 && isDigits(whole) && isDigits(fraction) {
+		if len(whole) == 1 && !strings.HasSuffix(fraction, "0") {
+			return text, ""
+		}
+		return plainDecimal(whole+fraction, len(whole)), ""
+	}
 	text = numberSymbols.Replace(text)
 	return parseNumber(text, ".", ","), parseNumber(text, ",", ".")
 }

@@ -61,8 +61,8 @@ func (r Row) Number(column string) (string, error) {
 		return "", r.Errorf(column, "%w", errEmpty)
 	}
 	point, comma := readings(cell)
-	if point == cell && comma == cell { // only digits
-		return cell, nil
+	if point != "" && (point == comma || comma == "" && t.options.DecimalMark == "") {
+		return point, nil
 	}
 	by := map[DecimalMark]string{Point: point, Comma: comma}
 	switch mark := t.options.DecimalMark; {
@@ -72,8 +72,6 @@ func (r Row) Number(column string) (string, error) {
 		return "", r.Errorf(column, "%s is not a number with a decimal %s", textfile.Quote(cell), mark)
 	case mark != "":
 		return by[mark], nil
-	case comma == "" || point == comma:
-		return point, nil
 	case point == "":
 		return comma, nil
 	}

@@ -81,12 +81,14 @@ func ParseTime(text string, order DateOrder) (time.Time, error) {
 
 // HasOffset reports whether a value that ParseTime accepts means the same in every time zone.
 func HasOffset(text string) bool {
-	text = strings.ToUpper(strings.TrimSpace(text))
+	if text = strings.TrimSpace(text); strings.HasSuffix(text, "Z") {
+		return true
+	}
 	if whole, fraction, _ := strings.Cut(strings.Replace(text, ",", ".", 1), "."); isDigits(whole + fraction) {
 		return len(whole) >= 10
 	}
 	_, clock, _ := strings.Cut(text, ":")
-	return strings.ContainsAny(clock, "Z+-T") // T is in UTC and GMT
+	return strings.ContainsAny(clock, "ZzTt+-") // T is in UTC and GMT
 }
 
 // revealedOrder returns the only order in which text can be a date, or "".

@@ -12,7 +12,11 @@ var totalLabels = []string{
 }
 
 func isTotalLabel(cell string) bool {
-	return slices.Contains(totalLabels, strings.ToLower(strings.TrimRight(cell, ": ")))
+	if cell == "" || cell[0] <= '9' {
+		return false
+	}
+	cell = strings.TrimRight(cell, ": ")
+	return slices.ContainsFunc(totalLabels, func(label string) bool { return len(cell) == len(label) && strings.EqualFold(cell, label) })
 }
 
 // isTotal reports whether a row sums up other rows. A label is not enough, because a customer or a
