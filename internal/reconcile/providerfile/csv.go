@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/textfile"
 )
 
 // csvLayouts is the order in which markers are tried.
@@ -47,10 +48,14 @@ func detectLayout(head string) (_ *layout, known bool) {
 func (r *Reader) openCSV(head string, src io.Reader) error {
 	l, known := detectLayout(head)
 	rows, err := table.NewReader(r.name, src, table.Options{Columns: l.columns, RowLimit: l.rowLimit})
-	if err != nil && !known {
-		return fmt.Errorf("%w; %s", err, supported)
-	} else if err != nil {
+	switch before, _, hasJSON := strings.Cut(head, "\n{"); {
+	case err == nil:
+	case hasJSON:
+		return r.errorf(1, "found %s before the JSON data; remove it", textfile.Quote(before))
+	case known || head == "":
 		return err
+	default:
+		return fmt.Errorf("%w; %s", err, supported)
 	}
 	r.format = l.Format
 	r.read = func() (Record, error) {

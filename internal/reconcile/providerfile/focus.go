@@ -26,7 +26,7 @@ var focus = layout{
 }
 
 func focusRecord(r *row) Record {
-	service := r.text("ServiceName")
+	service := r.value("ServiceName")
 	r.provider = modelProvider(strings.ToLower(service+" "+r.Text("x_SkuMeterCategory")), cmp.Or(r.value("ProviderName"), r.value("ServiceProviderName")))
 	if r.provider == "" || strings.EqualFold(r.Text("ChargeCategory"), "Tax") {
 		return r.omit(errSkip)
@@ -41,10 +41,11 @@ func focusRecord(r *row) Record {
 		model = azureModel(meter, description)
 	}
 	// These services also charge for training, hosting and storage.
-	if model == "" && !strings.Contains(strings.ToLower(meter+description), "token") {
+	openAI := openAIModel.MatchString(model) || strings.Contains(service+description, "OpenAI")
+	if model == "" && !openAI && !strings.Contains(strings.ToLower(meter+description), "token") {
 		return r.omit(errSkip)
 	}
-	if r.provider == "azure" && !openAIModel.MatchString(model) && !strings.Contains(service+description, "OpenAI") {
+	if r.provider == "azure" && !openAI {
 		r.provider = "azure_ai"
 	}
 	record := r.period("ChargePeriodStart", "ChargePeriodEnd")

@@ -80,7 +80,7 @@ func (o object) read(d *jsontext.Decoder, prefix string, paged bool) (atList boo
 		case kind == 'n' || name == "input.inputBodyJson":
 			err = d.SkipValue()
 		case o.has(name):
-			err = o.Errorf(name, "the field occurs twice; remove one")
+			err = &textfile.Error{File: o.file, Line: o.line, Problem: "field " + textfile.Quote(name) + " occurs twice; remove one"}
 		case kind == '"':
 			if token, err = d.ReadToken(); err == nil {
 				o.members[name] = token.String()
@@ -220,7 +220,7 @@ func bucketLayout(o object) *layout {
 
 // explain turns the decoder's error into one about the file.
 func (j *jsonReader) explain(err error) error {
-	if problem, ok := errors.AsType[*textfile.Error](err); ok && problem != err && !strings.HasPrefix(problem.Problem, "field ") {
+	if problem, ok := errors.AsType[*textfile.Error](err); ok {
 		return problem
 	}
 	syntax, invalid := errors.AsType[*jsontext.SyntacticError](err)

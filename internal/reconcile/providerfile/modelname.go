@@ -57,7 +57,7 @@ func bedrockModel(service, resource, meter, description string) string {
 
 // azureMeter matches a meter such as "gpt 4o 1120 cached Inp glbl Tokens" or "5.4 nano Opt Gl", also
 // as part of a description.
-var azureMeter = regexp.MustCompile(`(?i)^(?:.* - )??([\w.]+(?:[ -][\w.]+)*?)[ -](?:inp|inpt|input|outp|outpt|opt|output|cached|cchd|cd|batch|shortco|longco)\b`)
+var azureMeter = regexp.MustCompile(`(?i)^(?:.* - )??([\w.]+(?:[ -][\w.]+)*?)[ -](?:inp|inpt|input|outp|outpt|opt|output|cached|cchd|cd|batch|shortco|longco|glbl|dzone|regnl|tokens)\b`)
 
 func azureModel(meter, description string) string {
 	m := azureMeter.FindStringSubmatch(cmp.Or(meter, description))

@@ -137,8 +137,8 @@ func Open(name string, r io.Reader, zone *time.Location) (*Reader, error) {
 	return reader, nil
 }
 
-// Format returns the file's format. For FOCUS, Provider is that of the records so far, or empty
-// once they have several.
+// Format returns the file's format. A FOCUS file can mix providers, so its Provider is that of
+// the record that Next returned last, or else of the first one.
 func (r *Reader) Format() Format { return r.format }
 
 // Skipped returns the number of entries so far that are not about model usage, such as the
@@ -172,16 +172,13 @@ func (r *Reader) convert(l *layout, line int, c cells, has func(string) bool) (R
 		entry.zone = r.zone
 	}
 	record := l.record(&entry)
-	switch {
-	case entry.err != nil:
+	if entry.err != nil {
 		return Record{}, entry.err
-	case r.records == 0:
-		r.format = Format{l.Name, l.PerCall, entry.provider}
-	case l.Name != r.format.Name:
-		return Record{}, r.errorf(line, "found an entry of the %s format in a file of the %s format; save each in its own file", l.Name, r.format.Name)
-	case entry.provider != r.format.Provider:
-		r.format.Provider = ""
 	}
+	if r.records > 0 && l.Name != r.format.Name {
+		return Record{}, r.errorf(line, "found an entry of the %s format in a file of the %s format; save each in its own file", l.Name, r.format.Name)
+	}
+	r.format = Format{l.Name, l.PerCall, entry.provider}
 	r.records++
 	record.Line = line
 	return record, nil

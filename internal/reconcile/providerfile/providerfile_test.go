@@ -5,9 +5,11 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -139,7 +141,7 @@ func TestFormats(t *testing.T) {
 			charge(3, "claude-sonnet-4-5", "Million Input Tokens", 3_000_000_001), charge(4, "nova-pro", "Nova input", 800_000),
 			charge(7, "claude-sonnet-4-5", "Promotion", -500_000_000),
 		}},
-		{"focus-mixed.csv", Format{Name: "FOCUS"}, 2, []Record{
+		{"focus-mixed.csv", Format{Name: "FOCUS", Provider: "vertex_ai"}, 2, []Record{
 			charge(2, "gpt-4o-1120", "Azure OpenAI - gpt 4o 1120 cached Inp glbl - US East", 1_500_000_000),
 			charge(3, "gpt-5.4-nano", "Azure OpenAI GPT5 - 5.4 nano Opt Gl - US East", 250_000_000),
 			charge(5, "gemini-2.5-flash-lite", "Gemini 2.5 Flash Lite Text Input - Predictions", 3520),
@@ -177,6 +179,36 @@ func TestScope(t *testing.T) {
 	}
 }
 
+func TestModelsOfCharges(t *testing.T) {
+	const header = "BilledCost,BillingCurrency,ChargePeriodStart,ChargePeriodEnd,ServiceName,ChargeDescription,SkuMeter,ResourceId\n"
+	want := map[string]string{
+		"Claude 3.5 Sonnet v2 (Amazon Bedrock Edition),,,":                         "bedrock claude-3-5-sonnet",
+		"Claude\u00a0Opus\u00a04 (Amazon Bedrock Edition),,,":                      "bedrock claude-opus-4",
+		"Cohere Embed 4 (Amazon Bedrock Edition),,,":                               "bedrock cohere-embed-4",
+		"Amazon Bedrock,,,arn:aws:bedrock:us-east-1::foundation-model/meta.llama3": "bedrock meta.llama3",
+		"Azure AI Services,,text-embedding-3-small-glbl Tokens,":                   "azure text-embedding-3-small",
+		"Azure AI Services,Azure OpenAI - Code-Interpreter,,":                      "azure ",
+		"Foundry Models,Azure Grok Models,4.3 Inp Glbl Tokens,":                    "azure_ai ",
+		"Vertex AI,Gemini 2.5 Flash Image Input - Predictions,,":                   "vertex_ai gemini-2.5-flash",
+		"Vertex AI,Gemini 3.1 Flash Image Image Output - Predictions,,":            "vertex_ai gemini-3.1-flash-image",
+		"Gemini API,Generate content output token count gemini 2.5 pro,,":          "gemini gemini-2.5-pro",
+	}
+	text, lines := header, slices.Sorted(maps.Keys(want))
+	for _, line := range lines {
+		text += "1,USD,2026-03-14,2026-03-15," + line + "\n"
+	}
+	r, err := Open("f", strings.NewReader(text), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range lines {
+		record, err := r.Next()
+		if got := r.Format().Provider + " " + record.Model; err != nil || got != want[line] {
+			t.Errorf("%s: got %q and the error %v, want %q", line, got, err, want[line])
+		}
+	}
+}
+
 func TestSpreadsheetFile(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -208,6 +240,7 @@ func TestErrors(t *testing.T) {
 		"PK\x03\x04":             "xlsx",
 		"PAR1\x15\x00":           "Parquet",
 		"a,b\n1,2\n":             "needs the columns request_id, time, model, input_tokens, output_tokens",
+		"// March\n{}":           `line 1: found "// March" before the JSON data`,
 		`{"id":1}`:               `line 1: unknown JSON entry with the fields "id"`,
 		`{"error":{"type":"x"}}`: "the API's error",
 
@@ -223,7 +256,7 @@ func TestErrors(t *testing.T) {
 		usage[:strings.LastIndex(usage, "]")]:                    "truncated",
 		compress(bedrock)[:200]:                                  "f: the gzip data is truncated",
 		bedrock + "\n{oops}":                                     `line 6: invalid JSON at "oops}"`,
-		bedrock + `{"modelId":"a","modelId":"b"}`:                "line 5: field modelId: the field occurs twice",
+		bedrock + `{"modelId":"a","modelId":"b"}`:                "line 5: field \"modelId\" occurs twice",
 		bedrock + "{\"modelId\":\"\xe9\"}":                       "f: line 5: byte 0xE9 is not UTF-8",
 		bedrock + usage:                                          "OpenAI usage format in a file of the Bedrock invocation log format",
 		strings.Replace(bedrock, `Count":11`, `Count":1.5`, 1):   `line 1: field input.inputTokenCount: "1.5"`,

@@ -115,7 +115,7 @@ func (r *response) add(e *event) {
 	// Gemini's prompt includes the cache, and its thoughts come on top. Only the last counts are final.
 	if g := &e.UsageMetadata; g.PromptTokenCount.found {
 		r.cacheRead, r.toolInput = g.CachedContentTokenCount, g.ToolUsePromptTokenCount
-		r.input = count{g.PromptTokenCount.n - r.cacheRead.n, g.PromptTokenCount.n >= r.cacheRead.n}
+		r.input = count{g.PromptTokenCount.n - min(r.cacheRead.n, g.PromptTokenCount.n), g.PromptTokenCount.n >= r.cacheRead.n}
 		r.output = count{g.CandidatesTokenCount.n + g.ThoughtsTokenCount.n, true}
 	}
 	for _, c := range e.Candidates {

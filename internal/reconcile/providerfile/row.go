@@ -137,10 +137,13 @@ func (r *row) period(start, end string) Record {
 // value returns a cell, or "" if it holds a placeholder for a missing value.
 func (r *row) value(column string) string {
 	if text := r.Text(column); text != "--" && !strings.EqualFold(text, "null") {
-		return strings.Clone(text)
+		return strings.Clone(typography.Replace(text))
 	}
 	return ""
 }
+
+// typography undoes an editor's replacements, which would hide a model's name.
+var typography = strings.NewReplacer("\u00a0", " ", "\u2013", "-", "\u2014", "-")
 
 // scope joins the values of columns.
 func (r *row) scope(columns ...string) string {

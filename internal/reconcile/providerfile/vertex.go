@@ -12,7 +12,7 @@ import (
 // vertexLog is the BigQuery table of Vertex AI's request-response logging.
 var vertexLog = layout{
 	Format:  Format{Name: "Vertex AI request-response log", PerCall: true, Provider: "vertex_ai"},
-	markers: []string{"logging_time"},
+	markers: []string{"logging_time", "full_response"},
 	columns: withText([]string{"request_id", "model_version", "endpoint", "full_request", "response_payload"},
 		required("logging_time", table.Time), required("model", table.Text), required("full_response", table.Text)),
 	rowLimit: maxEntrySize,
@@ -26,7 +26,7 @@ func vertexRecord(r *row) Record {
 		r.fail("model", "the value is empty")
 	}
 	record.Model = name[strings.LastIndex(name, "/")+1:]
-	if version := r.value("model_version"); version != "" && version != "default" && !strings.Contains(name, "@") {
+	if version := r.value("model_version"); version != "" && !strings.EqualFold(version, "default") && !strings.Contains(name, "@") {
 		record.Model += "@" + version
 	}
 
