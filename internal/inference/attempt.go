@@ -75,6 +75,7 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 		return &failure{Error: refused, final: refusesEveryTarget[refused.Code]}
 	}
 	x.attempts++
+	x.callID = a.grant.id
 	a.observed.Reserve = time.Since(a.observed.Start)
 	a.settlement = kind.CallSettleBody{Call: a.grant.id, Reserved: a.grant.reserved}
 	h := x.w.Header()
@@ -164,7 +165,9 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	}
 	defer resp.Body.Close()
 	a.observed.FirstByte, a.observed.Status = time.Now(), resp.StatusCode
-	if id := a.target.requestID(resp.Header); id != "" {
+	// Vertex AI logs the ID in a response's body, and no header.
+	idInBody := a.target.SendCallID && a.target.Platform == PlatformVertex && a.api == wire.Messages && resp.StatusCode/100 == 2
+	if id := a.target.requestID(resp.Header); id != "" && !idInBody {
 		a.settlement.RequestID = id
 		if resp.ContentLength < 0 { // the body can take long
 			a.noteProgress("", nil, false)

@@ -65,6 +65,8 @@ func (d *DeploymentConfig) completePlatform() error {
 		return errors.New("platform vertex needs project, the ID or number of a Google Cloud project")
 	case d.Platform != PlatformVertex && d.Project != "":
 		return errors.New("project needs platform: vertex")
+	case d.SendCallID && d.Platform != PlatformBedrock && d.Platform != PlatformVertex:
+		return errors.New("send_call_id needs platform: bedrock or vertex")
 	case d.Platform == PlatformAzure && d.URL == "":
 		return errors.New("platform azure needs url, as in https://NAME.openai.azure.com/openai/v1")
 	case d.Platform != "" && d.URL == "" && d.Credentials == "" && d.KeyFile == "" && d.KeyEnv == "":

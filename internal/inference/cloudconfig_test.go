@@ -39,6 +39,7 @@ func TestCloudConfigErrors(t *testing.T) {
 		"platform: bedrock, region: a.b/c":         "needs region",
 		"platform: vertex, region: global":         "needs project",
 		"platform: azure, credentials: azure":      "needs url",
+		"platform: gemini, send_call_id: true":     "needs platform: bedrock or vertex",
 		"platform: gemini":                         "needs credentials, key_file or key_env",
 		"url: 'https://a', credentials: sk-secret": "must be aws, google or azure",
 		"url: 'https://a', credentials: aws":       "needs region or aws.region",

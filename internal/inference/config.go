@@ -99,6 +99,7 @@ type DeploymentConfig struct {
 
 	DeploymentType string   `yaml:"deployment_type"`
 	BetaFlags      []string `yaml:"beta_flags"`
+	SendCallID     bool     `yaml:"send_call_id"`
 }
 
 // AliasConfig is a model name that several deployments serve.

@@ -44,7 +44,8 @@ type exchange struct {
 	buffers  requestBuffers // body and request are invalid once these are freed
 	salt     [16]byte
 	attempts int
-	hasSpare bool // while useSpare checks the call
+	callID   uint64 // of the latest attempt; 0 for a probe
+	hasSpare bool   // while useSpare checks the call
 	// promptDigest returns the digest of body. It can wait for the goroutine that computes it.
 	promptDigest func() nhi.Digest
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.

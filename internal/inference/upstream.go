@@ -59,6 +59,11 @@ func (t target) newRequest(ctx context.Context, x *exchange, api wire.API, cred 
 	switch host := t.host(); {
 	case host.Wraps(api):
 		call := platform.Call{From: x.route, API: api, Model: t.upstreamModel(), Stream: x.request.Stream && !api.Counts(), Header: header, Body: body}
+		if t.SendCallID && x.callID != 0 {
+			if call.Body, err = host.WithCallID(call, x.callID); err != nil {
+				return nil, err
+			}
+		}
 		if body, err = host.WrapRequest(call); err != nil {
 			return nil, err
 		}
