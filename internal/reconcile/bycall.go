@@ -89,6 +89,10 @@ func (p *records) addLine(file int, r *providerfile.Record) error {
 		// Compare only the figures that both lines have.
 		b.tokens, b.cache, b.priced = a.tokens && b.tokens, a.cache && b.cache, a.priced && b.priced
 		first.conflict = first.conflict || len(b.differences(a.usage, a.usage, a.currency, 1)) > 0
+		if !a.tokens && r.HasTokens { // an earlier part of a stream has no usage
+			l.conflict = first.conflict
+			*first = l
+		}
 		p.repeated++
 		return nil
 	}
@@ -179,8 +183,8 @@ func (m *match) byCall(ctx context.Context, events source) error {
 		}
 	}
 	for _, c := range m.open {
-		// If no call is in the files, they may use other IDs than the log.
-		if c.line == nil && (c.requestID == "" || m.Matched+m.Counts.Different == 0) {
+		// If no call of a model is in the files, they may use other IDs for it than the log.
+		if c.line == nil && (c.requestID == "" || !m.found[m.keys.of(c.model())]) {
 			for hour := c.start/int64(time.Hour) - 1; hour <= c.end/int64(time.Hour)+1; hour++ {
 				c.doubtful = c.doubtful || unknown[modelHour{m.keys.of(c.model()), hour}]
 			}
@@ -205,6 +209,7 @@ func (m *match) matchCall(c *call) {
 	var notes []string
 	switch {
 	case l != nil:
+		m.found[m.keys.of(c.model())] = true
 		if class, notes = different, m.callDifferences(c, l); len(notes) == 0 {
 			m.Matched++
 			return

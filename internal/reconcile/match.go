@@ -106,16 +106,17 @@ type match struct {
 	report
 	body *kind.ReconcileBody
 	// all compares the calls of every deployment, in place of those of body.
-	all  bool
-	seen map[string]*deployment
-	open map[uint64]*openCall // the period's open calls
+	all   bool
+	seen  map[string]*deployment
+	open  map[uint64]*openCall // the period's open calls
+	found map[string]bool      // the keys of the models that have a call with a line
 }
 
 // compare matches the calls of b's period with the records, and writes the findings to w as CSV.
 // It sets the counts and the digest in b.
 func (p *records) compare(ctx context.Context, events source, b *kind.ReconcileBody, all bool, w io.Writer) (*match, error) {
 	sum := sha256.New()
-	m := &match{records: p, body: b, all: all, seen: map[string]*deployment{}, open: map[uint64]*openCall{}}
+	m := &match{records: p, body: b, all: all, seen: map[string]*deployment{}, open: map[uint64]*openCall{}, found: map[string]bool{}}
 	m.Result = Result{From: utc(b.From), To: utc(b.To), Daily: p.daily(), Files: p.files, Counts: Counts{Repeated: p.repeated}}
 	m.csv = csv.NewWriter(io.MultiWriter(w, sum))
 	err := m.csv.Write(findingColumns)

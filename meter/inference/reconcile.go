@@ -17,5 +17,8 @@ func reconcile(v ledger.View, ev *ledger.Event) ledger.Decision {
 	if b.LogSize > v.NextIndex() {
 		return meter.Refuse(verify.OutcomeInvalid, "the reconciliation covers more entries than the log has")
 	}
-	return billing.Authorize(v, ev)
+	if !ev.Link.IsZero() || !billing.Authorize(v, ev).Outcome.Accepted() {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only a person with the billing role, a tenant admin or the authority can record a reconciliation")
+	}
+	return ledger.Decision{}
 }

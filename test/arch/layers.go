@@ -26,7 +26,7 @@ var layers = []struct {
 		"evidence and timeline may import only products and shared packages",
 	},
 	{
-		[]string{"audit", "console", "manifest", "ocsf", "ops"},
+		[]string{"audit", "console", "manifest", "ocsf", "ops", "reconcile"},
 		"a package that spans products may import only evidence, timeline, products and shared packages",
 	},
 }

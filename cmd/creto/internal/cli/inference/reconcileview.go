@@ -23,6 +23,9 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 		env.Infof("these files have totals by day and model, so they cannot name a single call")
 	}
 	n := r.Counts
+	if !r.Daily && min(n.OnlyProvider, n.OnlyCreto) > r.Matched+n.Different {
+		env.Infof("warning: few request IDs match; check the provider account, and for Claude on Vertex AI the deployment's send_call_id")
+	}
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		if max(n.Different, n.OnlyProvider, n.OnlyCreto) > reconcile.MaxListed {
 			env.Infof("warning: a list has only its first %d entries; --csv FILE writes all", reconcile.MaxListed)
