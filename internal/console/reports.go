@@ -72,7 +72,9 @@ func renderReport[T any](c *Console, r *request, name string, p page, read func(
 	result, err := read(reader)
 	if e, ok := any(result).(exporter); ok && err == nil && r.wantsCSV() {
 		var table *report.Export
-		if table, err = e.Export(r.Form.Get("table")); err == nil {
+		if table, err = e.Export(r.Form.Get("table")); err == nil && table.File != nil {
+			return download(r, table.Name+".csv", "text/csv; charset=utf-8", table.File)
+		} else if err == nil {
 			return r.writeCSV(table.Name, table.Header, table.Rows)
 		}
 	}

@@ -21,12 +21,20 @@ type BookTerm struct {
 // BooksInForce returns the versions of price books that are in force at some time in [from, to),
 // ordered by ID and then by time.
 func BooksInForce(v ledger.View, from, to int64) []BookTerm {
+	return BooksInForceBefore(v, from, to, versions.Latest)
+}
+
+// BooksInForceBefore is BooksInForce without the versions that leaf end or a later one activated.
+func BooksInForceBefore(v ledger.View, from, to int64, end uint64) []BookTerm {
 	var all []BookTerm
 	var values [][]byte
 	v.Scan(TableForce, nil, nil, false, func(key, value []byte) bool {
 		const tail = 1 + 8 + 8
 		if len(key) <= tail {
 			panic(&meter.CorruptRowError{Table: TableForce, Key: append([]byte(nil), key...)})
+		}
+		if binary.BigEndian.Uint64(key[len(key)-8:]) >= end {
+			return true
 		}
 		t := BookTerm{ID: string(key[:len(key)-tail]), From: int64(binary.BigEndian.Uint64(key[len(key)-16:])), Until: Forever}
 		if n := len(all); n > 0 && all[n-1].ID == t.ID {

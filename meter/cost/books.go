@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -126,18 +127,23 @@ func (c *Books) evict() {
 	delete(c.books, hash)
 }
 
+func (q *Question) selects(t billing.BookTerm) bool {
+	return (q.BookID == "" || t.ID == q.BookID) && (q.Currency == "" || t.Currency == q.Currency)
+}
+
 // chooseVersions returns the versions of the one book that prices a query, clipped to its range.
 func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, error) {
 	// A version that begins in the future has priced nothing yet.
 	end := max(min(q.To, now+1), q.From+1)
-	terms := slices.DeleteFunc(billing.BooksInForce(v, q.From, end), func(t billing.BookTerm) bool {
-		return q.BookID != "" && t.ID != q.BookID || q.Currency != "" && t.Currency != q.Currency
-	})
+	terms := billing.BooksInForceBefore(v, q.From, end, cmp.Or(q.before, v.NextIndex()))
+	terms = slices.DeleteFunc(terms, func(t billing.BookTerm) bool { return !q.selects(t) })
 	var ids []string
 	for _, t := range terms {
 		ids = append(ids, fmt.Sprintf("%q", t.ID))
 	}
 	switch ids = slices.Compact(ids); {
+	case len(ids) == 0 && q.before != 0: // a statement lists the usage without prices
+		return nil, nil
 	case len(ids) == 0 && q.BookID+q.Currency != "":
 		return nil, noBook("no approved price book with this ID or currency is in force in the time range: see `creto price books`")
 	case len(ids) == 0:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -53,9 +55,13 @@ type Question struct {
 	Owner            nhi.ID   // the root of the chain, or who acted without one; zero = all
 	GroupBy          []string // dimensions
 	GroupValues      []string // of GroupBy, in the same order; empty = all groups
+	// AtTimeOfUse places each cost in the account tree as it was then. A model call's time is that
+	// of its reservation.
+	AtTimeOfUse bool
 	Options
 
-	most uint64 // instead of MaxLeaves; for tests
+	most   uint64 // instead of MaxLeaves; for tests
+	before uint64 // for a statement: ignore the price books and reversals from this leaf on
 }
 
 // Options are what a server contributes to every query. All are optional.
@@ -80,8 +86,12 @@ type Answer struct {
 	Whole bool
 	// ReversedLater is how many of the tenant's leaves of the window were taken back after it. They are left out, as an adjustment leaves them out.
 	ReversedLater uint64
-	Groups        []Group    // the most expensive first
-	Books         []UsedBook // in time order; at least one
+	// MovedAccounts counts the accounts whose costs AtTimeOfUse would place elsewhere.
+	MovedAccounts int
+	// Restated is set with AtTimeOfUse if the range's statement can have another total.
+	Restated bool
+	Groups   []Group    // the most expensive first
+	Books    []UsedBook // in time order; at least one
 	// LinkProducts has each link's direct cost by product.
 	LinkProducts map[nhi.LinkID]map[string]price.Decimal
 
@@ -113,12 +123,13 @@ type Charge struct {
 	Ceiling                bool
 }
 
-// Account is what an account costs, where it stands now.
+// Account is what an account costs at one position in the tree. With AtTimeOfUse it can have several.
 type Account struct {
 	ID, Parent nhi.ID // no parent at the first
 	Depth      int
 	Direct     price.Decimal
 	Total      price.Decimal // with all accounts below it
+	Usage      ModelUsage    // likewise
 }
 
 // Link is what was spent under a link.
@@ -154,6 +165,13 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 		}
 	}
 	sum.fill(a, last.links)
+	if q.AtTimeOfUse {
+		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To})
+		if err != nil {
+			return nil, err
+		}
+		a.Restated = r.restated()
+	}
 	return a, nil
 }
 
@@ -187,12 +205,16 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 			return ErrLong
 		}
 		if len(windows) > 0 {
-			w.paths, w.chains, w.links = windows[0].paths, windows[0].chains, windows[0].links
+			w.paths, w.positions, w.chains, w.links = windows[0].paths, windows[0].positions, windows[0].chains, windows[0].links
 		}
 		windows = append(windows, w)
 		return nil
 	}
-	if first := terms[0]; q.From < first.From {
+	first := billing.BookTerm{From: q.To}
+	if len(terms) > 0 {
+		first = terms[0]
+	}
+	if q.From < first.From {
 		if err := add(&price.Book{ID: first.ID, Currency: first.Currency}, q.From, first.From); err != nil {
 			return nil, err
 		}
@@ -244,9 +266,10 @@ type window struct {
 	carryFrom uint64            // leaves from here on give the opening state
 	back      map[uint64]uint64 // leaves that are left out, with those that take them back
 
-	paths  map[nhi.ID][]nhi.ID // the root first
-	chains map[nhi.LinkID][]*registry.LinkRecord
-	links  map[nhi.LinkID]*registry.LinkRecord
+	paths     map[nhi.ID][]nhi.ID   // the root first
+	positions map[nhi.ID][]position // the latest first
+	chains    map[nhi.LinkID][]*registry.LinkRecord
+	links     map[nhi.LinkID]*registry.LinkRecord
 
 	earlier map[uint64]invoice.SandboxOwner // with ByChain: sandboxes that started before the window
 }
@@ -264,7 +287,7 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 	}
 	w := &window{
 		snap: s, view: v, tenant: t, q: q, paths: make(map[nhi.ID][]nhi.ID), chains: make(map[nhi.LinkID][]*registry.LinkRecord),
-		links: make(map[nhi.LinkID]*registry.LinkRecord), earlier: make(map[uint64]invoice.SandboxOwner),
+		links: make(map[nhi.LinkID]*registry.LinkRecord), earlier: make(map[uint64]invoice.SandboxOwner), positions: make(map[nhi.ID][]position),
 	}
 	if _, ok := meter.LookupAccount(v, q.Account); !ok {
 		return nil, ErrNoAccount
@@ -294,6 +317,9 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 		return nil, ErrLong
 	}
 	w.back, err = s.TakenBack(t.Slot, w.carryFrom, w.end)
+	if q.before != 0 {
+		maps.DeleteFunc(w.back, func(_, by uint64) bool { return by >= q.before })
+	}
 	return w, err
 }
 
@@ -332,6 +358,9 @@ func (w *window) draft(ctx context.Context, fn func(invoice.Cost)) (*invoice.Dra
 	}
 	d.Split(fn)
 	d.GroupBy(w.q.GroupBy)
+	if w.q.AtTimeOfUse { // so that a statement and the cost by model share their rollups
+		d.GroupBy(append(slices.Clip(w.q.GroupBy), kind.DimProvider))
+	}
 	return d, nil
 }
 
@@ -358,6 +387,11 @@ func (w *window) add(d *invoice.Draft, leaf *verify.Leaf, payload []byte) error 
 	if err != nil {
 		return err
 	}
+	label, err := w.useLabel(d, leaf, payload)
+	if err != nil {
+		return err
+	}
+	d.Label(label + w.dayLabel(leaf.Time))
 	return d.Add(leaf, payload)
 }
 
@@ -409,9 +443,9 @@ func (w *window) period() invoice.Period {
 	return invoice.Period{Tenant: w.tenant.ID.String(), From: time.Unix(0, w.q.From), To: time.Unix(0, w.q.To), Log: invoice.Interval{First: w.first, End: w.end}}
 }
 
-// counts returns where a cost stands in both trees, each from the top down; no path: it is not what was asked about.
-func (w *window) counts(c *invoice.Cost) (path []nhi.ID, chain []*registry.LinkRecord, err error) {
-	path = w.path(w.account(c.From))
+// counts returns where a cost at the end of an account path stands in both trees, each from the top
+// down; no path: it is not what was asked about.
+func (w *window) counts(c *invoice.Cost, path []nhi.ID) (_ []nhi.ID, chain []*registry.LinkRecord, err error) {
 	at := slices.Index(path, w.q.Account)
 	if at < 0 || !w.q.Agent.IsZero() && c.Agent != w.q.Agent {
 		return nil, nil, nil

@@ -8,6 +8,9 @@
 //   - Of the whole tenant, that is the net amount of the invoice for the same window, book and state.
 //   - The amounts of accounts that do not lie below one another add up: prices by tiers are the whole tenant's, shared by units.
 //
+// A statement is a period's cost by day, team, person, agent and model. It reads only the leaves before
+// the period's end, so later events cannot change it. What they change appears in later statements.
+//
 // [Rollups] cache daily subtotals for Query. They never change an answer.
 //
 // [Quoter] prices single events for money budgets, at the leader before consensus.

@@ -18,7 +18,7 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 	if !q.Account.IsZero() && !q.Link.IsZero() {
 		return nil, &kind.InvalidError{Field: "account", Reason: "cannot be combined with link"}
 	}
-	q.Rollups = nil // a proof depends on the log alone
+	q.Rollups, q.AtTimeOfUse = nil, false // a proof depends on the log alone
 	w, err := begin(s, t, q, now)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 			return nil
 		}
 		costs = append(costs, c)
-		path, _, err := w.counts(&c)
+		path, _, err := w.counts(&c, w.takeUse(&c).path)
 		if path != nil {
 			from[c.From] = true
 		}

@@ -8,6 +8,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
+const tokenMeterPrefix = "llm_tokens_"
+
 // ModelUsage counts model calls and their tokens, with or without a price.
 type ModelUsage struct {
 	Calls  uint64
@@ -32,7 +34,7 @@ type callSource struct {
 
 // add returns the usage that a cost adds to the earlier ones.
 func (n callCounter) add(c *invoice.Cost) ModelUsage {
-	if !strings.HasPrefix(c.Meter, "llm_tokens_") {
+	if !strings.HasPrefix(c.Meter, tokenMeterPrefix) {
 		return ModelUsage{}
 	}
 	all := callSource{from: c.From, agent: c.Agent, link: c.Link, group: c.Group}

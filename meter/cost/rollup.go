@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
@@ -50,7 +51,7 @@ func newRoller(w *window, d *invoice.Draft) *roller {
 	}
 	return &roller{
 		window: w, draft: d, omitted: slices.Sorted(maps.Keys(w.back)),
-		shape: fmt.Sprintf("%x %x %q", w.tenant.ID[:], shape[:], slices.Sorted(maps.Keys(w.q.Spenders))),
+		shape: fmt.Sprintf("%x %x %q %t", w.tenant.ID[:], shape[:], slices.Sorted(maps.Keys(w.q.Spenders)), w.q.AtTimeOfUse),
 	}
 }
 
@@ -64,7 +65,7 @@ func (r *roller) run(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		committed, err := r.timeOf(first)
+		committed, err := leafTime(r.snap, r.tenant, first)
 		if err != nil {
 			return err
 		}
@@ -86,8 +87,8 @@ func (r *roller) run(ctx context.Context) error {
 	return nil
 }
 
-func (r *roller) timeOf(index uint64) (time.Time, error) {
-	raw, err := r.snap.Leaf(r.tenant.Slot, index)
+func leafTime(s *ledger.Snapshot, t ledger.Tenant, index uint64) (time.Time, error) {
+	raw, err := s.Leaf(t.Slot, index)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -95,7 +96,7 @@ func (r *roller) timeOf(index uint64) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("read leaf %d: %w", index, err)
 	}
-	return time.Unix(0, leaf.Time), nil
+	return time.Unix(0, leaf.Time).UTC(), nil
 }
 
 var errLonger = errors.New("the day's rollup extends past the window")
@@ -131,6 +132,7 @@ func (r *roller) addUnit(ctx context.Context, first uint64, committed time.Time,
 	if r.buildOnly {
 		return end, nil
 	}
+	r.draft.Label(r.dayLabel(committed.UnixNano()))
 	if err := r.draft.AddSubtotals(u.Usage); err != nil {
 		return 0, err
 	}
@@ -174,8 +176,15 @@ func (r *roller) extend(ctx context.Context, name string, u *rollup, first, end 
 				return errFull
 			}
 			u.Listed = append(u.Listed, leaf.Index)
-		} else if err := part.Add(leaf, payload); err != nil {
-			return err
+		} else {
+			label, err := r.useLabel(part, leaf, payload)
+			if err != nil {
+				return err
+			}
+			part.Label(label)
+			if err := part.Add(leaf, payload); err != nil {
+				return err
+			}
 		}
 		u.End = leaf.Index + 1
 		return nil

@@ -79,6 +79,8 @@ func toStatus(err error) error {
 		return status.Error(codes.FailedPrecondition, defined.Error())
 	case errors.As(err, &scale):
 		return status.Error(codes.FailedPrecondition, scale.Error())
+	case errors.Is(err, errPrunedPeriod):
+		return status.Error(codes.FailedPrecondition, errPrunedPeriod.Error())
 	case errors.Is(err, ErrNoAccount):
 		return status.Error(codes.NotFound, ErrNoAccount.Error())
 	case errors.Is(err, ErrNoLink):
@@ -127,7 +129,7 @@ func (s *service) QueryCost(ctx context.Context, req *cretov1.QueryCostRequest) 
 // StreamCost is QueryCost for a window of any size.
 func (s *service) StreamCost(req *cretov1.QueryCostRequest, stream grpc.ServerStreamingServer[cretov1.QueryCostResponse]) error {
 	news := func(p *cretov1.Progress) *cretov1.QueryCostResponse { return &cretov1.QueryCostResponse{Progress: p} }
-	return scan.Answer(s.scans, stream, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryCostResponse, error) {
+	return scan.Answer(s.scans, pagedStatement{stream}, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryCostResponse, error) {
 		return s.queryCost(stream.Context(), req, p)
 	})
 }
@@ -144,9 +146,12 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 		return nil, err
 	}
 	q.Progress, q.Options, q.GroupBy, q.BookID, q.Currency = progress, s.options, req.GetGroupBy(), req.GetBookId(), req.GetCurrency()
-	q.GroupValues = req.GetGroupValues()
+	q.GroupValues, q.AtTimeOfUse = req.GetGroupValues(), req.GetAtTimeOfUse()
 	res := &cretov1.QueryCostResponse{}
 	err = s.logs.Snapshot(ctx, tenant, req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
+		if res.Read = info; req.GetStatement() {
+			return fillStatement(ctx, snap, t, q, res)
+		}
 		a, err := Query(ctx, snap, t, q, info.GetTimeNs())
 		if err != nil {
 			return err
@@ -156,7 +161,7 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 			return err
 		}
 		a.fill(res)
-		if res.Read = info; q.Book != nil {
+		if res.AtTimeOfUse = q.AtTimeOfUse; q.Book != nil {
 			res.BookProblem = bookProblem(v, q, info.GetTimeNs())
 		}
 		return nil
@@ -190,6 +195,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	}
 	res.Amount, res.Exact = a.Amount.String(), a.Whole
 	res.ReversedLater, res.ModelUsage = a.ReversedLater, a.Usage.proto()
+	res.MovedAccounts, res.Restated = uint32(a.MovedAccounts), a.Restated
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"
 	}
@@ -207,7 +213,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	}
 	for _, x := range a.Accounts {
 		row := &cretov1.AccountCost{Account: x.ID[:], Depth: uint32(x.Depth), Direct: x.Direct.String(), Total: x.Total.String()}
-		row.ModelUsage = a.AccountUsage[x.ID].proto()
+		row.ModelUsage = x.Usage.proto()
 		if !x.Parent.IsZero() {
 			row.Parent = x.Parent[:]
 		}

@@ -23,17 +23,16 @@ type totals struct {
 	dims     int
 	groups   map[string]*Group
 
-	calls        callCounter
-	usage        ModelUsage
-	accountUsage map[nhi.ID]ModelUsage
-	linkUsage    map[nhi.LinkID]ModelUsage
+	calls callCounter
+	usage ModelUsage
+	moved map[nhi.ID]bool
 }
 
 func newTotals(dims int) *totals {
 	return &totals{
 		charges: make(map[[2]string]*Charge), accounts: newTree[nhi.ID](), links: newTree[nhi.LinkID](),
 		dims: dims, groups: make(map[string]*Group), products: make(map[nhi.LinkID]map[string]price.Decimal),
-		calls: make(callCounter), accountUsage: make(map[nhi.ID]ModelUsage), linkUsage: make(map[nhi.LinkID]ModelUsage),
+		calls: make(callCounter), moved: make(map[nhi.ID]bool),
 	}
 }
 
@@ -46,26 +45,36 @@ func (t *totals) addWindow(ctx context.Context, w *window) error {
 		}
 	}
 	group := strings.Join(w.q.GroupValues, invoice.GroupSeparator)
+	checked := make(map[callSource]bool) // for moves
 	_, err := w.costs(ctx, func(c invoice.Cost) error {
+		labeled := c
+		u := w.takeUse(&c)
 		if len(w.q.GroupValues) > 0 && t.groupKey(&c) != group {
 			return nil
 		}
-		path, chain, err := w.counts(&c)
+		path, chain, err := w.counts(&c, u.path)
+		if source := (callSource{from: c.From, agent: c.Agent, link: c.Link}); err == nil && !w.q.AtTimeOfUse && !checked[source] {
+			var moved bool
+			if moved, err = w.movedSinceUse(&c, path); moved {
+				t.moved[w.account(c.From)] = true
+			}
+			checked[source] = true
+		}
 		if err != nil || path == nil {
 			return err
 		}
 		t.amount = t.amount.Add(c.Amount)
 		t.addCharge(&c, ceilings[c.Charge])
-		usage := t.calls.add(&c)
+		usage := t.calls.add(&labeled)
 		t.addGroup(&c, usage)
-		t.accounts.add(path, c.Amount)
+		t.accounts.add(path, c.Amount, usage)
 		ids := make([]nhi.LinkID, max(len(chain), 1)) // the zero ID stands for no delegation
 		for i, l := range chain {
 			ids[i] = l.ID
 		}
-		t.links.add(ids, c.Amount)
+		t.links.add(ids, c.Amount, usage)
 		t.addProduct(&c)
-		t.addUsage(path, ids, usage)
+		t.usage = t.usage.plus(usage)
 		if max(len(t.charges), len(t.groups), len(t.accounts.nodes), len(t.links.nodes)) > MaxRows {
 			return ErrTooWide
 		}
@@ -92,16 +101,6 @@ func (t *totals) addProduct(c *invoice.Cost) {
 	amounts[product] = amounts[product].Add(c.Amount)
 }
 
-func (t *totals) addUsage(accounts []nhi.ID, links []nhi.LinkID, usage ModelUsage) {
-	t.usage = t.usage.plus(usage)
-	for _, id := range accounts {
-		t.accountUsage[id] = t.accountUsage[id].plus(usage)
-	}
-	for _, id := range links {
-		t.linkUsage[id] = t.linkUsage[id].plus(usage)
-	}
-}
-
 func (t *totals) groupKey(c *invoice.Cost) string {
 	return cmp.Or(c.Group, strings.Repeat(invoice.GroupSeparator, t.dims-1))
 }
@@ -123,8 +122,8 @@ func (t *totals) addGroup(c *invoice.Cost, usage ModelUsage) {
 
 // fill writes the breakdowns into an answer.
 func (t *totals) fill(a *Answer, links map[nhi.LinkID]*registry.LinkRecord) {
-	a.Amount, a.LinkProducts = t.amount, t.products
-	a.Usage, a.AccountUsage, a.LinkUsage = t.usage, t.accountUsage, t.linkUsage
+	a.Amount, a.LinkProducts, a.MovedAccounts = t.amount, t.products, len(t.moved)
+	a.Usage, a.AccountUsage, a.LinkUsage = t.usage, make(map[nhi.ID]ModelUsage), make(map[nhi.LinkID]ModelUsage)
 	for _, x := range t.charges {
 		a.Charges = append(a.Charges, *x)
 	}
@@ -136,13 +135,14 @@ func (t *totals) fill(a *Answer, links map[nhi.LinkID]*registry.LinkRecord) {
 	}
 	slices.SortFunc(a.Groups, func(a, b Group) int { return cmp.Or(b.Amount.Cmp(a.Amount), slices.Compare(a.Values, b.Values)) })
 	t.accounts.walk(func(n *node[nhi.ID]) {
-		a.Accounts = append(a.Accounts, Account{n.id, n.parent, n.depth, n.direct, n.total})
+		a.Accounts = append(a.Accounts, Account{n.id, n.parent, n.depth, n.direct, n.total, n.usage})
+		a.AccountUsage[n.id] = a.AccountUsage[n.id].plus(n.usage)
 	})
 	t.links.walk(func(n *node[nhi.LinkID]) {
 		l := Link{ID: n.id, Parent: n.parent, Depth: n.depth, Direct: n.direct, Total: n.total}
 		if r := links[n.id]; r != nil {
 			l.Issuer, l.Subject = r.Link.Issuer, r.Link.Subject
 		}
-		a.Links = append(a.Links, l)
+		a.Links, a.LinkUsage[n.id] = append(a.Links, l), n.usage
 	})
 }

@@ -15,34 +15,41 @@ type name interface {
 
 // tree adds up amounts from each node to all above it. The zero id is above the first ones.
 type tree[ID name] struct {
-	nodes map[ID]*node[ID]
+	nodes map[place[ID]]*node[ID]
 	top   []*node[ID]
+}
+
+// place tells apart the nodes of an account that had several parents.
+type place[ID name] struct {
+	above *node[ID]
+	id    ID
 }
 
 type node[ID name] struct {
 	id, parent    ID
 	depth         int
 	direct, total price.Decimal
+	usage         ModelUsage // with those below
 	below         []*node[ID]
 }
 
-func newTree[ID name]() *tree[ID] { return &tree[ID]{nodes: make(map[ID]*node[ID])} }
+func newTree[ID name]() *tree[ID] { return &tree[ID]{nodes: make(map[place[ID]]*node[ID])} }
 
 // add counts an amount at the end of a path, which leads from the top down.
-func (t *tree[ID]) add(path []ID, amount price.Decimal) {
+func (t *tree[ID]) add(path []ID, amount price.Decimal, usage ModelUsage) {
 	var above *node[ID]
 	for i, id := range path {
-		n := t.nodes[id]
+		n := t.nodes[place[ID]{above, id}]
 		if n == nil {
 			n = &node[ID]{id: id, depth: i}
-			t.nodes[id] = n
+			t.nodes[place[ID]{above, id}] = n
 			if above == nil {
 				t.top = append(t.top, n)
 			} else {
 				n.parent, above.below = above.id, append(above.below, n)
 			}
 		}
-		n.total, above = n.total.Add(amount), n
+		n.total, n.usage, above = n.total.Add(amount), n.usage.plus(usage), n
 	}
 	above.direct = above.direct.Add(amount)
 }

@@ -29,6 +29,10 @@ const GroupSeparator = "\xff"
 // Cost.Group has the values, or is empty for costs without an event. Call it before the first leaf.
 func (d *Draft) GroupBy(dims []string) { d.groupBy = dims }
 
+// Label sets a suffix of Cost.Group for the leaves and subtotals that are added next, so that Split
+// reports their costs separately.
+func (d *Draft) Label(suffix string) { d.label = suffix }
+
 func (d *Draft) groupOf(dims []kind.Dim) string {
 	if len(d.groupBy) == 0 {
 		return ""

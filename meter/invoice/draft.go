@@ -68,6 +68,7 @@ type Draft struct {
 
 	costs   func(Cost) // see Split
 	groupBy []string   // see GroupBy
+	label   string     // see Label
 
 	before *Draft // nil, or the part of the month that is billed already: of the leaves before until
 	until  int64
@@ -313,7 +314,7 @@ func (d *Draft) group(k groupKey, of map[string]string, m *meterOf) (*group, err
 }
 
 func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
-	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims)}
+	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label}
 	of := map[string]string{}
 	switch {
 	case leaf.Reverses != nil:

@@ -91,7 +91,7 @@ func (d *Draft) AddSubtotals(list []Subtotal) error {
 		if s.InBook {
 			m = d.meters[s.Meter]
 		}
-		g, err := d.group(groupKey{meter: s.Meter, dims: s.Dims, from: s.From, agent: s.Agent, link: s.Link, by: s.Group}, s.Of, m)
+		g, err := d.group(groupKey{meter: s.Meter, dims: s.Dims, from: s.From, agent: s.Agent, link: s.Link, by: s.Group + d.label}, s.Of, m)
 		if err != nil {
 			return err
 		}

@@ -291,7 +291,7 @@ func TestReports(t *testing.T) {
 
 	t.Run("Roles", func(t *testing.T) {
 		v := newViewer(t, d, "dev-approver")
-		v.get("spend?period=last-month", 200, "25.96", "Acme", "planner", "IDs are shown instead of names")
+		v.get("spend?period=last-month", 200, "25.96", "Acme", "planner", "dev-owner › planner")
 		v.get("budgets", 200, "900.00 USD", "cannot list delegations")
 		d.creto(t, "role", "set", "dev-approver", "approver")
 		for _, path := range []string{"spend", "budgets", "invoices", "invoices/INV-000001/pdf", "events/3/proof"} {

@@ -21,7 +21,8 @@ type Set struct {
 	Person nhi.ID
 	Links  map[nhi.LinkID]bool // of the chains that start at the person
 	Agents map[nhi.ID]bool
-	// Accounts are those that the person's delegations name. Parents are the accounts above them.
+	// Accounts are those that the person's delegations name. Parents are the accounts that are or
+	// were above them.
 	Accounts, Parents map[nhi.ID]bool
 
 	// The links that are valid now, and the accounts that they name. An account that has passed to
@@ -88,9 +89,14 @@ func (s *Set) add(v ledger.View, record *registry.LinkRecord, now int64) {
 		if !named || err != nil {
 			continue
 		}
-		path, exists := meter.Path(v, account, nil)
+		path, moved, exists := meter.PathAt(v, account, v.NextIndex())
 		if !exists {
 			continue
+		}
+		for moved > 0 { // cost reports name the teams that had the account before
+			var former []nhi.ID
+			former, moved, _ = meter.PathAt(v, account, moved-1)
+			path = append(path, former...)
 		}
 		if s.Accounts[account] = true; live {
 			s.LiveAccounts[account] = true

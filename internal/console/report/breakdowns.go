@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/names"
@@ -141,16 +142,23 @@ func (b *breakdowns) teams(ctx context.Context, accounts []*cretov1.AccountCost)
 	}
 }
 
+// people lists what was used under each person's delegations.
+func (b *breakdowns) people(ctx context.Context, links []*cretov1.LinkCost) {
+	amounts, usage := make(map[nhi.ID]price.Decimal), make(map[nhi.ID]Usage)
+	for _, l := range links {
+		if id := names.ToID(l.GetIssuer()); l.GetDepth() == 0 {
+			amounts[id], usage[id] = amounts[id].Add(b.parse(l.GetTotal())), usage[id].plus(usageOf(l.GetModelUsage(), b.decimals))
+		}
+	}
+	b.identities(ctx, &b.spend.People, amounts, usage)
+}
+
 // agents lists what each agent used itself, under any of its delegations.
 func (b *breakdowns) agents(ctx context.Context, links []*cretov1.LinkCost) {
 	amounts, usage := make(map[nhi.ID]price.Decimal), make(map[nhi.ID]Usage)
 	subjects := make(map[string]nhi.ID) // by link
-	var agents []nhi.ID
 	for _, l := range links {
 		agent, used := names.ToID(l.GetSubject()), usageOf(l.GetModelUsage(), b.decimals)
-		if _, seen := amounts[agent]; !seen {
-			agents = append(agents, agent)
-		}
 		subjects[string(l.GetLinkId())] = agent
 		amounts[agent], usage[agent] = amounts[agent].Add(b.parse(l.GetDirect())), usage[agent].plus(used)
 		if l.GetDepth() > 0 {
@@ -158,16 +166,20 @@ func (b *breakdowns) agents(ctx context.Context, links []*cretov1.LinkCost) {
 			usage[parent] = usage[parent].minus(used)
 		}
 	}
-	agents = slices.DeleteFunc(agents, func(id nhi.ID) bool { return amounts[id].IsZero() && usage[id].Tokens.IsZero() })
-	slices.SortStableFunc(agents, func(x, y nhi.ID) int { return amounts[y].Cmp(amounts[x]) })
-	agents = limit(b.spend, &b.spend.Agents, agents)
-	b.describeAll(ctx, names.Identity, agents)
-	for _, id := range agents {
+	b.identities(ctx, &b.spend.Agents, amounts, usage)
+}
+
+// identities fills a table with a row for each identity that used something.
+func (b *breakdowns) identities(ctx context.Context, t *Table, amounts map[nhi.ID]price.Decimal, usage map[nhi.ID]Usage) {
+	ids := slices.SortedFunc(maps.Keys(amounts), func(x, y nhi.ID) int { return cmp.Or(amounts[y].Cmp(amounts[x]), slices.Compare(x[:], y[:])) })
+	ids = limit(b.spend, t, slices.DeleteFunc(ids, func(id nhi.ID) bool { return amounts[id].IsZero() && usage[id].Tokens.IsZero() }))
+	b.describeAll(ctx, names.Identity, ids)
+	for _, id := range ids {
 		row := b.row(noDelegation, amounts[id], usage[id])
 		if !id.IsZero() {
 			row.Name, row.Filter = b.identityName(ctx, id), id.String()
 		}
-		b.spend.Agents.Rows = append(b.spend.Agents.Rows, row)
+		t.Rows = append(t.Rows, row)
 	}
 }
 

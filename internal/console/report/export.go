@@ -13,6 +13,7 @@ type Export struct {
 	Name   string
 	Header []string
 	Rows   [][]string
+	File   []byte // the finished CSV, instead of Header and Rows
 }
 
 func newExport(name string, header ...string) *Export { return &Export{Name: name, Header: header} }
@@ -39,17 +40,20 @@ func exportTime(ns int64) string {
 
 const timeTable = "time"
 
-// Export returns a breakdown, by default that by agent, or the chart's data.
+// Export returns a breakdown, by default that by agent, the chart's data or the statement.
 func (s *Spend) Export(table string) (*Export, error) {
-	if table == timeTable {
+	switch table {
+	case timeTable:
 		return s.exportChart()
+	case statementTable:
+		return &Export{Name: s.fileName(table), File: s.statement}, nil
 	}
 	table = cmp.Or(table, "agent")
-	t, ok := map[string]Table{"agent": s.Agents, "team": s.Teams, "model": s.Models, "product": s.Products, "delegation": s.Delegations}[table]
+	t, ok := map[string]Table{"person": s.People, "agent": s.Agents, "team": s.Teams, "model": s.Models, "product": s.Products, "delegation": s.Delegations}[table]
 	if !ok {
 		return nil, unknownTable(table)
 	}
-	e := newExport("spend-by-"+table, table, "id", "depth", "calls", "tokens", "amount", "currency", "partly_unpriced")
+	e := newExport(s.fileName("spend-by-"+table), table, "id", "depth", "calls", "tokens", "amount", "currency", "partly_unpriced")
 	for _, r := range t.Rows {
 		e.add(r.Name, r.Filter, r.Depth, r.Usage.Calls.Decimal, r.Usage.Tokens.Decimal, r.Total.Exact, s.Currency, r.Unpriced)
 	}
@@ -57,7 +61,7 @@ func (s *Spend) Export(table string) (*Export, error) {
 }
 
 func (s *Spend) exportChart() (*Export, error) {
-	e := newExport("spend-over-time", "start", s.By, "amount", "currency")
+	e := newExport(s.fileName("spend-over-time"), "start", s.By, "amount", "currency")
 	if s.Chart == nil {
 		if s.Total.Exact != "" && s.Total.Exact != "0" {
 			return nil, errSlow

@@ -43,13 +43,14 @@ type Spend struct {
 	Usage   Usage
 	Chart   *Chart // nil if there is no cost, or if Notes says why
 
-	Agents, Teams, Models, Products, Delegations Table
-	Reported                                     []string // money that programs reported, by currency
-	Unpriced                                     []string // quantities without a price, by meter
-	Notes                                        []string
-	Command                                      string // prints the same total
+	People, Agents, Teams, Models, Products, Delegations Table
+	Reported                                             []string // money that programs reported, by currency
+	Unpriced                                             []string // quantities without a price, by meter
+	Notes                                                []string
+	Command                                              string // prints the same total
 
-	export bool // the tables have all rows
+	export    bool   // the tables have all rows
+	statement []byte // set instead of the tables if the query asks for it
 }
 
 // Groupings returns the ways to divide the chart into series.
@@ -75,7 +76,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, inputErrorf("Spend cannot be grouped by %q.", s.By)
 	}
 	req := &cretov1.QueryCostRequest{
-		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{"model"},
+		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{"model"}, AtTimeOfUse: true,
 	}
 	if err := r.filter(ctx, s, q, req); err != nil {
 		return s, err
@@ -85,6 +86,9 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 	}
 	if err := s.chooseBook(books, q.Get("book"), now); err != nil {
 		return s, err
+	}
+	if s.export && q.Get("table") == statementTable {
+		return s, r.statement(ctx, s, req)
 	}
 	if s.Book == "" {
 		return s, r.unpricedUsage(ctx, s, req)
@@ -220,10 +224,11 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 	}
 	b.models(res.GetGroups())
 	b.teams(ctx, res.GetAccounts())
+	b.people(ctx, res.GetLinks())
 	b.agents(ctx, res.GetLinks())
 	b.delegations(ctx, res.GetLinks())
 	s.addNotes(res, ceilings)
-	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s", cliTime(s.From), cliTime(s.To))
+	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s --at-time-of-use", cliTime(s.From), cliTime(s.To))
 	if len(s.Books) > 1 {
 		s.Command += " --book '" + strings.ReplaceAll(s.Book, "'", `'\''`) + "'"
 	}
@@ -240,6 +245,9 @@ func (s *Spend) addNotes(res *cretov1.QueryCostResponse, ceilings []string) {
 	}
 	if n := res.GetReversedLater(); n > 0 {
 		note("The total excludes usage that was reversed after this period (reports: %d). The period's invoice includes it, and a later invoice adjusts it.", n)
+	}
+	if res.GetRestated() && s.HasStatement() {
+		note("The statement can have another total. This page counts reversals and backdated prices on the day of the usage, and statements on the day of the correction.")
 	}
 	if slices.ContainsFunc(ceilings, price.IsEstimate) {
 		note("The cost is estimated: a model that the price book does not list has its family's fallback price. Add the real price with creto price add-model.")

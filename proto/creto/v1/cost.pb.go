@@ -49,6 +49,12 @@ type QueryCostRequest struct {
 	Owner []byte `protobuf:"bytes,12,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Filter by the values of the dimensions in group_by, in the same order. Empty means all groups.
 	GroupValues []string `protobuf:"bytes,13,rep,name=group_values,json=groupValues,proto3" json:"group_values,omitempty"`
+	// Use the account tree as it was at the time of each use, also for the account filter. An
+	// account that moved then has a row under each of its parents.
+	AtTimeOfUse bool `protobuf:"varint,14,opt,name=at_time_of_use,json=atTimeOfUse,proto3" json:"at_time_of_use,omitempty"`
+	// Return the statement of the time range instead of the breakdowns. Later events do not change it.
+	// The range must be whole UTC days. It cannot be combined with book or group_by.
+	Statement bool `protobuf:"varint,15,opt,name=statement,proto3" json:"statement,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	// Alternative to account: the ID as printed by the CLI.
@@ -184,6 +190,20 @@ func (x *QueryCostRequest) GetGroupValues() []string {
 	return nil
 }
 
+func (x *QueryCostRequest) GetAtTimeOfUse() bool {
+	if x != nil {
+		return x.AtTimeOfUse
+	}
+	return false
+}
+
+func (x *QueryCostRequest) GetStatement() bool {
+	if x != nil {
+		return x.Statement
+	}
+	return false
+}
+
 func (x *QueryCostRequest) GetTenantText() string {
 	if x != nil {
 		return x.TenantText
@@ -247,8 +267,18 @@ type QueryCostResponse struct {
 	// Set if the request has group_by. The most expensive group comes first.
 	Groups []*GroupCost `protobuf:"bytes,14,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The price books that were used, in time order.
-	Books         []*CostBook `protobuf:"bytes,15,rep,name=books,proto3" json:"books,omitempty"`
-	ModelUsage    *ModelUsage `protobuf:"bytes,16,opt,name=model_usage,json=modelUsage,proto3" json:"model_usage,omitempty"`
+	Books      []*CostBook `protobuf:"bytes,15,rep,name=books,proto3" json:"books,omitempty"`
+	ModelUsage *ModelUsage `protobuf:"bytes,16,opt,name=model_usage,json=modelUsage,proto3" json:"model_usage,omitempty"`
+	// Accounts that moved after their usage, so that at_time_of_use gives another result.
+	MovedAccounts uint32 `protobuf:"varint,17,opt,name=moved_accounts,json=movedAccounts,proto3" json:"moved_accounts,omitempty"`
+	// True if the request had at_time_of_use. Older servers ignore that field.
+	AtTimeOfUse bool `protobuf:"varint,18,opt,name=at_time_of_use,json=atTimeOfUse,proto3" json:"at_time_of_use,omitempty"`
+	// With at_time_of_use: a reversal or a backdated price book crosses an end of the time range, so
+	// the statement can have another total.
+	Restated bool `protobuf:"varint,19,opt,name=restated,proto3" json:"restated,omitempty"`
+	// Set if the request has statement. StreamCost sends it in several messages, and the last has
+	// read. QueryCost returns at most 10,000 rows.
+	Statement     *StatementPage `protobuf:"bytes,20,opt,name=statement,proto3" json:"statement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -395,6 +425,254 @@ func (x *QueryCostResponse) GetModelUsage() *ModelUsage {
 	return nil
 }
 
+func (x *QueryCostResponse) GetMovedAccounts() uint32 {
+	if x != nil {
+		return x.MovedAccounts
+	}
+	return 0
+}
+
+func (x *QueryCostResponse) GetAtTimeOfUse() bool {
+	if x != nil {
+		return x.AtTimeOfUse
+	}
+	return false
+}
+
+func (x *QueryCostResponse) GetRestated() bool {
+	if x != nil {
+		return x.Restated
+	}
+	return false
+}
+
+func (x *QueryCostResponse) GetStatement() *StatementPage {
+	if x != nil {
+		return x.Statement
+	}
+	return nil
+}
+
+// StatementPage has consecutive rows of a statement.
+type StatementPage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rows          []*StatementRow        `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatementPage) Reset() {
+	*x = StatementPage{}
+	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatementPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatementPage) ProtoMessage() {}
+
+func (x *StatementPage) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatementPage.ProtoReflect.Descriptor instead.
+func (*StatementPage) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StatementPage) GetRows() []*StatementRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+// StatementRow is what one agent used of one model or product on one day. Numbers are exact decimals.
+type StatementRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The UTC day on which the ledger recorded it, such as 2026-12-31.
+	Day string `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	// The team at the time of use, after the teams above it. Empty for usage outside any team.
+	Teams [][]byte `protobuf:"bytes,2,rep,name=teams,proto3" json:"teams,omitempty"`
+	// The root of the delegation chain. Empty without a delegation.
+	Person  []byte `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`
+	Agent   []byte `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`
+	Product string `protobuf:"bytes,5,opt,name=product,proto3" json:"product,omitempty"`
+	// For a gateway call without a provider, the name of its deployment.
+	Provider string `protobuf:"bytes,6,opt,name=provider,proto3" json:"provider,omitempty"`
+	Model    string `protobuf:"bytes,7,opt,name=model,proto3" json:"model,omitempty"`
+	// Neither read from nor written to the provider's cache.
+	InputTokens      string `protobuf:"bytes,8,opt,name=input_tokens,json=inputTokens,proto3" json:"input_tokens,omitempty"`
+	OutputTokens     string `protobuf:"bytes,9,opt,name=output_tokens,json=outputTokens,proto3" json:"output_tokens,omitempty"`
+	CachedTokens     string `protobuf:"bytes,10,opt,name=cached_tokens,json=cachedTokens,proto3" json:"cached_tokens,omitempty"`
+	CacheWriteTokens string `protobuf:"bytes,11,opt,name=cache_write_tokens,json=cacheWriteTokens,proto3" json:"cache_write_tokens,omitempty"`
+	Amount           string `protobuf:"bytes,12,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Empty if no price book was in force.
+	Currency string `protobuf:"bytes,13,opt,name=currency,proto3" json:"currency,omitempty"`
+	// True if the amount excludes usage that has no price.
+	Unpriced bool `protobuf:"varint,14,opt,name=unpriced,proto3" json:"unpriced,omitempty"`
+	// Empty, late_call (a call of an earlier day) or adjustment (a reversal or a backdated price book
+	// changed an earlier period).
+	Correction string `protobuf:"bytes,15,opt,name=correction,proto3" json:"correction,omitempty"`
+	// The day that a correction belongs to.
+	CorrectedDay  string `protobuf:"bytes,16,opt,name=corrected_day,json=correctedDay,proto3" json:"corrected_day,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatementRow) Reset() {
+	*x = StatementRow{}
+	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatementRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatementRow) ProtoMessage() {}
+
+func (x *StatementRow) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatementRow.ProtoReflect.Descriptor instead.
+func (*StatementRow) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StatementRow) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *StatementRow) GetTeams() [][]byte {
+	if x != nil {
+		return x.Teams
+	}
+	return nil
+}
+
+func (x *StatementRow) GetPerson() []byte {
+	if x != nil {
+		return x.Person
+	}
+	return nil
+}
+
+func (x *StatementRow) GetAgent() []byte {
+	if x != nil {
+		return x.Agent
+	}
+	return nil
+}
+
+func (x *StatementRow) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+func (x *StatementRow) GetProvider() string {
+	if x != nil {
+		return x.Provider
+	}
+	return ""
+}
+
+func (x *StatementRow) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *StatementRow) GetInputTokens() string {
+	if x != nil {
+		return x.InputTokens
+	}
+	return ""
+}
+
+func (x *StatementRow) GetOutputTokens() string {
+	if x != nil {
+		return x.OutputTokens
+	}
+	return ""
+}
+
+func (x *StatementRow) GetCachedTokens() string {
+	if x != nil {
+		return x.CachedTokens
+	}
+	return ""
+}
+
+func (x *StatementRow) GetCacheWriteTokens() string {
+	if x != nil {
+		return x.CacheWriteTokens
+	}
+	return ""
+}
+
+func (x *StatementRow) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *StatementRow) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *StatementRow) GetUnpriced() bool {
+	if x != nil {
+		return x.Unpriced
+	}
+	return false
+}
+
+func (x *StatementRow) GetCorrection() string {
+	if x != nil {
+		return x.Correction
+	}
+	return ""
+}
+
+func (x *StatementRow) GetCorrectedDay() string {
+	if x != nil {
+		return x.CorrectedDay
+	}
+	return ""
+}
+
 // ModelUsage counts model calls and their tokens, with or without a price. It is absent if there
 // are none.
 type ModelUsage struct {
@@ -409,7 +687,7 @@ type ModelUsage struct {
 
 func (x *ModelUsage) Reset() {
 	*x = ModelUsage{}
-	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	mi := &file_creto_v1_cost_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +699,7 @@ func (x *ModelUsage) String() string {
 func (*ModelUsage) ProtoMessage() {}
 
 func (x *ModelUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[2]
+	mi := &file_creto_v1_cost_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +712,7 @@ func (x *ModelUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelUsage.ProtoReflect.Descriptor instead.
 func (*ModelUsage) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ModelUsage) GetCalls() uint64 {
@@ -467,7 +745,7 @@ type GroupCost struct {
 
 func (x *GroupCost) Reset() {
 	*x = GroupCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	mi := &file_creto_v1_cost_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +757,7 @@ func (x *GroupCost) String() string {
 func (*GroupCost) ProtoMessage() {}
 
 func (x *GroupCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[3]
+	mi := &file_creto_v1_cost_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +770,7 @@ func (x *GroupCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCost.ProtoReflect.Descriptor instead.
 func (*GroupCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GroupCost) GetValues() []string {
@@ -536,7 +814,7 @@ type CostBook struct {
 
 func (x *CostBook) Reset() {
 	*x = CostBook{}
-	mi := &file_creto_v1_cost_proto_msgTypes[4]
+	mi := &file_creto_v1_cost_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +826,7 @@ func (x *CostBook) String() string {
 func (*CostBook) ProtoMessage() {}
 
 func (x *CostBook) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[4]
+	mi := &file_creto_v1_cost_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +839,7 @@ func (x *CostBook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CostBook.ProtoReflect.Descriptor instead.
 func (*CostBook) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CostBook) GetId() string {
@@ -605,7 +883,7 @@ type ProductCost struct {
 
 func (x *ProductCost) Reset() {
 	*x = ProductCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[5]
+	mi := &file_creto_v1_cost_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +895,7 @@ func (x *ProductCost) String() string {
 func (*ProductCost) ProtoMessage() {}
 
 func (x *ProductCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[5]
+	mi := &file_creto_v1_cost_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +908,7 @@ func (x *ProductCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductCost.ProtoReflect.Descriptor instead.
 func (*ProductCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProductCost) GetProduct() string {
@@ -671,7 +949,7 @@ type ChargeCost struct {
 
 func (x *ChargeCost) Reset() {
 	*x = ChargeCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[6]
+	mi := &file_creto_v1_cost_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +961,7 @@ func (x *ChargeCost) String() string {
 func (*ChargeCost) ProtoMessage() {}
 
 func (x *ChargeCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[6]
+	mi := &file_creto_v1_cost_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +974,7 @@ func (x *ChargeCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargeCost.ProtoReflect.Descriptor instead.
 func (*ChargeCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ChargeCost) GetMeter() string {
@@ -741,7 +1019,8 @@ func (x *ChargeCost) GetCeiling() bool {
 	return false
 }
 
-// AccountCost is the cost of an account at its current position in the account tree.
+// AccountCost is the cost of an account at its position in the account tree, by default the current
+// one.
 type AccountCost struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Account []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
@@ -759,7 +1038,7 @@ type AccountCost struct {
 
 func (x *AccountCost) Reset() {
 	*x = AccountCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[7]
+	mi := &file_creto_v1_cost_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +1050,7 @@ func (x *AccountCost) String() string {
 func (*AccountCost) ProtoMessage() {}
 
 func (x *AccountCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[7]
+	mi := &file_creto_v1_cost_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +1063,7 @@ func (x *AccountCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccountCost.ProtoReflect.Descriptor instead.
 func (*AccountCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AccountCost) GetAccount() []byte {
@@ -852,7 +1131,7 @@ type LinkCost struct {
 
 func (x *LinkCost) Reset() {
 	*x = LinkCost{}
-	mi := &file_creto_v1_cost_proto_msgTypes[8]
+	mi := &file_creto_v1_cost_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1143,7 @@ func (x *LinkCost) String() string {
 func (*LinkCost) ProtoMessage() {}
 
 func (x *LinkCost) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[8]
+	mi := &file_creto_v1_cost_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1156,7 @@ func (x *LinkCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkCost.ProtoReflect.Descriptor instead.
 func (*LinkCost) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LinkCost) GetLinkId() []byte {
@@ -970,7 +1249,7 @@ type GetCostProofRequest struct {
 
 func (x *GetCostProofRequest) Reset() {
 	*x = GetCostProofRequest{}
-	mi := &file_creto_v1_cost_proto_msgTypes[9]
+	mi := &file_creto_v1_cost_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1261,7 @@ func (x *GetCostProofRequest) String() string {
 func (*GetCostProofRequest) ProtoMessage() {}
 
 func (x *GetCostProofRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cost_proto_msgTypes[9]
+	mi := &file_creto_v1_cost_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1274,7 @@ func (x *GetCostProofRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCostProofRequest.ProtoReflect.Descriptor instead.
 func (*GetCostProofRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cost_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cost_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetCostProofRequest) GetTenant() []byte {
@@ -1079,7 +1358,7 @@ var File_creto_v1_cost_proto protoreflect.FileDescriptor
 
 const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
-	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xd6\x05\n" +
+	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\x99\x06\n" +
 	"\x10QueryCostRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
@@ -1097,7 +1376,9 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	" \x01(\tB\b\xbaH\x05r\x03(\xc8\x01R\x06bookId\x12#\n" +
 	"\bcurrency\x18\v \x01(\tB\a\xbaH\x04r\x02\x18\x03R\bcurrency\x12\x1d\n" +
 	"\x05owner\x18\f \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05owner\x12+\n" +
-	"\fgroup_values\x18\r \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\bR\vgroupValues\x12(\n" +
+	"\fgroup_values\x18\r \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\bR\vgroupValues\x12#\n" +
+	"\x0eat_time_of_use\x18\x0e \x01(\bR\vatTimeOfUse\x12\x1c\n" +
+	"\tstatement\x18\x0f \x01(\bR\tstatement\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12*\n" +
 	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
@@ -1106,7 +1387,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
 	"agent_text\x18l \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\tagentText\x12&\n" +
 	"\n" +
-	"owner_text\x18p \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\townerText\"\xea\x04\n" +
+	"owner_text\x18p \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\townerText\"\x89\x06\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -1126,7 +1407,33 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\x06groups\x18\x0e \x03(\v2\x13.creto.v1.GroupCostR\x06groups\x12(\n" +
 	"\x05books\x18\x0f \x03(\v2\x12.creto.v1.CostBookR\x05books\x125\n" +
 	"\vmodel_usage\x18\x10 \x01(\v2\x14.creto.v1.ModelUsageR\n" +
-	"modelUsage\":\n" +
+	"modelUsage\x12%\n" +
+	"\x0emoved_accounts\x18\x11 \x01(\rR\rmovedAccounts\x12#\n" +
+	"\x0eat_time_of_use\x18\x12 \x01(\bR\vatTimeOfUse\x12\x1a\n" +
+	"\brestated\x18\x13 \x01(\bR\brestated\x125\n" +
+	"\tstatement\x18\x14 \x01(\v2\x17.creto.v1.StatementPageR\tstatement\";\n" +
+	"\rStatementPage\x12*\n" +
+	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\"\xe0\x03\n" +
+	"\fStatementRow\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x14\n" +
+	"\x05teams\x18\x02 \x03(\fR\x05teams\x12\x16\n" +
+	"\x06person\x18\x03 \x01(\fR\x06person\x12\x14\n" +
+	"\x05agent\x18\x04 \x01(\fR\x05agent\x12\x18\n" +
+	"\aproduct\x18\x05 \x01(\tR\aproduct\x12\x1a\n" +
+	"\bprovider\x18\x06 \x01(\tR\bprovider\x12\x14\n" +
+	"\x05model\x18\a \x01(\tR\x05model\x12!\n" +
+	"\finput_tokens\x18\b \x01(\tR\vinputTokens\x12#\n" +
+	"\routput_tokens\x18\t \x01(\tR\foutputTokens\x12#\n" +
+	"\rcached_tokens\x18\n" +
+	" \x01(\tR\fcachedTokens\x12,\n" +
+	"\x12cache_write_tokens\x18\v \x01(\tR\x10cacheWriteTokens\x12\x16\n" +
+	"\x06amount\x18\f \x01(\tR\x06amount\x12\x1a\n" +
+	"\bcurrency\x18\r \x01(\tR\bcurrency\x12\x1a\n" +
+	"\bunpriced\x18\x0e \x01(\bR\bunpriced\x12\x1e\n" +
+	"\n" +
+	"correction\x18\x0f \x01(\tR\n" +
+	"correction\x12#\n" +
+	"\rcorrected_day\x18\x10 \x01(\tR\fcorrectedDay\":\n" +
 	"\n" +
 	"ModelUsage\x12\x14\n" +
 	"\x05calls\x18\x01 \x01(\x04R\x05calls\x12\x16\n" +
@@ -1209,49 +1516,53 @@ func file_creto_v1_cost_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cost_proto_rawDescData
 }
 
-var file_creto_v1_cost_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_creto_v1_cost_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_creto_v1_cost_proto_goTypes = []any{
 	(*QueryCostRequest)(nil),    // 0: creto.v1.QueryCostRequest
 	(*QueryCostResponse)(nil),   // 1: creto.v1.QueryCostResponse
-	(*ModelUsage)(nil),          // 2: creto.v1.ModelUsage
-	(*GroupCost)(nil),           // 3: creto.v1.GroupCost
-	(*CostBook)(nil),            // 4: creto.v1.CostBook
-	(*ProductCost)(nil),         // 5: creto.v1.ProductCost
-	(*ChargeCost)(nil),          // 6: creto.v1.ChargeCost
-	(*AccountCost)(nil),         // 7: creto.v1.AccountCost
-	(*LinkCost)(nil),            // 8: creto.v1.LinkCost
-	(*GetCostProofRequest)(nil), // 9: creto.v1.GetCostProofRequest
-	(Consistency)(0),            // 10: creto.v1.Consistency
-	(*ReadInfo)(nil),            // 11: creto.v1.ReadInfo
-	(*Progress)(nil),            // 12: creto.v1.Progress
-	(*ExportChunk)(nil),         // 13: creto.v1.ExportChunk
+	(*StatementPage)(nil),       // 2: creto.v1.StatementPage
+	(*StatementRow)(nil),        // 3: creto.v1.StatementRow
+	(*ModelUsage)(nil),          // 4: creto.v1.ModelUsage
+	(*GroupCost)(nil),           // 5: creto.v1.GroupCost
+	(*CostBook)(nil),            // 6: creto.v1.CostBook
+	(*ProductCost)(nil),         // 7: creto.v1.ProductCost
+	(*ChargeCost)(nil),          // 8: creto.v1.ChargeCost
+	(*AccountCost)(nil),         // 9: creto.v1.AccountCost
+	(*LinkCost)(nil),            // 10: creto.v1.LinkCost
+	(*GetCostProofRequest)(nil), // 11: creto.v1.GetCostProofRequest
+	(Consistency)(0),            // 12: creto.v1.Consistency
+	(*ReadInfo)(nil),            // 13: creto.v1.ReadInfo
+	(*Progress)(nil),            // 14: creto.v1.Progress
+	(*ExportChunk)(nil),         // 15: creto.v1.ExportChunk
 }
 var file_creto_v1_cost_proto_depIdxs = []int32{
-	10, // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
-	5,  // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
-	7,  // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
-	8,  // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
-	11, // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
-	12, // 5: creto.v1.QueryCostResponse.progress:type_name -> creto.v1.Progress
-	3,  // 6: creto.v1.QueryCostResponse.groups:type_name -> creto.v1.GroupCost
-	4,  // 7: creto.v1.QueryCostResponse.books:type_name -> creto.v1.CostBook
-	2,  // 8: creto.v1.QueryCostResponse.model_usage:type_name -> creto.v1.ModelUsage
-	2,  // 9: creto.v1.GroupCost.model_usage:type_name -> creto.v1.ModelUsage
-	6,  // 10: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
-	2,  // 11: creto.v1.AccountCost.model_usage:type_name -> creto.v1.ModelUsage
-	5,  // 12: creto.v1.LinkCost.products:type_name -> creto.v1.ProductCost
-	2,  // 13: creto.v1.LinkCost.model_usage:type_name -> creto.v1.ModelUsage
-	0,  // 14: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
-	0,  // 15: creto.v1.CostService.StreamCost:input_type -> creto.v1.QueryCostRequest
-	9,  // 16: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
-	1,  // 17: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
-	1,  // 18: creto.v1.CostService.StreamCost:output_type -> creto.v1.QueryCostResponse
-	13, // 19: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
-	17, // [17:20] is the sub-list for method output_type
-	14, // [14:17] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 0: creto.v1.QueryCostRequest.consistency:type_name -> creto.v1.Consistency
+	7,  // 1: creto.v1.QueryCostResponse.products:type_name -> creto.v1.ProductCost
+	9,  // 2: creto.v1.QueryCostResponse.accounts:type_name -> creto.v1.AccountCost
+	10, // 3: creto.v1.QueryCostResponse.links:type_name -> creto.v1.LinkCost
+	13, // 4: creto.v1.QueryCostResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 5: creto.v1.QueryCostResponse.progress:type_name -> creto.v1.Progress
+	5,  // 6: creto.v1.QueryCostResponse.groups:type_name -> creto.v1.GroupCost
+	6,  // 7: creto.v1.QueryCostResponse.books:type_name -> creto.v1.CostBook
+	4,  // 8: creto.v1.QueryCostResponse.model_usage:type_name -> creto.v1.ModelUsage
+	2,  // 9: creto.v1.QueryCostResponse.statement:type_name -> creto.v1.StatementPage
+	3,  // 10: creto.v1.StatementPage.rows:type_name -> creto.v1.StatementRow
+	4,  // 11: creto.v1.GroupCost.model_usage:type_name -> creto.v1.ModelUsage
+	8,  // 12: creto.v1.ProductCost.charges:type_name -> creto.v1.ChargeCost
+	4,  // 13: creto.v1.AccountCost.model_usage:type_name -> creto.v1.ModelUsage
+	7,  // 14: creto.v1.LinkCost.products:type_name -> creto.v1.ProductCost
+	4,  // 15: creto.v1.LinkCost.model_usage:type_name -> creto.v1.ModelUsage
+	0,  // 16: creto.v1.CostService.QueryCost:input_type -> creto.v1.QueryCostRequest
+	0,  // 17: creto.v1.CostService.StreamCost:input_type -> creto.v1.QueryCostRequest
+	11, // 18: creto.v1.CostService.GetCostProof:input_type -> creto.v1.GetCostProofRequest
+	1,  // 19: creto.v1.CostService.QueryCost:output_type -> creto.v1.QueryCostResponse
+	1,  // 20: creto.v1.CostService.StreamCost:output_type -> creto.v1.QueryCostResponse
+	15, // 21: creto.v1.CostService.GetCostProof:output_type -> creto.v1.ExportChunk
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cost_proto_init() }
@@ -1267,7 +1578,7 @@ func file_creto_v1_cost_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cost_proto_rawDesc), len(file_creto_v1_cost_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,8 @@ await browse(async (newPage) => {
   await page.getByText("Data table", { exact: true }).press("Enter");
   await page.getByRole("columnheader", { name: "coder" }).waitFor();
   await checkPage(page, "spend");
+  const [statement] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Statement" }).press("Enter")]);
+  assert.match(statement.suggestedFilename(), /^statement-\d{4}-\d\d\.csv$/);
   await page.getByRole("link", { name: "coder" }).press("Enter");
   await page.getByRole("heading", { name: "Spend: coder" }).waitFor();
   assert.equal(await page.innerText("#rounded"), "11.11");

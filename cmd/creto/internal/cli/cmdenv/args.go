@@ -70,9 +70,10 @@ func ParseQuantities(args []string) ([]verify.Quantity, error) {
 	return out, nil
 }
 
-// ParseTime parses a time: RFC 3339, a date (UTC), or a duration before now such as 90m or 24h.
+// ParseTime parses a time: RFC 3339, the start of a date or month (UTC), or a duration before now
+// such as 90m or 24h.
 func ParseTime(what, s string, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02"} {
+	for _, layout := range []string{time.RFC3339Nano, "2006-01-02", "2006-01"} {
 		if t, err := time.Parse(layout, s); err == nil {
 			if !time.Unix(0, t.UnixNano()).Equal(t) {
 				return time.Time{}, UsageError(fmt.Errorf("%s %q is out of range", what, s), "use a time between 1970 and April 2262")

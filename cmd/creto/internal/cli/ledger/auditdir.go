@@ -149,7 +149,7 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 	if err := m.Check(); err != nil {
 		return cmdenv.UsageError(err)
 	}
-	from, to, err := cmdenv.TimeRange(auditTime(o.from), auditTime(o.to))
+	from, to, err := cmdenv.TimeRange(o.from, o.to)
 	if err != nil {
 		return err
 	}
@@ -171,14 +171,6 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 		}
 	}
 	return runAudit(c.Context(), env, b, o.export != "", o.out, func(ctx context.Context) (*audit.Summary, error) { return b.Build(ctx, m, o.out) })
-}
-
-// auditTime rewrites a month for cmdenv.TimeRange.
-func auditTime(text string) string {
-	if _, err := time.Parse("2006-01", text); err == nil {
-		return text + "-01"
-	}
-	return text
 }
 
 // runAudit gives the builder a trust file and, unless offline, a connection. It prints the result.

@@ -129,7 +129,7 @@ type costOptions struct{ book, from, to string }
 func (o *costOptions) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&o.book, "book", "", "price book file, or the ID or hash of a stored book (default: the only active one)")
-	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, or a duration ago such as 24h")
+	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, a month, or a duration ago such as 24h")
 	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
 }
 
@@ -150,12 +150,15 @@ func newUsageCostCmd(env *cmdenv.Env) *cobra.Command {
 	var o costOptions
 	var agent string
 	var groupBy []string
-	var stale, byChain bool
+	var stale, byChain, atTimeOfUse bool
 	c := &cobra.Command{
 		Use: "cost", Short: "Show costs by product, account and delegation",
 		Long: `Price usage with the same arithmetic as invoices. The total is broken down three ways: by
 product, by the current account tree and by delegation chain. DIRECT is the cost of an account
 or agent itself; TOTAL includes its descendants. --group-by shows the total by dimension instead.
+
+An account that has moved takes its past costs along, and the command warns about that. With
+--at-time-of-use they stay where the account was, as in "creto usage statement".
 
 --by-chain shows one row per delegation chain, with the cost of inference, sandboxes, messages and
 other usage. A row excludes the agent's sub-agents, so the rows add up to the total.
@@ -176,7 +179,7 @@ was in force. A file or a hash prices the whole range.
 			if byChain && len(groupBy) > 0 {
 				return cmdenv.UsageError(errors.New("--by-chain cannot be combined with --group-by"))
 			}
-			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy}
+			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy, AtTimeOfUse: atTimeOfUse}
 			if req.FromTimeNs, req.ToTimeNs, err = cmdenv.TimeRange(o.from, o.to); err != nil {
 				return err
 			}
@@ -196,12 +199,7 @@ was in force. A file or a hash prices the whole range.
 				}
 				req.Agent = id[:]
 			}
-			if !env.Settings.Account.IsZero() {
-				req.Account = env.Settings.Account[:]
-			}
-			if !env.Settings.Link.IsZero() {
-				req.LinkId = env.Settings.Link[:]
-			}
+			filterCost(env, req)
 			var r *cretov1.QueryCostResponse
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
@@ -214,7 +212,15 @@ was in force. A file or a hash prices the whole range.
 			if (len(req.Agent) > 0 || len(groupBy) > 0) && len(r.GetBooks()) == 0 {
 				return cmdenv.LocalError(errors.New("the server does not support --agent or --group-by"), "upgrade the cluster")
 			}
+			if atTimeOfUse && !r.GetAtTimeOfUse() {
+				return cmdenv.LocalError(errors.New("the server does not support --at-time-of-use"), "upgrade the cluster")
+			}
 			env.SayRead(r.GetRead())
+			// Groups, chains and the total depend on the account tree only through --account.
+			showsAccounts := !env.Settings.Quiet && env.Settings.Output != cmdenv.CSV && (env.Settings.Output != "table" || !byChain && len(groupBy) == 0)
+			if n := r.GetMovedAccounts(); n > 0 && (showsAccounts || len(req.Account) > 0) {
+				env.Infof("warning: costs count where their accounts are now, but some moved after their usage (accounts: %d); pass --at-time-of-use to keep costs with the team of that time", n)
+			}
 			if !r.GetExact() {
 				env.Infof("the cost is incomplete: %s", r.GetWhy())
 			}
@@ -263,8 +269,19 @@ was in force. A file or a hash prices the whole range.
 	c.Flags().StringVar(&agent, "agent", "", "include only the costs of this agent")
 	c.Flags().StringSliceVar(&groupBy, "group-by", nil, "break the total down by this dimension, such as model, session or subagent (repeatable)")
 	c.Flags().BoolVar(&byChain, "by-chain", false, "show the cost of each delegation chain by product")
+	c.Flags().BoolVar(&atTimeOfUse, "at-time-of-use", false, "use the account tree as it was at the time of each use")
 	cmdenv.StaleFlag(c, &stale)
 	return c
+}
+
+// filterCost applies --account and --link to a request.
+func filterCost(env *cmdenv.Env, req *cretov1.QueryCostRequest) {
+	if !env.Settings.Account.IsZero() {
+		req.Account = env.Settings.Account[:]
+	}
+	if !env.Settings.Link.IsZero() {
+		req.LinkId = env.Settings.Link[:]
+	}
 }
 
 // explainCostError turns the lack of a usable stored book into a usage error.
