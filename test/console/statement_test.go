@@ -20,9 +20,9 @@ import (
 	"github.com/creto-systems/creto/test/ports"
 )
 
-// startTeams starts a cluster with a gateway and two teams. The function that it returns signs ada in
-// as a member of a team, and calls a model for her.
-func startTeams(t *testing.T) (d *devCluster, signInAndCall func(team string, inputTokens int)) {
+// startTeamChange starts a cluster on which ada has called a model from the team data, and then
+// from engineering, to which her identity provider moved her.
+func startTeamChange(t *testing.T) *devCluster {
 	models, err := provider.Start(provider.Options{})
 	check(t, err)
 	t.Cleanup(models.Close)
@@ -36,19 +36,22 @@ func startTeams(t *testing.T) (d *devCluster, signInAndCall func(team string, in
 	}
 	prices := write(filepath.Join(dir, "prices.json"), `{"small": {"litellm_provider": "openai", "mode": "chat", "input_cost_per_token": 0.001, "output_cost_per_token": 0}}`)
 	flags := []string{"--dir", filepath.Join(dir, "data"), "--port", fmt.Sprint(ports.Block(t)), "--upstream", models.URL, "--prices", prices}
-	d = startReports(t, flags...)
+	d := startReports(t, flags...)
 	ready := d.process.Ready
 	origin, node := strings.Replace(ready.API, "127.0.0.1", "localhost", 1), filepath.Join(dir, "data", "node1", "node.yaml")
 
-	check(t, d.process.Stop())
+	restart := func(config string) {
+		check(t, d.process.Stop())
+		write(node, config)
+		d.process, err = devtest.Start(t.Context(), devtest.Config{Bin: d.bin, Dir: d.dir, Args: flags})
+		check(t, err)
+		d.vars, err = d.process.Variables()
+		check(t, err)
+	}
 	config, err := os.ReadFile(node)
 	check(t, err)
-	write(node, fmt.Sprintf("%sconsole: {url: %q, oidc: [{tenant: %s, issuer: %q, client_id: %q, client_secret_file: %q, scopes: [groups, profile]}]}\n",
+	restart(fmt.Sprintf("%sconsole: {url: %q, oidc: [{tenant: %s, issuer: %q, client_id: %q, client_secret_file: %q, scopes: [groups, profile]}]}\n",
 		config, origin, ready.Tenant, idp.Issuer(), idp.ClientID, write(filepath.Join(dir, "secret"), idp.ClientSecret)))
-	d.process, err = devtest.Start(t.Context(), devtest.Config{Bin: d.bin, Dir: d.dir, Args: flags})
-	check(t, err)
-	d.vars, err = d.process.Variables()
-	check(t, err)
 	write(filepath.Join(manifests, "teams.yaml"), `accounts: {data: {type: team}, engineering: {type: team}}
 quotas: [{account: data, budget: 100USD/day}, {account: engineering, budget: 100USD/day}]
 sign_in: {rules: [{group: data, account: data}, {group: engineering, account: engineering}]}
@@ -56,7 +59,7 @@ sign_in: {rules: [{group: data, account: data}, {group: engineering, account: en
 	d.creto(t, "apply", "-f", manifests, "--yes")
 
 	laptop := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "CRETO_CREDENTIAL_STORE=file", "BROWSER=curl -sL -b none -o /dev/null %s"}
-	return d, func(team string, inputTokens int) {
+	signInAndCall := func(team string, inputTokens int) {
 		t.Helper()
 		idp.QueueUser(&mockoidc.MockUser{Subject: "1", PreferredUsername: "ada", Groups: []string{team}})
 		run(t, laptop, d.bin, "login", origin)
@@ -72,15 +75,17 @@ sign_in: {rules: [{group: data, account: data}, {group: engineering, account: en
 		for d.creto(t, "inference", "calls", "-q") != "" { // until it is settled
 		}
 	}
+	signInAndCall("data", 34)
+	signInAndCall("engineering", 10)
+	restart(string(config)) // a console with a provider has no development sign-in
+	return d
 }
 
 func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "curl")
-	d, signInAndCall := startTeams(t)
+	d := startTeamChange(t)
 	d.creto(t, "role", "set", "dev-approver", "billing")
-	signInAndCall("data", 34)
-	signInAndCall("engineering", 10)
 	d.creto(t, "dev", "clock", "advance", "next-month")
 
 	finance := newViewer(t, d, "dev-approver")
@@ -97,7 +102,7 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 		t.Errorf("got %q, want a name with the month %s", res.Header.Get("Content-Disposition"), month)
 	}
 
-	d.creto(t, "account", "move", "ada-agent", "--to", "data")
+	d.creto(t, "account", "move", "ada-agent", "--to", "/")
 	d.creto(t, "price", "add-model", "small", "--input", "1000", "--output", "0", "--replace")
 	if cli, console := d.creto(t, "usage", "statement", month)+"\n", finance.get(download, 200); cli != file || console != file {
 		t.Errorf("after the move, the CLI has\n%sand the console\n%swant\n%s", cli, console, file)
@@ -111,11 +116,14 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), d.bin, "usage", "cost", "--from", month, "--account", "data", flag)
 		cmd.Env = d.environ()
 		out, err := cmd.CombinedOutput()
-		if err != nil || strings.Contains(string(out), "pass --at-time-of-use") != warns || strings.Contains(string(out), "0.044") != warns {
-			t.Errorf("usage cost %s: got %v and\n%s\nwant all of ada's cost and a warning: %t", flag, err, out, warns)
+		if err != nil || strings.Contains(string(out), "pass --at-time-of-use") != warns || strings.Contains(string(out), "0.034") == warns {
+			t.Errorf("usage cost %s: got %v and\n%s\nwant a warning instead of ada's cost: %t", flag, err, out, warns)
 		}
 	}
 
+	if own := newViewer(t, d, "ada").get(download, 200); own != file {
+		t.Errorf("ada's own statement is\n%swant\n%s", own, file)
+	}
 	d.creto(t, "role", "set", "dev-approver", "member")
 	if rows := csvColumns(t, newViewer(t, d, "dev-approver").get(download, 200), "person"); len(rows) > 0 {
 		t.Errorf("a member got the rows of %q", rows)
