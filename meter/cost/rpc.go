@@ -129,6 +129,11 @@ func (s *service) QueryCost(ctx context.Context, req *cretov1.QueryCostRequest) 
 // StreamCost is QueryCost for a window of any size.
 func (s *service) StreamCost(req *cretov1.QueryCostRequest, stream grpc.ServerStreamingServer[cretov1.QueryCostResponse]) error {
 	news := func(p *cretov1.Progress) *cretov1.QueryCostResponse { return &cretov1.QueryCostResponse{Progress: p} }
+	if req.GetStatement() { // pricing many rows takes a while even if few events are read
+		if err := stream.Send(news(new(cretov1.Progress))); err != nil {
+			return err
+		}
+	}
 	return scan.Answer(s.scans, pagedStatement{stream}, req.GetTenant(), news, func(p scan.Progress) (*cretov1.QueryCostResponse, error) {
 		return s.queryCost(stream.Context(), req, p)
 	})

@@ -3,6 +3,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -11,9 +12,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/oauth2-proxy/mockoidc"
 
+	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/lane"
@@ -72,8 +75,12 @@ sign_in: {rules: [{group: data, account: data}, {group: engineering, account: en
 		if check(t, res.Body.Close()); res.StatusCode != http.StatusOK {
 			t.Fatalf("the model call got %s", res.Status)
 		}
-		for d.creto(t, "inference", "calls", "-q") != "" { // until it is settled
-		}
+		check(t, cluster.Eventually(t.Context(), time.Minute, "the call's settlement", func(context.Context) error {
+			if open := d.creto(t, "inference", "calls", "-q"); open != "" {
+				return fmt.Errorf("call %s is open", open)
+			}
+			return nil
+		}))
 	}
 	signInAndCall("data", 34)
 	signInAndCall("engineering", 10)
@@ -112,7 +119,7 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 			t.Errorf("Spend by %s: got %q, want %q", table, got, want)
 		}
 	}
-	for flag, warns := range map[string]bool{"--stale=false": true, "--at-time-of-use": false} {
+	for flag, warns := range map[string]bool{"--at-time-of-use=false": true, "--at-time-of-use": false} {
 		cmd := exec.CommandContext(t.Context(), d.bin, "usage", "cost", "--from", month, "--account", "data", flag)
 		cmd.Env = d.environ()
 		out, err := cmd.CombinedOutput()
