@@ -2,7 +2,6 @@ package report
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,9 +15,9 @@ import (
 // Reconciliation is a recorded comparison of model calls with a provider's files.
 type Reconciliation struct {
 	*kind.ReconcileBody
-	Index             uint64
-	First, Last, Time time.Time // the period's first and last moment, and when it was recorded
-	By                string
+	Index    uint64
+	Recorded int64
+	By       string
 }
 
 // lastReconciliation returns nil if there is none, or if the viewer may not read it.
@@ -34,7 +33,7 @@ func (r *Reader) lastReconciliation(ctx context.Context) (*Reconciliation, error
 		if err != nil {
 			return nil, err
 		}
-		return &Reconciliation{e.Body, e.Index, utc(e.Body.From), utc(e.Body.To - 1), utc(e.Time), r.identityName(ctx, e.Signer)}, nil
+		return &Reconciliation{e.Body, e.Index, e.Time, r.identityName(ctx, e.Signer)}, nil
 	}
 	return nil, nil
 }
