@@ -33,11 +33,15 @@ type callSigner struct {
 }
 
 func (s *strictTenant) newCallSigner() *callSigner {
+	return s.newCallSignerWithBook(`{"id": "models", "currency": "USD", "effective": "1970-01-01T00:00:00Z",
+		"charges": [{"id": "in", "meter": "llm_tokens_input", "tiers": [{"price": "0.000003"}]}]}`)
+}
+
+func (s *strictTenant) newCallSignerWithBook(text string) *callSigner {
 	g := &callSigner{strictTenant: s}
 	g.id, g.key = s.register(s.reader, registry.Service)
 	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: g.id, Roles: []roles.Role{roles.Inference}})
-	book, err := price.ParseBook([]byte(`{"id": "models", "currency": "USD", "effective": "1970-01-01T00:00:00Z",
-		"charges": [{"id": "in", "meter": "llm_tokens_input", "tiers": [{"price": "0.000003"}]}]}`))
+	book, err := price.ParseBook([]byte(text))
 	s.noError(err)
 	g.book = book.Hash()
 	body := &meterkind.BookBody{SHA256: g.book, ID: book.ID, Currency: book.Currency}
