@@ -17,10 +17,11 @@ import errno
 import os
 import re
 
+from .asked import Asked
 from .errors import CretoError, DecodeError, StepError, TrustError
 from .report import Key, Report, Step
 from .trust import MAX_TRUST_FILE, Trust
-from .verify import Asked, verify_file
+from .verify import verify_file
 
 __all__ = [
     "Asked",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import hashlib
 import json
 import re
 import sys
@@ -47,6 +48,25 @@ def _tenant(text: str) -> bytes:
         raise argparse.ArgumentTypeError(str(err)) from None
 
 
+def _salt(text: str) -> bytes:
+    if not re.fullmatch(r"[0-9a-fA-F]{32}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not 32 hex digits; use the call's Creto-Salt response header")
+    return bytes.fromhex(text)
+
+
+def _salted(path: str | None, salt: bytes | None) -> bytes | None:
+    """SHA-256(salt ‖ the file's content), or None without a file."""
+    if path is None:
+        return None
+    if salt is None:
+        raise CretoError("--request and --response need --salt, the call's Creto-Salt response header")
+    digest = hashlib.sha256(salt)
+    with open(path, "rb") as file:
+        while chunk := file.read(1 << 20):
+            digest.update(chunk)
+    return digest.digest()
+
+
 def _report(text: str) -> str:
     if not text.endswith(ENDINGS):
         raise argparse.ArgumentTypeError(f"{text!r} is neither .html nor .json")
@@ -78,9 +98,10 @@ class _Parser(argparse.ArgumentParser):
 def _parser() -> argparse.ArgumentParser:
     p = _Parser(
         prog="creto_verify",
-        description="Check proof, receipt, checkpoint, tlog-proof, consistency, completeness, fork-evidence and audit files offline, against a trust file.",
+        description="Check proof, receipt, checkpoint, tlog-proof, consistency, completeness, fork-evidence and audit files, and the evidence of "
+        "model calls, tool actions and approvals, offline, against a trust file.",
         epilog="Exit codes: 10 signature, 11 inclusion, 12 consistency, 13 untrusted, 14 malformed, 1 wrong command line. With "
-        "several files, the first failure sets the code. For invoices, use creto invoice verify.",
+        "several files, the first failure sets the code. Other formats are reported as UNSUPPORTED, with exit code 14.",
     )
     p.add_argument("files", nargs="+", metavar="FILE")
     p.add_argument("--trust", required=True, help="trust file that proofs are checked against")
@@ -92,6 +113,9 @@ def _parser() -> argparse.ArgumentParser:
     p.add_argument("--max-age", type=_duration, help="maximum age of the proof's checkpoint, such as 24h")
     p.add_argument("--leaf", help="file containing the entry for a bare tlog-proof")
     p.add_argument("--audit", action="append", default=[], metavar="FILE", help="audit statement to check completeness files against (repeatable)")
+    p.add_argument("--request", metavar="FILE", help="require a model call whose request body is this file")
+    p.add_argument("--response", metavar="FILE", help="require a model call whose response body is this file")
+    p.add_argument("--salt", type=_salt, help="the call's Creto-Salt response header, for --request and --response")
     p.add_argument("--report", type=_report, help="also write a report to this .html or .json file")
     p.add_argument("--version", action="version", version=__version__)
     return p
@@ -109,6 +133,8 @@ def main(argv: list[str] | None = None) -> int:
             "end": args.end,
             "max_age": args.max_age,
             "entry": entry,
+            "request": _salted(args.request, args.salt),
+            "response": _salted(args.response, args.salt),
             "audits": tuple(_bounded(path, _MAX_AUDIT, "an audit file") for path in args.audit),
         }
         hashes = [file_hash(path) for path in args.files] if args.report is not None else []

@@ -116,10 +116,22 @@ def encode_uint(value: int) -> bytes:
     return bytes((info,)) + value.to_bytes(size, "big")
 
 
-def encode_bytes(value: bytes) -> bytes:
-    """The one encoding of a byte string."""
-    head = encode_uint(len(value))
-    return bytes((0x40 | head[0],)) + head[1:] + value
+def encode(value: object) -> bytes:
+    """The one encoding of a value that decode can return."""
+    if value is None or isinstance(value, bool):
+        return {False: b"\xf4", True: b"\xf5", None: b"\xf6"}[value]
+    if isinstance(value, int):
+        major, arg, rest = (0, value, b"") if value >= 0 else (1, -1 - value, b"")
+    elif isinstance(value, bytes):
+        major, arg, rest = 2, len(value), value
+    elif isinstance(value, str):
+        major, arg, rest = 3, len(value.encode()), value.encode()
+    elif isinstance(value, dict):
+        major, arg, rest = 5, len(value), b"".join(sorted(encode(k) + encode(v) for k, v in value.items()))
+    else:
+        major, arg, rest = 4, len(value), b"".join(map(encode, value))
+    head = encode_uint(arg)
+    return bytes((major << 5 | head[0],)) + head[1:] + rest
 
 
 def encoded_value(data: bytes, key: int) -> bytes:

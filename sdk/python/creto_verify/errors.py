@@ -59,6 +59,14 @@ class StepError(CretoError):
         self.newer = newer
 
 
+class UnsupportedError(StepError):
+    """The file has a format that only the creto program verifies. Nothing was checked."""
+
+    def __init__(self, name: str) -> None:
+        command = "creto invoice verify" if name.startswith("creto-invoice/") else "creto verify"
+        super().__init__("file", EXIT_MALFORMED, MALFORMED, f"this verifier cannot check the format {name}; use `{command}`", f"run `{command}`")
+
+
 class ContentError(StepError):
     """Content matches its digest but cannot be interpreted. From a newer cluster it needs a newer verifier; from any other it is invalid."""
 

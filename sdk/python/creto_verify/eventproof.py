@@ -7,7 +7,18 @@ from dataclasses import dataclass
 
 from . import cbor, composite, events, merkle, root
 from .cbor import Fields
-from .errors import EXIT_INCLUSION, EXIT_SIGNATURE, MAX_FEATURE_LEVEL, ContentError, DecodeError, KeyFormatError, NewerFormatError, StepError
+from .errors import (
+    EXIT_INCLUSION,
+    EXIT_SIGNATURE,
+    EXIT_UNTRUSTED,
+    MAX_FEATURE_LEVEL,
+    OUT_OF_DATE,
+    ContentError,
+    DecodeError,
+    KeyFormatError,
+    NewerFormatError,
+    StepError,
+)
 from .events import BatchProof, Event, Evidence, parse_event, parse_evidence, parse_link
 from .prooffile import parse_spine_proof
 from .records import (
@@ -115,6 +126,18 @@ def _registration(f: Fields) -> Registration:
     if heads_path and head is None:
         raise DecodeError("registration: a heads path without a head")
     return Registration(payload, leaf, path, head, heads_path)
+
+
+def check_ledger(report: Report, ledger_id: bytes, trust: Trust) -> None:
+    """Step ledger."""
+    if ledger_id != trust.ledger_id:
+        raise StepError(
+            "ledger",
+            EXIT_UNTRUSTED,
+            OUT_OF_DATE,
+            f"the file is for ledger {ledger_id.hex()[:8]}…, but the trust file is for ledger {trust.ledger_id.hex()[:8]}…",
+        )
+    report.passed("ledger", f"ledger {ledger_id.hex()}")
 
 
 def check(report: Report, proof: EventProof, trust: Trust, asked) -> None:

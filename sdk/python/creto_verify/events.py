@@ -56,8 +56,7 @@ def confirmation_digest(event: Event) -> bytes:
     """Return the digest by which a person confirms an event."""
     body = cbor.encoded_value(event.data, 12)
     fields = (event.ledger_id, event.tenant, event.id, event.kind.encode(), event.agent, event.link_id, event.account, body)
-    addenda = bytes((0x80 | len(event.addenda),)) + b"".join(map(cbor.encode_bytes, event.addenda))
-    return hashlib.sha256(b"creto/confirmed-event/v1\0\x89" + b"".join(map(cbor.encode_bytes, fields)) + addenda).digest()
+    return hashlib.sha256(b"creto/confirmed-event/v1\0" + cbor.encode([*fields, event.addenda])).digest()
 
 
 def pae(payload: bytes) -> bytes:
@@ -197,7 +196,7 @@ def parse_link(data: bytes) -> Link:
     if len(data) > MAX_LINK:
         raise DecodeError(f"a link has at most {MAX_LINK} bytes, not {len(data)}")
     f = Fields(cbor.decode(data), "link")
-    parent, depth = f.bstr(9, 32), f.uint(10, MAX_CHAIN)
+    parent, depth = f.bstr(9, 32) if f.has(9) else ZERO_DIGEST, f.uint(10, MAX_CHAIN)
     origin = _parse_origin(f.submap(22)) if f.has(22) else None
     if origin is not None and depth != 0:
         raise DecodeError("a link below the root has an origin")

@@ -161,7 +161,9 @@ _CODE = ' class="k"'
 
 
 def _file(entry: dict, report: Report) -> str:
-    verdict, css = ("PASS", "ok") if report.ok else ("FAIL", "bad")
+    if report.unsupported:
+        return f'<h2>{_shown(report.file)}</h2><p class="v">{report.verdict}</p><p>Nothing was checked: {_shown(report.steps[-1].detail)}.</p>'
+    verdict, css = report.verdict, "ok" if report.ok else "bad"
     parts = [
         f"<h2>{_shown(report.file)}</h2>",
         f'<p class="v {css}">{verdict} ({_shown(report.kind)} file)</p>',
@@ -179,6 +181,8 @@ def _file(entry: dict, report: Report) -> str:
                 ]
             )
         )
+    if report.facts:
+        parts.append(f"<h3>{report.kind.capitalize()}</h3>" + _table([(label.capitalize(), value) for label, value in report.facts]))
     parts.append(_list("Proved", report.statement))
     parts.append(f"<p>As of {_shown(report.as_of)}." + (" This is a test ledger, whose clock can be moved." if report.test else "") + "</p>")
     if report.ok and report.period is not None:
@@ -205,7 +209,10 @@ def _file(entry: dict, report: Report) -> str:
 
 def verdict(reports: list[Report]) -> str:
     """The first line of a report."""
-    failed, count = sum(not r.ok for r in reports), len(reports)
+    unsupported, count = sum(r.unsupported for r in reports), len(reports)
+    failed = sum(not r.ok for r in reports) - unsupported
+    if unsupported and not failed:
+        return f"UNSUPPORTED, this verifier cannot check {unsupported} of {count} files"
     if not failed:
         return "PASS, the file is valid" if count == 1 else f"PASS, all {count} files are valid"
     return "FAILED, the file did not verify" if count == 1 else f"FAILED, {failed} of {count} files did not verify"
@@ -213,7 +220,7 @@ def verdict(reports: list[Report]) -> str:
 
 def _failed(report: Report) -> str:
     f = report.failure
-    if f is None:
+    if f is None or report.unsupported:
         return ""
     return (
         f"<p><b>{_shown(report.file)}</b>, step {_shown(f.step)}: {_shown(f.detail)}. <b>This means:</b> {_shown(meaning(f.failure_class))}. "
@@ -233,14 +240,14 @@ def _page(content: dict, reports: list[Report]) -> str:
     ]
     keys = "".join(_cells((k["role"], ""), (k["name"], _CODE), (k["id"], _CODE)) for k in content["trusted_keys"])
     listed = "".join(
-        _cells(("PASS", ' class="v ok"') if r.ok else ("FAIL", ' class="v bad"'), (r.file, ""), (entry["sha256"], _CODE))
+        _cells((r.verdict, ' class="v ok"' if r.ok else ' class="v bad"'), (r.file, ""), (entry["sha256"], _CODE))
         for entry, r in zip(content["files"], reports, strict=True)
     )
     files = "\n".join(_file(entry, report) for entry, report in zip(content["files"], reports, strict=True))
     return f"""<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<title>{"PASS" if ok else "FAILED"}: verification report, {_shown(content["made"])}</title>
+<title>{verdict(reports).partition(",")[0]}: verification report, {_shown(content["made"])}</title>
 <style>{_STYLE}</style></head><body>
 <main>
 <div class="verdict {"ok" if ok else "bad"}" role="status"><h1>Verification report: {verdict(reports)}</h1>

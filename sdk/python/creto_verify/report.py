@@ -12,6 +12,7 @@ from .errors import (
     OUT_OF_DATE,
     TAMPERING,
     StepError,
+    UnsupportedError,
 )
 
 _HINTS = {
@@ -64,7 +65,7 @@ class Report:
     """The result of verifying one file.
 
     subject: of an event proof or receipt; period: of a completeness file; both as they stand in the JSON report, where integers that can exceed
-    2^53 are strings.
+    2^53 are strings. summary: the JSON report's "call" or "approval"; facts: the same for people, as labels and values.
     """
 
     file: str
@@ -79,10 +80,21 @@ class Report:
     period: dict | None = None
     keys: list[Key] = field(default_factory=list)
     failure: StepError | None = None
+    summary: dict | None = None
+    facts: list[tuple[str, str]] = field(default_factory=list)
 
     @property
     def ok(self) -> bool:
         return self.failure is None
+
+    @property
+    def unsupported(self) -> bool:
+        """Whether the file was not checked, because this verifier cannot read its format."""
+        return isinstance(self.failure, UnsupportedError)
+
+    @property
+    def verdict(self) -> str:
+        return "PASS" if self.ok else "UNSUPPORTED" if self.unsupported else "FAIL"
 
     @property
     def exit_code(self) -> int:
@@ -118,7 +130,9 @@ class Report:
         }
         if self.test:
             out["test"] = True
-        for name, value in (("subject", self.subject), ("period", self.period)):
+        if self.unsupported:
+            out["unsupported"] = True
+        for name, value in (("subject", self.subject), ("period", self.period), (self.kind, self.summary)):
             if value is not None and self.ok:
                 out[name] = value
         out["keys"] = [{"role": k.role, "name": k.name, "id": k.id, **({"time": k.time} if k.time else {})} for k in self.keys]
@@ -134,7 +148,9 @@ class Report:
 
     def to_text(self, fingerprint: str) -> str:
         """The report for people, ending with a newline."""
-        lines = [f"{'PASS' if self.ok else 'FAIL'}  {self.file}  ({self.kind})"]
+        if self.unsupported:
+            return _printable([f"{self.verdict}  {self.file}", f"  nothing was checked: {self.steps[-1].detail}"])
+        lines = [f"{self.verdict}  {self.file}  ({self.kind})"]
         for s in self.steps:
             lines.append(f"  {'--  ' if s.skipped else 'ok  ' if s.ok else 'FAIL'} {s.name:<13} {s.detail}")
         if self.failure is not None:
@@ -143,6 +159,8 @@ class Report:
             lines.append(f"this means: {_MEANINGS[self.failure.failure_class]}")
             lines.append(f"next: {self.advice()}")
             return _printable(lines)
+        if self.facts:
+            lines += [f"{self.kind}:", *(f"  {label:<11} {value}" for label, value in self.facts)]
         lines.append("proved:")
         lines += [f"  {s}" for s in self.statement]
         if self.period is not None:

@@ -9,88 +9,34 @@ from __future__ import annotations
 import os
 import re
 import time
-from dataclasses import dataclass
 from typing import BinaryIO
 
-from . import audit, checkpoints, completeness, eventproof, fork, receipt
+from . import approval, audit, call, checkpoints, completeness, eventproof, fork, receipt
+from .asked import Asked
 from .errors import (
     DAMAGED,
     EXIT_INCLUSION,
     EXIT_MALFORMED,
-    EXIT_UNTRUSTED,
     MALFORMED,
     MAX_FEATURE_LEVEL,
     NOT_ASKED,
-    OUT_OF_DATE,
     DecodeError,
     NewerFormatError,
     StepError,
+    UnsupportedError,
 )
 from .note import MAX_NOTE, parse_note
 from .prooffile import MAGIC, MAX_FILE, TLOG_PROOF_MAGIC, parse_container, parse_tlog_proof
 from .report import Report
-from .text import id_text
 from .trust import Trust
 
 _FORMAT_LINE = re.compile(rb"(creto-[a-z-]{1,40}/v[0-9]{1,4}|c2sp\.org/tlog-proof@v[0-9]{1,4})\n")
 _CONTAINER = re.compile(rb"[\xa4-\xb7]\x01[\x01-\x17]\x02")  # a map that starts with a version and a type
-_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("approval", "backup", "call", "cost", "invoice", "message-disclosure", "sandbox")}
+_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("backup", "cost", "invoice", "message-disclosure", "sandbox")}
 _NEWER = (
     "this file needs a newer version of Creto; upgrade and verify it again. "
     "If the latest version also rejects it, the file is damaged or invalid"
 )
-
-
-@dataclass(frozen=True)
-class Asked:
-    """What the caller demands; None demands nothing.
-
-    tenant: 16 bytes; begin, end, max_age and now in nanoseconds; entry: the bytes that a bare tlog-proof is about;
-    audits: the bytes of audit files that a completeness file is held against.
-    """
-
-    tenant: bytes | None = None
-    index: int | None = None
-    begin: int | None = None
-    end: int | None = None
-    max_age: int | None = None
-    entry: bytes | None = None
-    audits: tuple[bytes, ...] = ()
-    now: int = 0
-
-    def check_tenant(self, tenant: bytes) -> None:
-        if self.tenant is not None and self.tenant != tenant:
-            raise self._other(f"the proof is about tenant {id_text(tenant)}, not {id_text(self.tenant)}")
-
-    def check_index(self, index: int) -> None:
-        if self.index is not None and self.index != index:
-            raise self._other(f"the proof is about index {index}, not {self.index}")
-
-    def check_period(self, begin: int, end: int) -> None:
-        if self.begin is not None and self.begin != begin:
-            raise self._other("the file begins at another time")
-        if self.end is not None and self.end != end:
-            raise self._other("the file ends at another time")
-
-    def check_origin(self, origin: str) -> None:
-        if self.tenant is not None and not origin.endswith(f"/t/{id_text(self.tenant)}" if any(self.tenant) else "/system"):
-            raise self._other(f"the file is about {origin}, not tenant {id_text(self.tenant)}")
-
-    def no_tenant(self) -> None:
-        if self.tenant is not None:
-            raise self._other("the file is not about one tenant")
-
-    def no_index(self) -> None:
-        if self.index is not None:
-            raise self._other("the file does not cover a single leaf; use an event proof")
-
-    def no_period(self) -> None:
-        if self.begin is not None or self.end is not None:
-            raise self._other("the file does not cover a period; use a completeness file")
-
-    @staticmethod
-    def _other(detail: str) -> StepError:
-        return StepError("asked", EXIT_INCLUSION, NOT_ASKED, detail)
 
 
 def verify_file(path: str | os.PathLike, trust: Trust, **asked) -> Report:
@@ -130,14 +76,22 @@ class _Checker:
         start = file.read(64)
         file.seek(0)
         try:
-            if start.startswith(MAGIC):
+            if start.startswith(call.MAGIC):
+                self.report.kind = "call"
+                call.check(self.report, _read(file, call.MAX_FILE), self.trust, self.asked)
+            elif self.asked.request is not None or self.asked.response is not None:
+                raise DecodeError("the file is not the evidence of a model call")
+            elif start.startswith(approval.MAGIC):
+                self.report.kind = "approval"
+                approval.check(self.report, _read(file, approval.MAX_FILE), self.trust, self.asked)
+            elif start.startswith(MAGIC):
                 self._proof_file(_read(file, MAX_FILE))
             elif start.startswith(completeness.MAGIC):
                 self._completeness(file)
             elif (line := _FORMAT_LINE.match(start)) and line[1] != TLOG_PROOF_MAGIC:
                 name = line[1].decode()
                 if name in _OTHER_FORMATS:
-                    raise DecodeError(f"this verifier cannot check the format {name}; use `creto verify`")
+                    raise UnsupportedError(name)
                 raise NewerFormatError(f"the format {name} is not known")
             elif start.startswith(TLOG_PROOF_MAGIC):
                 self._tlog_proof(_read(file, MAX_NOTE))
@@ -193,14 +147,7 @@ class _Checker:
         self._integrity()
 
     def _ledger(self, ledger_id: bytes) -> None:
-        if ledger_id != self.trust.ledger_id:
-            raise StepError(
-                "ledger",
-                EXIT_UNTRUSTED,
-                OUT_OF_DATE,
-                f"the file is for ledger {ledger_id.hex()[:8]}…, but the trust file is for ledger {self.trust.ledger_id.hex()[:8]}…",
-            )
-        self.report.passed("ledger", f"ledger {ledger_id.hex()}")
+        eventproof.check_ledger(self.report, ledger_id, self.trust)
 
     def _integrity(self) -> None:
         if not self.intact:
