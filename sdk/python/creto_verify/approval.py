@@ -55,6 +55,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
         approval_texts.check_identities(request)
     with step("request", f"the action, the policy and the approvers match the digest of request {file.request}"):
         request.check_digest()
+        approval_texts.require_canonical(request.action.parameters, request.entry)
     gone, call, votes = "", None, []
     if request.action.arguments:
         with step("arguments", "the arguments match their digest, or were erased"):

@@ -9,7 +9,11 @@ from .approval_votes import APPROVE, BREAK_GLASS, DENY, EDIT, RESPOND, WITHDRAW,
 from .events import ZERO_DIGEST
 from .evidence import Entry, require
 
-_STATES = dict(enumerate(("pending", "approved", "denied", "expired", "cancelled", "withdrawn", "claimed", "executed", "failed", "unknown", "lapsed"), 1))
+_STATES = dict(
+    enumerate(
+        ("pending", "approved", "denied", "expired", "cancelled", "withdrawn", "claimed", "executed", "failed", "unknown", "lapsed"), 1
+    )
+)
 _BY_EVENT = 1  # the kind of a cause
 _NEED_GRANT = ("approved", "withdrawn", "lapsed")
 
@@ -52,12 +56,15 @@ def _check_undeliverable(request: Request, chain: Any, escalation: Entry) -> Non
     kind, index, _ = escalation.leaf.cause or (0, 0, None)
     require(kind == _BY_EVENT, f"no event caused {escalation}, which ended a step early")
     reports = [e for e in request.of("outbox.sent") if e.index == index]
-    pruned = [e for e in request.of("system.pruned") if e.body.begin <= index <= e.body.end]
+    pruned = [e for e in request.of("system.pruned") if e.body.begin <= index < e.body.end]
     cause = request.need(f"the delivery report that caused {escalation}", reports or pruned)
     if reports:
         failed = any(result.error and not result.reached for result in cause.body.results)
         ours = not chain.channels or cause.body.channel in chain.channels
-        require(failed and ours and cause.time == escalation.body.time, f"{cause} reports no failed delivery that could end a step of chain {chain.name!r}")
+        require(
+            failed and ours and cause.time == escalation.body.time,
+            f"{cause} reports no failed delivery that could end a step of chain {chain.name!r}",
+        )
 
 
 def _persons(request: Request, end: int) -> dict[bytes, bytes]:
@@ -134,7 +141,10 @@ def _check_grant(request: Request, votes: list[Vote], grant: Entry) -> None:
             seats += [voters] * min(step.approve, len(cited) + 1)
     person = _persons(request, (_one(request, "approval.claim") or grant).index)
     excluded = set() if request.owner else {person.get(who, who) for who in request.delegation}
-    require(_can_fill([{person.get(who, who) for who in seat} - excluded for seat in seats]), "the grant's votes do not reach the quorum of every chain")
+    require(
+        _can_fill([{person.get(who, who) for who in seat} - excluded for seat in seats]),
+        "the grant's votes do not reach the quorum of every chain",
+    )
 
 
 def check_outcome(request: Request, votes: list[Vote]) -> tuple[str, str]:
@@ -177,7 +187,10 @@ def _check_claim(request: Request, claim: Entry, grant: Entry | None) -> None:
     same = (claim.body.action_digest, claim.leaf.agent, claim.leaf.link_id) == (request.action_digest, action.agent, link)
     require(same, "the claim is for another action, agent or delegation")
     if claim.body.prompted:
-        require(request.owner and action.operation.startswith("tool.") and not request.entry.body.reservations, "the action cannot be claimed with a prompt")
+        require(
+            request.owner and action.operation.startswith("tool.") and not request.entry.body.reservations,
+            "the action cannot be claimed with a prompt",
+        )
     if grant:
         valid = grant.index < claim.index and grant.body.not_before <= claim.time < grant.body.not_after
         require(valid and grant.body.link == (link or ZERO_DIGEST), "the claim lies outside the grant's validity")

@@ -15,6 +15,7 @@ from .text import NANOSECOND, id_text
 SESSION, PASSKEY, OWN_KEY = 4, 5, 6
 _TYPES = {1: "human", 2: "agent", 3: "service", 4: "node", 5: "authority", 6: "admin"}
 _HOUR = 3600 * NANOSECOND
+_DAY = 24 * _HOUR
 _DEFAULT_POLICY = Record(hard='@id("default-permit")\npermit (principal, action, resource);\n', soft="", chains=b"", totals=b"")
 _ACTS = ("vote", "decide", "withdraw", "comment", "cancel", "review", "standing")
 _CEDAR_TOKEN = re.compile(r'//[^\r\n]*|@\s*(\w+)\s*\(\s*"((?:\\.|[^"\\])*)"\s*\)|"(?:\\.|[^"\\])*"|;', re.DOTALL)
@@ -102,10 +103,7 @@ class Request:
     def check_digest(self) -> None:
         """Step request."""
         entry, file = self.entry, self.file
-        if self.budget:
-            published = {"managers": _built_in("managers", 24 * _HOUR, 6 * 24 * _HOUR)}
-        else:
-            published = self._read_policy()
+        published = {"managers": _built_in("managers", _DAY, 6 * _DAY)} if self.budget else self._read_policy()
         require(file.owner in (b"", self.owner), "the file names an owner to whom the request was not left")
         require(bool(file.chains) != self.allowed, "a request has chains exactly if it is not an allowed action")
         frozen = []
@@ -143,5 +141,8 @@ class Request:
         require(call.kind == "inference.settle" and call.gateway and not self.budget, f"{call} is not the settlement of a model call")
         same_turn = entry.body.conversation and entry.body.conversation == call.body.conversation and call.body.sent <= entry.time
         lists = entry.body.tool_call in call.body.tool_calls or (call.body.tool_calls and same_turn)
-        require(lists and call.leaf.agent == entry.leaf.agent and call.body.call < entry.index, f"model call {call.body.call} did not propose this action")
+        require(
+            lists and call.leaf.agent == entry.leaf.agent and call.body.call < entry.index,
+            f"model call {call.body.call} did not propose this action",
+        )
         return call

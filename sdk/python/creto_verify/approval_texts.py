@@ -12,7 +12,7 @@ from .text import id_text
 _ARGUMENTS_CLASS = 4
 
 
-class _Number(str):
+class JSONNumber(str):
     """A JSON number as it was written."""
 
 
@@ -22,12 +22,12 @@ def _canonical(value: Any) -> str:
         return "{" + ",".join(f"{_canonical(name)}:{_canonical(value[name])}" for name in names) + "}"
     if isinstance(value, list):
         return "[" + ",".join(map(_canonical, value)) + "]"
-    return value if isinstance(value, _Number) else json.dumps(value, ensure_ascii=False, allow_nan=False)
+    return value if isinstance(value, JSONNumber) else json.dumps(value, ensure_ascii=False, allow_nan=False)
 
 
-def _require_canonical(data: bytes, entry: Entry) -> None:
+def require_canonical(data: bytes, entry: Entry) -> None:
     try:
-        value = json.loads(data.decode(), parse_int=_Number, parse_float=_Number)
+        value = json.loads(data.decode(), parse_int=JSONNumber, parse_float=JSONNumber)
         canonical = isinstance(value, dict) and _canonical(value).encode() == data
     except (ValueError, RecursionError):
         canonical = False
@@ -104,10 +104,10 @@ def check_arguments(request: Request) -> str:
         gone = _explain(request, request.entry, with_request=True)
         require(gone, "the arguments are missing, and no erasure covers them")
         return gone
-    _require_canonical(request.parameters, request.entry)
+    require_canonical(request.parameters, request.entry)
     for e in request.of("approval.decide"):
         if e.body.arguments in e.texts:
-            _require_canonical(e.texts[e.body.arguments], e)
+            require_canonical(e.texts[e.body.arguments], e)
         elif e.body.arguments:
             require(_explain(request, e, with_request=True), f"the suggested arguments of {e} are missing, and no erasure covers them")
     return ""

@@ -10,11 +10,13 @@ from typing import Any
 
 from . import passkey
 from .approval_request import OWN_KEY, PASSKEY, Request
+from .approval_texts import JSONNumber
 from .errors import DecodeError
 from .evidence import Entry, require
 
 APPROVE, DENY, ABSTAIN, EDIT, RESPOND, BREAK_GLASS, WITHDRAW = range(1, 8)
 _GROUP_EVENTS = ("approver.set", "approver.session", "access.person", "access.scim_member")
+_RESERVED = ("approval", "chain_depth", "purpose", "root_human")
 _WITHDRAWN = 6  # the state
 
 
@@ -39,7 +41,12 @@ def check_passkeys(request: Request) -> None:
             require(e.actor.assertion and e.time <= e.actor.not_after, f"the assertion of {e} is missing or had expired")
             enrollments = [one for one in earlier if one.kind == "approver.enroll" and one.body.human == e.author and one.body.passkey]
             matching = [one for one in enrollments if one.body.passkey.credential == e.actor.assertion.credential]
-            passkey.check(request.need(f"the enrollment of the passkey that signed {e}", matching).body.passkey, e.actor.assertion, e.proof.event, str(e))
+            passkey.check(
+                request.need(f"the enrollment of the passkey that signed {e}", matching).body.passkey,
+                e.actor.assertion,
+                e.proof.event,
+                str(e),
+            )
             require(e.kind != "approver.enroll" or e.author == e.body.human, f"another person's passkey signed {e}")
         elif e.kind == "approver.enroll" and (e.body.invitation or not e.leaf.test):
             invited = (e.body.human, hashlib.sha256(e.body.invitation).digest())
@@ -102,11 +109,29 @@ def _covers(request: Request, entry: Entry) -> bool:
     if request.parameters is None:
         return True
     try:
-        have, required, limits = (dict(json.loads(text or b"{}", parse_float=Decimal)) for text in (request.parameters, grant.required, grant.limits))
-        equal = all(name in have and repr(have[name]) == repr(value) for name, value in required.items())
-        return equal and all(type(have.get(name)) in (int, Decimal) and have[name] <= most for name, most in limits.items())
-    except (ValueError, TypeError, ArithmeticError, RecursionError):
+        arguments = json.loads(request.parameters, parse_float=JSONNumber, parse_int=JSONNumber)
+        have = {name + "_" * (name.rstrip("_") in _RESERVED): value for name, value in arguments.items()}
+        required, limits = (json.loads(text or b"{}") for text in (grant.required, grant.limits))
+        equal = all(repr(_plain(have.get(name))) == repr(value) for name, value in required.items())
+        return equal and all(type(n := _plain(have.get(name))) is int and 0 <= n <= most for name, most in limits.items())
+    except (ValueError, TypeError, AttributeError, RecursionError):
         raise DecodeError(f"the conditions in {entry} cannot be compared with the parameters") from None
+
+
+def _plain(value: Any) -> Any:
+    """Convert an argument to a plain parameter: no null members, and text for fractions and large numbers."""
+    if isinstance(value, dict):
+        return {name: _plain(member) for name, member in value.items() if member is not None}
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
+    if not isinstance(value, JSONNumber):
+        return value
+    number = float(value)
+    if number.is_integer() and abs(number) < 2**53:
+        return int(number)
+    if value.lstrip("-").isdigit():
+        return str(value)
+    return f"{Decimal(repr(number)).normalize():f}" if 1e-6 <= abs(number) < 1e21 else repr(number).replace("e-0", "e-")
 
 
 def check_eligibility(request: Request, votes: list[Vote]) -> None:

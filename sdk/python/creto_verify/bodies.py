@@ -141,7 +141,8 @@ def read(value: Any, kind: str, what: str = "") -> Any:
         return [read(item, kind[1:-1], what) for item in value]
     if kind[0] == "{" and isinstance(value, dict):
         return {read(key, "text", what): read(item, kind[1:-1], what) for key, item in value.items()}
-    if kind != "any" and (type(value) is not _SCALARS.get(kind) or (kind == "uint" and value < 0) or (kind in _SIZES and len(value) != _SIZES[kind])):
+    fits = kind == "any" or type(value) is _SCALARS.get(kind)
+    if not fits or (kind == "uint" and value < 0) or (kind in _SIZES and len(value) != _SIZES[kind]):
         raise DecodeError(f"{what} is not of type {kind}")
     return value
 

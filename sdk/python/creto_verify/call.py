@@ -42,7 +42,10 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
     end, hold = None, (call.body.max_cost, call.body.bounds)
     if file.settlement or file.resolution or file.holds:
         with evidence.step("settlement", "the settlement is in the log and belongs to this call"):
-            require(file.settlement and (file.resolution or not file.holds), "the file has a resolution without its proof, or holds without a resolution")
+            require(
+                file.settlement and (file.resolution or not file.holds),
+                "the file has a resolution without its proof, or holds without a resolution",
+            )
             end = _settlement(call, evidence.prove(file.settlement, file.resolution, last=True))
             for proof in file.holds:
                 entry = _settlement(call, evidence.prove(proof))
@@ -85,7 +88,10 @@ def _check_cost(reserved: Any, end: Entry, book: Book, hold: tuple[int, dict[str
     body = end.body
     provider, model = body.dimensions.get("provider", ""), body.dimensions.get("model", "")
     named = model == reserved.model or (model and body.dimensions.get("requested_model") == reserved.model)
-    require(not body.quantities or (named and provider == reserved.provider), f"the call was reserved for {reserved.model!r}, but priced as {model!r} of {provider!r}")
+    require(
+        not body.quantities or (named and provider == reserved.provider),
+        f"the call was reserved for {reserved.model!r}, but priced as {model!r} of {provider!r}",
+    )
     held = {meter: hold[1].get(meter, 0) for meter in ("llm_tokens_input", "llm_tokens_output")}
     if end.kind == _RESOLVED and (body.cost, body.quantities) == (hold[0], held):
         return

@@ -46,7 +46,11 @@ def _signature_holds(passkey: Any, message: bytes, signature: bytes) -> bool:
         elif passkey.algorithm == _RS256:
             rsa.RSAPublicNumbers(65537, int.from_bytes(passkey.key, "big")).public_key().verify(signature, message, padding.PKCS1v15(), SHA256())
         else:
-            return passkey.algorithm == _EDDSA and not composite.is_composite_message(message) and ed25519.PublicKey(passkey.key).verify(message, signature)
+            return (
+                passkey.algorithm == _EDDSA
+                and not composite.is_composite_message(message)
+                and ed25519.PublicKey(passkey.key).verify(message, signature)
+            )
     except (InvalidSignature, KeyFormatError, ValueError):
         return False
     return True

@@ -146,8 +146,8 @@ func (m *manifest) alterApprovals() {
 	}
 
 	// A file can end early, so some of these pass with an earlier outcome.
-	for _, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-approval")) {
-		seen := map[string]bool{}
+	for i, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-approval")) {
+		seen := map[string]bool{"identity.register": i > 0, "policy.publish": i > 0, "approval.request": i > 0}
 		e := must(approval.Decode(read(name)))
 		entries := e.Entries
 		for i, entry := range slices.Backward(entries) {
