@@ -120,6 +120,12 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         }
         for v in votes
     ]
+    withdrawn = {v.entry.author for v in votes if v.choice == approval_votes.WITHDRAW}
+    listed = [
+        vote | ({"not_counted": "it was withdrawn"} if v.entry.author in withdrawn else {})
+        for v, vote in zip(votes, cast)
+        if v.choice != approval_votes.WITHDRAW
+    ]
     summary = {
         "request_id": str(entry.index),
         "requested": time_text(entry.time),
@@ -127,7 +133,7 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         "decided_by": decided_by,
         "action": shown,
         "delegation": [people[who] for who in request.delegation],
-        "votes": cast,
+        "votes": listed,
     }
     report.summary = {key: value for key, value in summary.items() if value}
     report.facts = [

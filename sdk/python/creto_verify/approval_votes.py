@@ -85,7 +85,9 @@ def check_votes(request: Request) -> list[Vote]:
             votes.append(Vote(e, APPROVE))
         for ballot, result in _ballots(request, e):
             choice = WITHDRAW if e.kind == "approval.withdraw" else e.body.choice
-            if choice != WITHDRAW:
+            if choice == WITHDRAW:
+                require(any(v.entry.author == e.author for v in votes), f"the file lacks the vote that {e} withdraws")
+            else:
                 cited = (ballot.action_digest, ballot.request_digest)
                 require(cited == (request.action_digest, request.entry.detail.digest), f"{e} cites another action or request")
                 require(getattr(ballot, "revision", b"") == revision, f"{e} cites another revision than the file's comments and restores give")
@@ -142,28 +144,33 @@ def check_eligibility(request: Request, votes: list[Vote]) -> None:
             continue
         allowed = who == request.owner if request.owner else who not in request.delegation
         require(allowed and request.people[who]["type"] == "human", f"the voter of {e} is not a human who may decide for this requester")
+        asking = [c for c in request.chains if any(who in humans for humans in c.asked)]
+        shown = [bool(request.owner or request.budget) or _has_basis(request, chain, who) for chain in asking]
         if vote.choice == BREAK_GLASS:
-            chains = request.chains
-            require(all(who in c.break_glass for c in chains), f"a chain does not list the voter of {e} for break-glass")
+            asking = request.chains
+            require(all(who in c.break_glass for c in asking), f"a chain does not list the voter of {e} for break-glass")
         else:
-            chains = [c for c in request.chains if any(who in humans for humans in c.asked)]
-            require(chains, f"no chain asks the voter of {e}")
-        for chain in chains:
+            require(asking and all(shown), f"the file does not show why the policy asks the voter of {e}")
+        for chain in asking:
             require(assurance(e) >= (chain.assurance or PASSKEY), f"the assurance of {e} is too low for chain {chain.name!r}")
-            if vote.choice != BREAK_GLASS and not (request.owner or request.budget):
-                _check_basis(request, chain, e)
 
 
-def _check_basis(request: Request, chain: Any, vote: Entry) -> None:
-    """Check that the chain names the voter, or an absent person whom the voter substitutes for."""
-    who, opened = vote.author, request.entry
-    absences = [e for e in request.of("approver.away") if e.index < opened.index and e.body.substitute == who]
-    for e in absences:
-        e.used = True
-    absent = [e.body.human for e in absences if opened.time < e.body.until and assurance(e) >= (chain.assurance or PASSKEY)]
-    memberships = [e for e in request.of(*_GROUP_EVENTS) if e.index < opened.index and e.body.human in (who, *(a.body.human for a in absences))]
-    for e in memberships:
-        e.used = True
-    groups = {group for e in memberships if e.body.human in (who, *absent) for group in e.body.groups}
-    named = any({who, *absent} & set(step.humans) or groups & set(step.groups) for step, humans in zip(chain.steps, chain.asked) if who in humans)
-    require(named, f"the file does not show why chain {chain.name!r} asks the voter of {vote}")
+def _has_basis(request: Request, chain: Any, who: bytes) -> bool:
+    """Report whether a step that asks a voter names them, or an absent person whom they substitute for."""
+    found, opened = False, request.entry
+    for step in (step for step, humans in zip(chain.steps, chain.asked) if who in humans):
+        found |= _names(request, step, who)
+        for e in request.of("approver.away"):
+            absent = e.index < opened.index and opened.time < e.body.until and e.body.substitute == who
+            if absent and assurance(e) >= (chain.assurance or PASSKEY) and _names(request, step, e.body.human):
+                found = e.used = True
+    return found
+
+
+def _names(request: Request, step: Any, who: bytes) -> bool:
+    """Report whether a step names a human or one of their groups."""
+    found = who in step.humans
+    for e in request.of(*_GROUP_EVENTS):
+        if e.index < request.entry.index and e.body.human == who and set(e.body.groups) & set(step.groups):
+            found = e.used = True
+    return found
