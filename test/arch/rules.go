@@ -82,6 +82,7 @@ var Rooms = []Room{
 	{Path: "messaging/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// The SDK's message encryption uses only the standard library.
 	{Path: "internal/messaging/ratchet", Own: []string{}, External: []string{}},
+	{Path: "internal/messaging/disclosure", Own: []string{"nhi", "ledger/verify", "messaging/kind"}, External: []string{}},
 	// Prices are a function of a book and usage: anybody can compute an invoice again.
 	{
 		Path: "meter/price", Own: []string{}, External: []string{"github.com/cockroachdb/apd/v3"},
@@ -106,9 +107,9 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"internal/cgroups", "internal/durable", "internal/eventbody", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/durable", "internal/grpcweb", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/durable", "internal/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
 
 // Magic begins every disclosure file.
-const Magic = mailbox.DisclosurePrefix
+const Magic = disclosure.Prefix
 
 // Kind is the kind of file in the report of Verify.
 const Kind verify.FileKind = "message"
@@ -74,22 +74,22 @@ func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Su
 	}, nil
 }
 
-func read(r io.Reader, t *verify.Trust, o verify.Options) (*mailbox.Disclosure, error) {
-	file, err := io.ReadAll(io.LimitReader(r, int64(mailbox.MaxDisclosureSize)+1))
+func read(r io.Reader, t *verify.Trust, o verify.Options) (*disclosure.Message, error) {
+	file, err := io.ReadAll(io.LimitReader(r, int64(disclosure.MaxSize)+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(file) > mailbox.MaxDisclosureSize {
-		return nil, fmt.Errorf("a disclosure has at most %d bytes", mailbox.MaxDisclosureSize)
+	if len(file) > disclosure.MaxSize {
+		return nil, fmt.Errorf("a disclosure has at most %d bytes", disclosure.MaxSize)
 	}
-	return mailbox.VerifyDisclosure(file, t, o)
+	return disclosure.Verify(file, t, o)
 }
 
 func failureOf(err error) *verify.Failure {
 	if f, ok := errors.AsType[*verify.Failure](err); ok {
 		return f
 	}
-	if errors.Is(err, mailbox.ErrContent) {
+	if errors.As(err, new(*disclosure.ContentError)) {
 		return &verify.Failure{
 			Step: StepCommitment, Class: verify.ClassTampering, ExitCode: verify.ExitSignature, Err: err,
 			Detail: "the message in the file is not the one that the sender signed",

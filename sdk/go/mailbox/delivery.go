@@ -123,7 +123,7 @@ func (m *Mailbox) checkSender(ctx context.Context, d *delivery, verified map[sig
 		if err != nil {
 			return err
 		}
-		s = signer{e.Agent, e.key}
+		s = signer{e.Agent, e.Signer}
 	}
 	if d.signed = d.verifySignature(s, verified); !d.signed {
 		d.problem = ErrAltered

@@ -1,12 +1,12 @@
 package mailbox
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -14,15 +14,10 @@ import (
 )
 
 // DisclosurePrefix begins every disclosure file. The rest is canonical CBOR.
-const DisclosurePrefix = "creto-message-disclosure/v1\n"
+const DisclosurePrefix = disclosure.Prefix
 
 // MaxDisclosureSize bounds a disclosure file.
-const MaxDisclosureSize = len(DisclosurePrefix) + canon.MaxBytes
-
-type disclosureFile struct {
-	Proof     []byte         `cbor:"1,keyasint"` // event proof file
-	Plaintext kind.Plaintext `cbor:"2,keyasint"`
-}
+const MaxDisclosureSize = disclosure.MaxSize
 
 // Disclose returns a file that proves one message to anybody who has the trust file, and reveals no
 // other message. Either party can call it for RecordLifetime, while the ledger retains the event. The
@@ -49,10 +44,10 @@ func (m *Mailbox) Disclose(ctx context.Context, id uint64, content []byte) ([]by
 	if err != nil {
 		return nil, err
 	}
-	if nhi.PayloadDigest(e.payload) != rec.Event {
+	if nhi.PayloadDigest(e.Payload) != rec.Event {
 		return nil, fmt.Errorf("%w: event %d is not the message that was delivered under this ID", ErrUnproved, id)
 	}
-	encoded, err := canon.Marshal(disclosureFile{Proof: e.file, Plaintext: rec.Opening})
+	encoded, err := canon.Marshal(disclosure.File{Proof: e.Proof, Plaintext: rec.Opening})
 	if err != nil {
 		return nil, err
 	}
@@ -74,27 +69,9 @@ type Disclosure struct {
 // VerifyDisclosure checks a file from Disclose, offline. The error is a *verify.Failure if the event's
 // proof fails, and matches ErrContent if the message differs from the one that the sender signed.
 func VerifyDisclosure(file []byte, trust *verify.Trust, o verify.Options) (*Disclosure, error) {
-	encoded, ok := bytes.CutPrefix(file, []byte(DisclosurePrefix))
-	if !ok {
-		return nil, errors.New("the file is not a message disclosure")
+	m, err := disclosure.Verify(file, trust, o)
+	if e, ok := errors.AsType[*disclosure.ContentError](err); ok {
+		return nil, fmt.Errorf("message %d: %w", e.ID, ErrContent)
 	}
-	var f disclosureFile
-	if err := canon.Unmarshal(encoded, &f); err != nil {
-		return nil, fmt.Errorf("read disclosure: %w", err)
-	}
-	e, report, err := verifyEvent(f.Proof, trust, o, kind.Send)
-	if err != nil {
-		return nil, err
-	}
-	body, err := kind.Decode[kind.SendBody](e.Body)
-	if err != nil {
-		return nil, fmt.Errorf("read disclosure: %w", err)
-	}
-	p := f.Plaintext
-	if commitment, err := p.Commitment(); err != nil || commitment != body.Commitment {
-		return nil, fmt.Errorf("message %d: %w", e.index, ErrContent)
-	}
-	return &Disclosure{
-		ID: e.index, From: e.Agent, To: body.To, Time: timeOf(e.time), ContentType: p.ContentType, ReplyTo: p.ReplyTo, Content: p.Content, Report: report,
-	}, nil
+	return (*Disclosure)(m), err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
 	"github.com/creto-systems/creto/messaging/kind"
@@ -84,7 +85,7 @@ func FuzzVerifyDisclosure(f *testing.F) {
 	encoded, err := proof.Encode()
 	must(f, err)
 	file := func(p kind.Plaintext) []byte {
-		return append([]byte(DisclosurePrefix), canon.MustMarshal(disclosureFile{Proof: encoded, Plaintext: p})...)
+		return append([]byte(DisclosurePrefix), canon.MustMarshal(disclosure.File{Proof: encoded, Plaintext: p})...)
 	}
 	_, err = VerifyDisclosure(file(m.plaintext), trust, verify.Options{})
 	must(f, err)

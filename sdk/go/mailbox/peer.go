@@ -31,7 +31,7 @@ func (m *Mailbox) provePeerKeys(ctx context.Context, agent nhi.ID, index uint64)
 	if err != nil {
 		return nil, err
 	}
-	return &peerKeys{KeysBody: body, agent: agent, index: index, signer: e.key.ID()}, nil
+	return &peerKeys{KeysBody: body, agent: agent, index: index, signer: e.Signer.ID()}, nil
 }
 
 // KeyError reports that a peer's keys conflict with the pinned ones. If the peer confirms the

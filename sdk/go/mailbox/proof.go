@@ -5,54 +5,15 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// provedEvent is an accepted event that its agent signed and that is in the published log.
-type provedEvent struct {
-	*nhi.Event
-	file    []byte
-	index   uint64
-	time    int64
-	payload []byte
-	key     *nhi.PublicKey
-}
-
-// verifyEvent checks the proof of an event of a kind.
-func verifyEvent(file []byte, trust *verify.Trust, o verify.Options, want string) (*provedEvent, *verify.Report, error) {
-	report, err := verify.VerifyEventProof(file, trust, o)
-	if err != nil {
-		return nil, report, err
-	}
-	proof, err := verify.DecodeEventProof(file)
-	if err != nil {
-		return nil, nil, err
-	}
-	leaf, err := verify.DecodeLeaf(proof.Leaf)
-	if err != nil {
-		return nil, nil, err
-	}
-	if proof.Evidence == nil || proof.Key == nil || len(proof.Payload) == 0 {
-		return nil, nil, errors.New("the proof lacks the signed event")
-	}
-	e := &provedEvent{file: file, index: leaf.Index, time: leaf.Time, payload: proof.Payload}
-	if e.Event, err = nhi.DecodeEvent(proof.Payload); err != nil {
-		return nil, nil, err
-	}
-	if e.Kind != want || e.Gateway != nil || leaf.Outcome.Code != verify.OutcomeAccepted {
-		return nil, nil, fmt.Errorf("event %d is not an accepted %s event signed by its agent", leaf.Index, want)
-	}
-	if e.key, err = nhi.ParsePublicKey(nhi.Suite(proof.Key.Suite), proof.Key.Public); err != nil {
-		return nil, nil, err
-	}
-	return e, report, nil
-}
-
 // prove fetches and checks the proof of an event, and remembers its signer's key.
-func (m *Mailbox) prove(ctx context.Context, index uint64, want string) (*provedEvent, error) {
+func (m *Mailbox) prove(ctx context.Context, index uint64, want string) (*disclosure.Event, error) {
 	var failure error
 	// A trust file that requires external witnesses accepts only the second proof.
 	for _, witnessed := range []bool{false, true} {
@@ -63,7 +24,7 @@ func (m *Mailbox) prove(ctx context.Context, index uint64, want string) (*proved
 		if err != nil {
 			break
 		}
-		e, _, err := verifyEvent(r.GetFile(), m.trust, verify.Options{Expect: verify.Expect{Tenant: &m.tenant, Index: &index}}, want)
+		e, _, err := disclosure.VerifyEvent(r.GetFile(), m.trust, verify.Options{Expect: verify.Expect{Tenant: &m.tenant, Index: &index}}, want)
 		if err == nil {
 			m.rememberSigner(e)
 			return e, nil
@@ -77,7 +38,7 @@ func (m *Mailbox) prove(ctx context.Context, index uint64, want string) (*proved
 }
 
 // proveBody returns the body of a directory event of an agent.
-func proveBody[B kind.Body](ctx context.Context, m *Mailbox, agent nhi.ID, index uint64, want string) (body B, e *provedEvent, err error) {
+func proveBody[B kind.Body](ctx context.Context, m *Mailbox, agent nhi.ID, index uint64, want string) (body B, e *disclosure.Event, err error) {
 	if e, err = m.prove(ctx, index, want); err != nil {
 		return body, nil, err
 	}
@@ -98,13 +59,13 @@ type signer struct {
 
 const maxSigners = 256 // each takes up to 75 KB
 
-func (m *Mailbox) rememberSigner(e *provedEvent) {
+func (m *Mailbox) rememberSigner(e *disclosure.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.signers) >= maxSigners {
 		clear(m.signers)
 	}
-	m.signers[e.key.ID()] = signer{e.Agent, e.key}
+	m.signers[e.Signer.ID()] = signer{e.Agent, e.Signer}
 }
 
 func (m *Mailbox) knownSigner(id nhi.KeyID) (signer, bool) {
