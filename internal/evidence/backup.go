@@ -1,3 +1,5 @@
+//go:build !js
+
 package evidence
 
 import (
@@ -13,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
+
+const backupMagic = backup.Magic
 
 // kindBackup is what `creto verify` calls a backup.
 const kindBackup verify.FileKind = "backup"

@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
-	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 )
@@ -47,7 +46,7 @@ var formats = []struct {
 		p.result.Report, p.result.Message, err = message.Verify(p.input, p.trust, p.options.Options)
 		return err
 	}},
-	{backup.Magic, func(_ context.Context, p *pass) (err error) {
+	{backupMagic, func(_ context.Context, p *pass) (err error) {
 		p.result.Report, err = verifyBackup(p.input, p.trust, p.options.Options)
 		return err
 	}},

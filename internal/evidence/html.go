@@ -1,3 +1,5 @@
+//go:build !js
+
 package evidence
 
 import (
@@ -11,7 +13,7 @@ import (
 var reportTemplate string
 
 var reportPage = template.Must(template.New("report").Funcs(template.FuncMap{
-	"class": classText, "period": periodLines, "verdict": verdictText,
+	"class": ClassText, "period": periodLines, "verdict": verdictText,
 }).Parse(reportTemplate))
 
 // HTML renders the report as one page without scripts or external resources.

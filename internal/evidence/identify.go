@@ -26,6 +26,30 @@ const (
 	Resaved Document = "a signed text file with changed line ends or encoding"
 )
 
+// Hint says what to do with a document instead. arg is its name in a command line.
+func (d Document) Hint(arg string) string {
+	is := "this looks like " + string(d) + ", not a proof; "
+	switch d {
+	case Invoice:
+		return is + "use `creto invoice verify " + arg + "`"
+	case InvoiceEvidence:
+		return is + "use `creto invoice verify INVOICE --evidence " + arg + "`"
+	case Rendered:
+		return is + "to check an invoice, pass its JSON file to `creto invoice verify`"
+	case TrustFile:
+		return is + "use `creto verify PROOF --trust " + arg + "`"
+	case Resaved:
+		return "this file has Windows line ends, a byte order mark or UTF-16, but its signatures cover the exact bytes; save it as UTF-8 with LF line ends (dos2unix does this), or ask for the original in a ZIP archive"
+	case ConvertedDisclosure:
+		return is + "a disclosure is binary, so ask for the original in a ZIP archive, or for a new one from `creto message disclose`"
+	case Arguments:
+		return is + "use `creto policy replay EXPORT --arguments " + arg + "`"
+	case Archive:
+		return is + "extract it and verify the files inside"
+	}
+	return "see `creto verify --help` for the supported files; to check an invoice, pass its JSON file to `creto invoice verify`"
+}
+
 // identifySize is the number of leading bytes that identify needs.
 const identifySize = 4096
 

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // Restore is a leaf that records a restore from a backup or a recovery from quorum loss. A log that
@@ -34,12 +35,13 @@ func collectRestores(list *[]Restore, next visitFunc) visitFunc {
 	format := func(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339) }
 	return func(leaf *verify.Leaf, raw, payload []byte) error {
 		switch leaf.Kind {
-		case ledger.KindRestored, ledger.KindRecovered, ledger.KindTenantRestored:
+		case ledgerbody.KindRestored, ledgerbody.KindRecovered, ledgerbody.KindTenantRestored:
 			if leaf.Outcome.Code != verify.OutcomeAccepted {
 				break
 			}
 			r := Restore{Index: leaf.Index, Kind: strings.Clone(leaf.Kind), Time: format(leaf.Time)}
-			if body, err := ledger.DecodeRestore(payload); err == nil && leaf.Kind == ledger.KindTenantRestored {
+			var body ledgerbody.Restore
+			if leaf.Kind == ledgerbody.KindTenantRestored && canon.Unmarshal(payload, &body) == nil {
 				r.Cutoff = format(body.Cutoff)
 			}
 			*list = append(*list, r)

@@ -1,3 +1,5 @@
+//go:build !js
+
 package evidence
 
 import (
@@ -15,34 +17,6 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
-
-// checkStatement verifies the in-toto statement in a sandbox report or binding. It ignores other events.
-func checkStatement(ctx context.Context, e *nhi.Event, key *nhi.PublicKey) (string, error) {
-	if e.Kind == kind.Bind {
-		r, err := sandbox.OpenReceipt(ctx, e, key)
-		if err != nil {
-			return "", err
-		}
-		return fmt.Sprintf("the receipt is signed with the same key and matches the event: sandbox %d of agent %.26q, image %.8q, isolation %.20q; `creto sandbox evidence` also checks it against the template",
-			r.Claim, r.Agent, r.Image, r.Isolation), nil
-	}
-	if e.Kind != kind.Report {
-		return "", nil
-	}
-	b, err := kind.DecodeReportBody(e.Body)
-	if err != nil {
-		return "", err
-	}
-	run, err := kind.VerifyReport(ctx, key, b)
-	if err != nil {
-		return "", err
-	}
-	if run.Node != e.Agent || run.Tenant != e.Tenant || run.Ledger != e.LedgerID {
-		return "", errors.New("the statement names a different node, tenant or ledger than the report")
-	}
-	return fmt.Sprintf("the in-toto statement is signed with the same key and matches the event: claim %d of agent %s, file system %x…, exit code %d, output %x…",
-		run.Claim, run.Agent, run.Rootfs[:4], run.ExitCode, run.Output[:4]), nil
-}
 
 // CheckRun verifies the statement about a run under the key that the ledger has for its node, and holds it against the signed
 // claim. It returns what the statement says, and under which key.

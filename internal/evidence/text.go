@@ -14,14 +14,8 @@ func (v Verified) Text() string {
 	var b strings.Builder
 	r := v.Report
 	fmt.Fprintf(&b, "%s  %s  (%s)\n", v.Verdict.Label(), v.File, r.Kind)
-	for _, restore := range v.Restores {
-		fmt.Fprintf(&b, "  %s\n", restore.Headline())
-	}
-	if r.OK && v.Approval != nil {
-		fmt.Fprintf(&b, "  %s\n", v.Approval.Headline())
-	}
-	if r.OK && v.Sandbox != nil {
-		fmt.Fprintf(&b, "  %s\n", v.Sandbox.Headline())
+	for _, line := range v.Headlines() {
+		fmt.Fprintf(&b, "  %s\n", line)
 	}
 	if v.Caution != "" {
 		fmt.Fprintf(&b, "  %s\n", v.Caution)
@@ -46,21 +40,8 @@ func (v Verified) Text() string {
 		}
 	}
 	if r.OK {
-		if v.Call != nil {
-			section("call:", v.Call.Lines())
-		}
-		if v.Approval != nil {
-			section("approval:", v.Approval.Lines())
-		}
-		if v.Sandbox != nil {
-			section("sandbox:", v.Sandbox.Lines())
-		}
-		if v.Message != nil {
-			section("message:", v.Message.Lines())
-		}
-		if v.Event != nil {
-			section("approval:", v.Event.Lines())
-		}
+		subject, lines := v.Summary()
+		section(subject+":", lines)
 		section("proved:", r.Statement)
 		if p := r.Period; p != nil {
 			section("totals:", periodLines(p))
@@ -89,9 +70,41 @@ func (v Verified) Text() string {
 	}
 	f := r.Failure
 	fmt.Fprintf(&b, "failed at step %q, exit code %d\n  %s\n", f.Step, f.ExitCode, f.Detail)
-	fmt.Fprintf(&b, "this means: %s\n", classText(f.Class))
+	fmt.Fprintf(&b, "this means: %s\n", ClassText(f.Class))
 	fmt.Fprintf(&b, "next: %s\n", f.Advice)
 	return b.String()
+}
+
+// Headlines returns the findings that are shown first.
+func (v Verified) Headlines() (lines []string) {
+	for _, restore := range v.Restores {
+		lines = append(lines, restore.Headline())
+	}
+	if v.OK && v.Approval != nil {
+		lines = append(lines, v.Approval.Headline())
+	}
+	if v.OK && v.Sandbox != nil {
+		lines = append(lines, v.Sandbox.Headline())
+	}
+	return lines
+}
+
+// Summary describes the call, approval, sandbox or message of a valid file. Other files have no lines.
+func (v Verified) Summary() (subject string, lines []string) {
+	switch {
+	case !v.OK:
+	case v.Call != nil:
+		return "call", v.Call.Lines()
+	case v.Approval != nil:
+		return "approval", v.Approval.Lines()
+	case v.Sandbox != nil:
+		return "sandbox", v.Sandbox.Lines()
+	case v.Message != nil:
+		return "message", v.Message.Lines()
+	case v.Event != nil:
+		return "approval", v.Event.Lines()
+	}
+	return "", nil
 }
 
 // ClassExtraFile is the failure of an audit directory that is valid except for an added file.
@@ -122,8 +135,8 @@ func joinCounts(m map[string]uint64) string {
 	return strings.Join(parts, ", ")
 }
 
-// classText says what a class of failures means for whoever sees it.
-func classText(c verify.FailureClass) string {
+// ClassText says what a class of failures means for whoever sees it.
+func ClassText(c verify.FailureClass) string {
 	switch c {
 	case ClassExtraFile:
 		return "the directory's own files are intact, but it also has a file that is not evidence"

@@ -43,7 +43,7 @@ func ReadTrust(path string) (*Trust, error) {
 	if len(b) > verify.MaxTrustSize {
 		return nil, fmt.Errorf("read trust file: %s is larger than %d bytes", path, verify.MaxTrustSize)
 	}
-	t, err := parseTrust(b)
+	t, err := ParseTrust(b)
 	if err != nil {
 		return nil, &TrustError{Path: path, Err: err}
 	}
@@ -51,9 +51,9 @@ func ReadTrust(path string) (*Trust, error) {
 	return &Trust{Trust: t, Path: path, SHA256: hex.EncodeToString(sum[:])}, nil
 }
 
-// parseTrust undoes what editors and mail programs do to a text file, then parses it strictly. A
+// ParseTrust undoes what editors and mail programs do to a text file, then parses it strictly. A
 // trust file is not signed, and its fingerprint covers the parsed contents.
-func parseTrust(data []byte) (*verify.Trust, error) {
+func ParseTrust(data []byte) (*verify.Trust, error) {
 	text, decodeErr := textfile.Decode("", data)
 	if decodeErr == nil {
 		return verify.ParseTrust(textfile.EndLine(text))

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 var (
@@ -68,9 +69,14 @@ func VerifyFile(ctx context.Context, path string, t *verify.Trust, o Options) (R
 	if info.IsDir() {
 		return Result{}, fmt.Errorf("open proof: %s %w", path, ErrDirectory)
 	}
+	return Verify(ctx, f, info.Size(), t, o)
+}
+
+// Verify is like VerifyFile for an open file of the given size.
+func Verify(ctx context.Context, f io.ReadSeeker, size int64, t *verify.Trust, o Options) (Result, error) {
 	var cost chaincost.Proof
 	for {
-		res, err := verifyPass(ctx, f, info.Size(), t, o, &cost)
+		res, err := verifyPass(ctx, f, size, t, o, &cost)
 		if err != nil || !cost.Again() {
 			return res, err
 		}
@@ -124,4 +130,32 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 		res.Document = p.document
 	}
 	return res, err
+}
+
+// checkStatement verifies the in-toto statement in a sandbox report or binding. It ignores other events.
+func checkStatement(ctx context.Context, e *nhi.Event, key *nhi.PublicKey) (string, error) {
+	if e.Kind == kind.Bind {
+		r, err := sandbox.OpenReceipt(ctx, e, key)
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("the receipt is signed with the same key and matches the event: sandbox %d of agent %.26q, image %.8q, isolation %.20q; `creto sandbox evidence` also checks it against the template",
+			r.Claim, r.Agent, r.Image, r.Isolation), nil
+	}
+	if e.Kind != kind.Report {
+		return "", nil
+	}
+	b, err := kind.DecodeReportBody(e.Body)
+	if err != nil {
+		return "", err
+	}
+	run, err := kind.VerifyReport(ctx, key, b)
+	if err != nil {
+		return "", err
+	}
+	if run.Node != e.Agent || run.Tenant != e.Tenant || run.Ledger != e.LedgerID {
+		return "", errors.New("the statement names a different node, tenant or ledger than the report")
+	}
+	return fmt.Sprintf("the in-toto statement is signed with the same key and matches the event: claim %d of agent %s, file system %x…, exit code %d, output %x…",
+		run.Claim, run.Agent, run.Rootfs[:4], run.ExitCode, run.Output[:4]), nil
 }

@@ -1,4 +1,5 @@
-// Package pricebook downloads stored price books and encodes them for evidence files.
+//go:build !js
+
 package pricebook
 
 import (
@@ -8,16 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/gzipbytes"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
-
-// maxUnpacked is the size limit of a price book's text in an evidence file, in bytes.
-const maxUnpacked = 64 << 20
 
 // NotStoredError means that the cluster does not have the text of a price book.
 type NotStoredError struct{ Hash nhi.Digest }
@@ -55,16 +52,4 @@ func CheckLevel(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		return fmt.Errorf("price book %q has fallback prices, which need feature level %d; upgrade the gateways and nodes and run `creto cluster finalize`, or remove model_table.families", book.ID, level.FallbackPrices)
 	}
 	return err
-}
-
-// PackBook encodes a price book for an evidence file.
-func PackBook(book *price.Book) []byte { return gzipbytes.Compress(book.Canonical()) }
-
-// UnpackBook decodes the result of PackBook.
-func UnpackBook(packed []byte) (*price.Book, error) {
-	text, err := gzipbytes.Decompress(packed, maxUnpacked)
-	if err != nil {
-		return nil, err
-	}
-	return price.ParseBook(text)
 }

@@ -2,14 +2,12 @@ package approval
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Why a summary lacks erasable arguments.
@@ -61,8 +59,8 @@ func (r *record) allowed() bool {
 }
 
 // expiresArguments reports whether a retention setting limits how long allowed actions keep their arguments.
-func expiresArguments(b *ledger.RetentionBody) bool {
-	return slices.ContainsFunc(b.Classes, func(c ledger.ClassDays) bool { return c.Class == ledger.RetainArguments && c.Days != 0 })
+func expiresArguments(b *ledgerbody.RetentionBody) bool {
+	return slices.ContainsFunc(b.Classes, func(c ledgerbody.ClassDays) bool { return c.Class == ledgerbody.RetainArguments && c.Days != 0 })
 }
 
 // usesSuggestionOf reports whether a request uses the arguments that were suggested for another.
@@ -149,35 +147,4 @@ func (v *verifier) matchesStanding(b *kind.StandingBody) bool {
 		return unconditional.Matches(v.action)
 	}
 	return b.MatchesArguments(v.action, v.summary.Action.Parameters)
-}
-
-// addLinked adds the requests that connect an erasable request to the one that an erasure names.
-// It adds nothing if the erasure covers the request itself.
-func (f *fetcher) addLinked(ctx context.Context, request, erasure *record) error {
-	if erasure.erases(request) {
-		return nil
-	}
-	for _, next := range []func(*cretov1.ApprovalDetail) uint64{(*cretov1.ApprovalDetail).GetSupersedes, (*cretov1.ApprovalDetail).GetSupersededBy} {
-		var path []*record
-		for index := next(f.detail); index != 0; {
-			r, _, err := f.read(ctx, index)
-			if err != nil {
-				return fmt.Errorf("read request %d, which an edit links to this one: %w", index, err)
-			}
-			if path = append(path, r); erasure.erases(r) {
-				for _, r := range path {
-					f.records[r.Index] = r
-				}
-				return nil
-			}
-			d, err := describeRequest(ctx, f.Conn, f.Tenant, index)
-			if err != nil {
-				return err
-			}
-			if index = next(d); len(path) == maxEntries {
-				return errTooLarge
-			}
-		}
-	}
-	return nil
 }

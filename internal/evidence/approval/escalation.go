@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -19,7 +18,7 @@ func (v *verifier) checkSteps() error {
 		c.begin(first, v.request.Time)
 		for _, r := range changes {
 			switch b := r.body.(type) {
-			case *ledger.Restore:
+			case *ledgerbody.Restore:
 				// The step starts over. Resumed can lie ahead of the log's time.
 				c.began, c.deadline = r.Time, b.Resumed+c.Steps[c.step].Timeout
 			case *kind.Resolution:
@@ -66,7 +65,7 @@ func (v *verifier) checkUndeliverable(c *chain, r *record, ended int64) (*Undeli
 	if r.Cause == nil || r.Cause.Kind != verify.CauseEvent {
 		return nil, errors.New("no event caused it")
 	}
-	report := v.leaf(r.Cause.Index, outbox.KindSent)
+	report := v.leaf(r.Cause.Index, ledgerbody.KindSent)
 	if report == nil {
 		for _, pruning := range v.records {
 			if prunesReport(pruning.body, r.Cause.Index) {
@@ -77,7 +76,7 @@ func (v *verifier) checkUndeliverable(c *chain, r *record, ended int64) (*Undeli
 		return nil, fmt.Errorf("the file lacks the delivery report in leaf %d that caused it; "+
 			"if an earlier version wrote the file, run `creto approval evidence` again", r.Cause.Index)
 	}
-	sent := report.body.(*outbox.SentBody)
+	sent := report.body.(*ledgerbody.SentBody)
 	u := &Undeliverable{Index: report.Index, Channel: sent.Channel}
 	for _, result := range sent.Results {
 		if result.Error != "" && len(result.Reached) == 0 && !slices.Contains(u.Errors, result.Error) {

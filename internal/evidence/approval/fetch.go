@@ -1,3 +1,5 @@
+//go:build !js
+
 package approval
 
 import (
@@ -11,11 +13,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -184,7 +186,7 @@ func (f *fetcher) addEscalations(ctx context.Context, d *cretov1.ApprovalDetail,
 			return err
 		}
 		for _, listed := range d.GetRestores() {
-			if restore, ok := f.body(listed.GetIndex()).(*ledger.Restore); ok && index < restore.Index && restore.Index < r.Index {
+			if restore, ok := f.body(listed.GetIndex()).(*ledgerbody.Restore); ok && index < restore.Index && restore.Index < r.Index {
 				began = restore.Resumed
 			}
 		}
@@ -212,7 +214,7 @@ func (f *fetcher) body(index uint64) any {
 func (f *fetcher) addDeliveryReport(ctx context.Context, index uint64) error {
 	err := f.add(ctx, index)
 	if status.Code(err) == codes.OutOfRange {
-		_, err = f.search(ctx, &cretov1.EventFilter{Kind: ledger.KindPruned, FromIndex: index}, func(body any) bool { return prunesReport(body, index) })
+		_, err = f.search(ctx, &cretov1.EventFilter{Kind: ledgerbody.KindPruned, FromIndex: index}, func(body any) bool { return prunesReport(body, index) })
 	}
 	return err
 }
@@ -326,7 +328,7 @@ func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventVi
 // addLastRestore adds the tenant's last restore, if it follows an index.
 func (f *fetcher) addLastRestore(ctx context.Context, after uint64) error {
 	page, err := cretov1.NewEventServiceClient(f.Conn).ListEvents(ctx, &cretov1.ListEventsRequest{
-		Tenant: f.Tenant[:], Filter: &cretov1.EventFilter{Kind: ledger.KindTenantRestored, FromIndex: after}, NewestFirst: true, PageSize: 1,
+		Tenant: f.Tenant[:], Filter: &cretov1.EventFilter{Kind: ledgerbody.KindTenantRestored, FromIndex: after}, NewestFirst: true, PageSize: 1,
 	})
 	if err != nil || len(page.GetEvents()) == 0 {
 		return err
@@ -349,8 +351,8 @@ func (f *fetcher) addRegistration(ctx context.Context, id nhi.ID) error {
 // addEnrollment adds what authorized an enrollment, or the enrollment of another event's passkey.
 func (f *fetcher) addEnrollment(ctx context.Context, r *record) error {
 	if r.Kind == kind.Enroll {
-		enrolled, err := unmarshal[approver.Enrolled](r.Detail)
-		if err != nil || *enrolled == (approver.Enrolled{}) {
+		enrolled, err := unmarshal[ledgerbody.Enrolled](r.Detail)
+		if err != nil || *enrolled == (ledgerbody.Enrolled{}) {
 			return err
 		}
 		return f.add(ctx, max(enrolled.Invitation, enrolled.Passkey))
@@ -366,4 +368,71 @@ func (f *fetcher) addEnrollment(ctx context.Context, r *record) error {
 	}
 	_, err := f.search(ctx, &cretov1.EventFilter{Kind: kind.Enroll, ToIndex: r.Index}, func(body any) bool { return enrolls(body, act.Actor()) })
 	return err
+}
+
+// addLinked adds the requests that connect an erasable request to the one that an erasure names.
+// It adds nothing if the erasure covers the request itself.
+func (f *fetcher) addLinked(ctx context.Context, request, erasure *record) error {
+	if erasure.erases(request) {
+		return nil
+	}
+	for _, next := range []func(*cretov1.ApprovalDetail) uint64{(*cretov1.ApprovalDetail).GetSupersedes, (*cretov1.ApprovalDetail).GetSupersededBy} {
+		var path []*record
+		for index := next(f.detail); index != 0; {
+			r, _, err := f.read(ctx, index)
+			if err != nil {
+				return fmt.Errorf("read request %d, which an edit links to this one: %w", index, err)
+			}
+			if path = append(path, r); erasure.erases(r) {
+				for _, r := range path {
+					f.records[r.Index] = r
+				}
+				return nil
+			}
+			d, err := describeRequest(ctx, f.Conn, f.Tenant, index)
+			if err != nil {
+				return err
+			}
+			if index = next(d); len(path) == maxEntries {
+				return errTooLarge
+			}
+		}
+	}
+	return nil
+}
+
+// addJoins adds the joins of the voters and of the delegation chain.
+func (f *fetcher) addJoins(ctx context.Context, d *cretov1.ApprovalDetail) error {
+	concerned := slices.Clone(f.records[f.request].chain)
+	for _, vote := range d.GetVotes() {
+		voter, _ := f.records[vote.GetIndex()].actor()
+		concerned = append(concerned, voter)
+	}
+	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: &cretov1.EventFilter{Kind: kind.Join, Outcome: "accepted"}, WithPayload: true}
+	events, err := paging.All(ctx, cretov1.NewEventServiceClient(f.Conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents)
+	if err != nil {
+		return err
+	}
+	people, joined := persons{}, make([]*kind.JoinBody, len(events))
+	for i, e := range events {
+		event, err := nhi.DecodeEvent(e.GetPayload())
+		if err != nil {
+			return fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
+		}
+		body, err := decodeBody(kind.Join, event.Body)
+		if err != nil {
+			return fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
+		}
+		if joined[i] = joinOf(body, e.GetDetail()); joined[i] != nil {
+			people.join(joined[i])
+		}
+	}
+	for i, b := range joined {
+		if b != nil && people.among(b.Human, concerned) {
+			if err := f.add(ctx, events[i].GetIndex()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -2,15 +2,11 @@ package approval
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Join says that two identities are one person.
@@ -48,42 +44,6 @@ func (p persons) join(b *kind.JoinBody) {
 
 func (p persons) among(id nhi.ID, ids []nhi.ID) bool {
 	return slices.ContainsFunc(ids, func(other nhi.ID) bool { return p.of(other) == p.of(id) })
-}
-
-// addJoins adds the joins of the voters and of the delegation chain.
-func (f *fetcher) addJoins(ctx context.Context, d *cretov1.ApprovalDetail) error {
-	concerned := slices.Clone(f.records[f.request].chain)
-	for _, vote := range d.GetVotes() {
-		voter, _ := f.records[vote.GetIndex()].actor()
-		concerned = append(concerned, voter)
-	}
-	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: &cretov1.EventFilter{Kind: kind.Join, Outcome: "accepted"}, WithPayload: true}
-	events, err := paging.All(ctx, cretov1.NewEventServiceClient(f.Conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents)
-	if err != nil {
-		return err
-	}
-	people, joined := persons{}, make([]*kind.JoinBody, len(events))
-	for i, e := range events {
-		event, err := nhi.DecodeEvent(e.GetPayload())
-		if err != nil {
-			return fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
-		}
-		body, err := decodeBody(kind.Join, event.Body)
-		if err != nil {
-			return fmt.Errorf("read leaf %d: %w", e.GetIndex(), err)
-		}
-		if joined[i] = joinOf(body, e.GetDetail()); joined[i] != nil {
-			people.join(joined[i])
-		}
-	}
-	for i, b := range joined {
-		if b != nil && people.among(b.Human, concerned) {
-			if err := f.add(ctx, events[i].GetIndex()); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // personsBefore returns who was one person before a leaf, or at the end of the file for nil.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -164,7 +164,7 @@ func (v *verifier) checkPasskeys() (string, error) {
 
 // checkEnrollment checks an enrollment's invitation. The caller checks an earlier passkey's assertion.
 func (v *verifier) checkEnrollment(r *record, b *kind.EnrollBody) (*Passkey, error) {
-	enrolled, err := unmarshal[approver.Enrolled](r.Detail)
+	enrolled, err := unmarshal[ledgerbody.Enrolled](r.Detail)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r, err)
 	}

@@ -8,8 +8,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/evidence/container"
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -96,12 +95,12 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeGrant(raw)
 	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Closed:
 		return kind.DecodeResolution(raw)
-	case outbox.KindSent:
-		return unmarshal[outbox.SentBody](raw)
-	case ledger.KindTenantRestored:
-		return unmarshal[ledger.Restore](raw)
-	case ledger.KindPruned:
-		return unmarshal[ledger.PrunedBody](raw)
+	case ledgerbody.KindSent:
+		return unmarshal[ledgerbody.SentBody](raw)
+	case ledgerbody.KindTenantRestored:
+		return unmarshal[ledgerbody.Restore](raw)
+	case ledgerbody.KindPruned:
+		return unmarshal[ledgerbody.PrunedBody](raw)
 	case registry.KindRegister:
 		return unmarshal[registry.RegisterBody](raw)
 	case access.Person, access.Agent:
@@ -110,12 +109,12 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return access.DecodeSCIM(kindName, raw)
 	case registry.KindErase:
 		return unmarshal[registry.EraseBody](raw)
-	case ledger.KindEraseSubject:
-		return unmarshal[ledger.EraseSubjectBody](raw)
-	case ledger.KindRetentionSet:
-		return unmarshal[ledger.RetentionBody](raw)
-	case ledger.KindEraseTenant:
-		return unmarshal[ledger.EraseTenantBody](raw)
+	case ledgerbody.KindEraseSubject:
+		return unmarshal[ledgerbody.EraseSubjectBody](raw)
+	case ledgerbody.KindRetentionSet:
+		return unmarshal[ledgerbody.RetentionBody](raw)
+	case ledgerbody.KindEraseTenant:
+		return unmarshal[ledgerbody.EraseTenantBody](raw)
 	}
 	return kind.DecodeBody(kindName, raw)
 }
@@ -259,8 +258,8 @@ func nameIn(a nhi.Addendum) string {
 
 // prunesReport reports whether a decoded body prunes the delivery reports of a range with an index.
 func prunesReport(body any, index uint64) bool {
-	b, ok := body.(*ledger.PrunedBody)
-	return ok && b.Class == ledger.ClassOf(outbox.KindSent) && b.From <= index && index < b.To
+	b, ok := body.(*ledgerbody.PrunedBody)
+	return ok && b.Class == ledgerbody.RetainActivity && b.From <= index && index < b.To
 }
 
 // erases reports whether the leaf orders the erasure of another leaf's addenda.
@@ -268,10 +267,10 @@ func (r *record) erases(other *record) bool {
 	switch b := r.body.(type) {
 	case *registry.EraseBody:
 		return b.Index == other.Index
-	case *ledger.EraseSubjectBody:
+	case *ledgerbody.EraseSubjectBody:
 		return r.Index > other.Index && (b.Subject == other.chain[0] || bytes.Contains(other.proof.Payload, b.Subject[:]))
-	case *ledger.RetentionBody:
+	case *ledgerbody.RetentionBody:
 		return other.allowed() && expiresArguments(b)
 	}
-	return r.Kind == ledger.KindEraseTenant
+	return r.Kind == ledgerbody.KindEraseTenant
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -13,7 +13,7 @@ import (
 func (v *verifier) checkRestores() error {
 	var grant *record
 	for _, r := range v.records {
-		b, restore := r.body.(*ledger.Restore)
+		b, restore := r.body.(*ledgerbody.Restore)
 		switch {
 		case restore && r.Index > v.request.Index:
 			if grant != nil {
@@ -21,7 +21,7 @@ func (v *verifier) checkRestores() error {
 			}
 			r.used, r.reopens, v.restored = true, true, r.Index
 			v.summary.Restores = append(v.summary.Restores, Restore{
-				Index: r.Index, Recovered: b.How == ledger.Recovered, Cutoff: formatTime(b.Cutoff), Resumed: formatTime(b.Resumed),
+				Index: r.Index, Recovered: b.How == ledgerbody.Recovered, Cutoff: formatTime(b.Cutoff), Resumed: formatTime(b.Resumed),
 			})
 		case !isAbout(r.body, v.request.Index):
 		case r.Kind == kind.Granted:
@@ -66,7 +66,7 @@ func (v *verifier) voidByRestore() {
 // loses all earlier texts.
 func (v *verifier) lost(r *record) (found bool) {
 	for _, restore := range v.records {
-		if restore.Kind == ledger.KindTenantRestored && restore.Index > r.Index {
+		if restore.Kind == ledgerbody.KindTenantRestored && restore.Index > r.Index {
 			restore.used, found = true, true
 		}
 	}

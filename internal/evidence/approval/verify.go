@@ -9,8 +9,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -189,7 +188,7 @@ func (v *verifier) checkProofs() (string, error) {
 // addKeys lists each key once. An event proof calls a node's key an agent's.
 func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
 	_, assurance := r.actor()
-	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == kind.BudgetRequest || r.Kind == outbox.KindSent || r.fromProvider() ||
+	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == kind.BudgetRequest || r.Kind == ledgerbody.KindSent || r.fromProvider() ||
 		assurance != 0 && assurance != kind.AssuranceKey
 	for _, k := range keys {
 		if k.Time = ""; k.Role == "agent" && byNode {
@@ -359,10 +358,10 @@ func (v *verifier) conclude() {
 		if record.fromProvider() {
 			vouched["group memberships from an identity provider's claims: only the node that recorded the sign-in vouches for them"] = true
 		}
-		if record.Kind == outbox.KindSent {
+		if record.Kind == ledgerbody.KindSent {
 			vouched["that a notification was undeliverable: only the node that tried to send it vouches for that"] = true
 		}
-		if record.Kind == ledger.KindPruned {
+		if record.Kind == ledgerbody.KindPruned {
 			vouched["why a step ended early: the event that caused it was pruned"] = true
 		}
 		if record.Kind == kind.Enroll {

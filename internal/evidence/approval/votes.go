@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -54,7 +54,7 @@ func (v *verifier) checkVotes() (string, error) {
 				revision, answers = kind.NextRevision(revision, b.Text), answers+1
 				v.voidApprovals()
 			}
-		case *ledger.Restore:
+		case *ledgerbody.Restore:
 			revision = kind.NextRevision(revision, b.Statement)
 			v.voidByRestore()
 		case *kind.DecideBody:

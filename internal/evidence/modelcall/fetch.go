@@ -1,3 +1,5 @@
+//go:build !js
+
 package modelcall
 
 import (
@@ -7,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/internal/names"
@@ -203,4 +207,53 @@ func findHolds(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 		}
 	}
 	return nil, nil
+}
+
+// How many of the agent's settlements are searched for a proposal. A tool can start before its
+// model call is settled, so some follow the action.
+const (
+	searchAfter  = 100
+	searchBefore = 2000
+)
+
+// FetchProposal returns the event proof of the settlement of the model call that proposed an action.
+// It returns nil if no gateway recorded one, or if the caller may not read it.
+func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action, witnessed bool) ([]byte, error) {
+	if a.Call == (nhi.Digest{}) && a.Conversation == (nhi.Digest{}) {
+		return nil, nil
+	}
+	after := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], FromIndex: a.Index}
+	index, err := a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: after}, searchAfter)
+	if index == 0 && err == nil {
+		before := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], ToIndex: a.Index}
+		index, err = a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: before, NewestFirst: true}, searchBefore)
+	}
+	var proof []byte
+	if index != 0 {
+		proof, err = container.Fetcher{Conn: conn, Tenant: a.Tenant, Witnessed: witnessed}.Proof(ctx, index)
+	}
+	if code := status.Code(err); code == codes.PermissionDenied || code == codes.NotFound {
+		return nil, nil
+	}
+	return proof, err
+}
+
+// search returns the index of the first settlement that matches, or 0.
+func (a Action) search(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.ListEventsRequest, limit int) (uint64, error) {
+	for e, err := range acceptedEvents(ctx, conn, req) {
+		if limit--; err != nil || limit < 0 {
+			return 0, err
+		}
+		if len(e.payload) == 0 { // pruned
+			continue
+		}
+		body, err := kind.ReadCallUsage(e.leaf, e.payload)
+		if err != nil {
+			return 0, err
+		}
+		if matches, _ := a.proposedBy(body); matches {
+			return e.leaf.Index, nil
+		}
+	}
+	return 0, nil
 }

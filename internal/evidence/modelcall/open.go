@@ -1,3 +1,5 @@
+//go:build !js
+
 package modelcall
 
 import (
@@ -81,12 +83,4 @@ func getReservation(ctx context.Context, conn grpc.ClientConnInterface, tenant n
 		return nil, fmt.Errorf("event %d is %w: the reservation was refused (%s)", id, ErrNotCall, leaf.Outcome.Code)
 	}
 	return &event{leaf, r.GetEvent().GetPayload()}, nil
-}
-
-func decodeReservation(payload []byte) (*kind.CallReserveBody, error) {
-	ev, err := nhi.DecodeEvent(payload)
-	if err != nil {
-		return nil, err
-	}
-	return kind.DecodeCallReserveBody(ev.Body)
 }

@@ -1,26 +1,13 @@
 package modelcall
 
 import (
-	"context"
 	"fmt"
 	"slices"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-)
-
-// How many of the agent's settlements are searched for a proposal. A tool can start before its
-// model call is settled, so some follow the action.
-const (
-	searchAfter  = 100
-	searchBefore = 2000
 )
 
 // Action identifies an agent's action for the search of the model call that proposed it.
@@ -65,48 +52,6 @@ func (a Action) proposedBy(b *kind.CallSettleBody) (matches, exact bool) {
 	exact = a.Call != nhi.Digest{} && slices.Contains(b.ToolCalls, a.Call)
 	// The next turn's spare is reserved before the action, so only its time of sending orders it.
 	return exact || b.Sent <= a.Time && a.Conversation != nhi.Digest{} && a.Conversation == b.Conversation, exact
-}
-
-// FetchProposal returns the event proof of the settlement of the model call that proposed an action.
-// It returns nil if no gateway recorded one, or if the caller may not read it.
-func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action, witnessed bool) ([]byte, error) {
-	if a.Call == (nhi.Digest{}) && a.Conversation == (nhi.Digest{}) {
-		return nil, nil
-	}
-	after := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], FromIndex: a.Index}
-	index, err := a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: after}, searchAfter)
-	if index == 0 && err == nil {
-		before := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], ToIndex: a.Index}
-		index, err = a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: before, NewestFirst: true}, searchBefore)
-	}
-	var proof []byte
-	if index != 0 {
-		proof, err = container.Fetcher{Conn: conn, Tenant: a.Tenant, Witnessed: witnessed}.Proof(ctx, index)
-	}
-	if code := status.Code(err); code == codes.PermissionDenied || code == codes.NotFound {
-		return nil, nil
-	}
-	return proof, err
-}
-
-// search returns the index of the first settlement that matches, or 0.
-func (a Action) search(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.ListEventsRequest, limit int) (uint64, error) {
-	for e, err := range acceptedEvents(ctx, conn, req) {
-		if limit--; err != nil || limit < 0 {
-			return 0, err
-		}
-		if len(e.payload) == 0 { // pruned
-			continue
-		}
-		body, err := kind.ReadCallUsage(e.leaf, e.payload)
-		if err != nil {
-			return 0, err
-		}
-		if matches, _ := a.proposedBy(body); matches {
-			return e.leaf.Index, nil
-		}
-	}
-	return 0, nil
 }
 
 // VerifyProposal verifies the result of FetchProposal offline. The report has the keys that it relied on.

@@ -1,3 +1,5 @@
+//go:build !js
+
 package modelcall
 
 import (
@@ -95,17 +97,6 @@ func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSe
 		}
 	}
 	return b, b.Check()
-}
-
-// heldTokens returns the quantities for charging a whole hold. The other bounds, such as cached or
-// reasoning tokens, are alternatives to these two, so invoices would count them twice.
-func heldTokens(bounds map[string]uint64) map[string]uint64 {
-	return map[string]uint64{kind.TokensInput: bounds[kind.TokensInput], kind.TokensOutput: bounds[kind.TokensOutput]}
-}
-
-// chargesHold reports whether a resolution charges exactly a hold.
-func chargesHold(b *kind.CallSettleBody, held *kind.CallReserveBody) bool {
-	return b.Cost == held.MaxCost && maps.Equal(b.Quantities, heldTokens(held.Bounds))
 }
 
 // promptMeters count toward the prompt size that selects long-context prices.

@@ -417,3 +417,22 @@ func (v *verifier) conclude(s *Summary) {
 		doesNotProve("real time: this is a test ledger whose clock can be moved")
 	}
 }
+
+func decodeReservation(payload []byte) (*kind.CallReserveBody, error) {
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return nil, err
+	}
+	return kind.DecodeCallReserveBody(ev.Body)
+}
+
+// chargesHold reports whether a resolution charges exactly a hold.
+func chargesHold(b *kind.CallSettleBody, held *kind.CallReserveBody) bool {
+	return b.Cost == held.MaxCost && maps.Equal(b.Quantities, heldTokens(held.Bounds))
+}
+
+// heldTokens returns the quantities for charging a whole hold. The other bounds, such as cached or
+// reasoning tokens, are alternatives to these two, so invoices would count them twice.
+func heldTokens(bounds map[string]uint64) map[string]uint64 {
+	return map[string]uint64{kind.TokensInput: bounds[kind.TokensInput], kind.TokensOutput: bounds[kind.TokensOutput]}
+}

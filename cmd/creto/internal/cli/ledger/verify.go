@@ -290,26 +290,7 @@ func notProofHint(name string, d evidence.Document) string {
 	if dir := audit.Enclosing(name); dir != "" && (d == "" || d == evidence.Rendered) {
 		return "this file is part of an audit directory, which is verified as a whole; " + verifyHint(dir)
 	}
-	is, arg := "this looks like "+string(d)+", not a proof; ", cmdenv.ShellQuote(name)
-	switch d {
-	case evidence.Invoice:
-		return is + "use `creto invoice verify " + arg + "`"
-	case evidence.InvoiceEvidence:
-		return is + "use `creto invoice verify INVOICE --evidence " + arg + "`"
-	case evidence.Rendered:
-		return is + "to check an invoice, pass its JSON file to `creto invoice verify`"
-	case evidence.TrustFile:
-		return is + "use `creto verify PROOF --trust " + arg + "`"
-	case evidence.Resaved:
-		return "this file has Windows line ends, a byte order mark or UTF-16, but its signatures cover the exact bytes; save it as UTF-8 with LF line ends (dos2unix does this), or ask for the original in a ZIP archive"
-	case evidence.ConvertedDisclosure:
-		return is + "a disclosure is binary, so ask for the original in a ZIP archive, or for a new one from `creto message disclose`"
-	case evidence.Arguments:
-		return is + "use `creto policy replay EXPORT --arguments " + arg + "`"
-	case evidence.Archive:
-		return is + "extract it and verify the files inside"
-	}
-	return "see `creto verify --help` for the supported files; to check an invoice, pass its JSON file to `creto invoice verify`"
+	return d.Hint(cmdenv.ShellQuote(name))
 }
 
 func printVerified(env *cmdenv.Env, files []evidence.Entry) error {
