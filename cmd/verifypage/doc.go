@@ -2,7 +2,7 @@
 //
 //	go run ./cmd/verifypage -o verify.html
 //
-// It builds ledger/verify/wasm, packs it and the Go runtime's wasm_exec.js into the page, and names the
+// It builds cmd/verifypage/wasm, packs it and the Go runtime's wasm_exec.js into the page, and names the
 // page's SHA-256, by which a copy can be told from another one. The page's own policy forbids it every connection; it asks for a trust
 // file, shows its twelve words, and checks what is dropped on it in a worker, so that it stays usable meanwhile.
 package main

@@ -20,7 +20,7 @@ import (
 )
 
 // packagePath is what is built for the page.
-const packagePath = "github.com/creto-systems/creto/ledger/verify/wasm"
+const packagePath = "github.com/creto-systems/creto/cmd/verifypage/wasm"
 
 //go:embed page.html
 var pageText string
@@ -36,10 +36,11 @@ var workerScript string
 
 func main() {
 	out := flag.String("o", "verify.html", "file to write")
+	version := flag.String("version", "development", "version that the page names")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	page, err := build(ctx)
+	page, err := build(ctx, *version)
 	if err == nil {
 		err = os.WriteFile(*out, page, 0o644)
 	}
@@ -51,14 +52,14 @@ func main() {
 }
 
 // build makes the page.
-func build(ctx context.Context) ([]byte, error) {
+func build(ctx context.Context, version string) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "creto-page-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir) // a folder of its own
 	program := filepath.Join(dir, "verify.wasm")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, packagePath)
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, packagePath)
 	cmd.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build verifier: %w\n%s", err, said)
@@ -80,7 +81,7 @@ func build(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pack verifier: %w", err)
 	}
-	return render(packed, string(runtime))
+	return render(packed, string(runtime), version)
 }
 
 // pack compresses and encodes; the same bytes give the same text.
@@ -99,7 +100,7 @@ func pack(r io.Reader) (string, error) {
 	return base64.StdEncoding.EncodeToString(b.Bytes()), nil
 }
 
-func render(packed, runtime string) ([]byte, error) {
+func render(packed, runtime, version string) ([]byte, error) {
 	for _, s := range []string{runtime, workerScript, pageScript} {
 		if strings.Contains(s, "</script") {
 			return nil, errors.New("a script that ends itself")
@@ -112,7 +113,7 @@ func render(packed, runtime string) ([]byte, error) {
 	var b bytes.Buffer
 	// All of it is ours.
 	err = t.Execute(&b, map[string]any{
-		"Style": template.CSS(pageStyle), "Runtime": template.HTML("<script type=\"text/plain\" id=\"runtime\">" + runtime + "</script>"),
+		"Version": version, "Style": template.CSS(pageStyle), "Runtime": template.HTML("<script type=\"text/plain\" id=\"runtime\">" + runtime + "</script>"),
 		"Worker": template.HTML("<script type=\"text/plain\" id=\"worker\">" + workerScript + "</script>"),
 		"Packed": template.HTML("<script type=\"text/plain\" id=\"verifier\">" + packed + "</script>"), "Script": template.HTML("<script>" + pageScript + "</script>"),
 	})

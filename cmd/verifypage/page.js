@@ -3,14 +3,7 @@
   const $ = id => document.getElementById(id);
   const text = id => $(id).textContent;
   const most = 1 << 30; // bytes of one file: it is held whole
-  const meanings = {
-    "damaged": "the file is damaged: it changed after it was written",
-    "malformed": "the file's format or version is not supported",
-    "trust-out-of-date": "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head",
-    "tampering": "the file is intact but its proof is invalid, which is evidence of tampering",
-    "not-what-was-asked": "the file does not prove what was requested",
-  };
-  let trust = null, words = "", version = "", dropped = [], number = 0, running = Promise.resolve();
+  let trust = null, words = "", dropped = [], number = 0, running = Promise.resolve();
   const waiting = new Map();
 
   // el makes an element; strings become text and nothing else, since names and details come from files.
@@ -21,7 +14,7 @@
     return e;
   };
   // shown leaves nothing in a text that turns or hides what stands around it.
-  const shown = s => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g, c => "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
+  const shown = s => s.replace(/(?![\t\n])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, c => c.split("").map(u => "\\u" + u.charCodeAt(0).toString(16).padStart(4, "0")).join(""));
 
   const worker = new Worker(URL.createObjectURL(new Blob([text("runtime"), "\n", text("worker")], {type: "text/javascript"})));
   worker.onmessage = ({data: m}) => {
@@ -31,11 +24,11 @@
     } else if (m.broken && m.id === undefined) {
       verdict("bad", "This browser cannot run the verifier", [el("p", {}, m.broken)]);
     } else if (m.read !== undefined) {
-      waiting.get(m.id).progress(m.read);
+      waiting.get(m.id).progress(m.file, m.read);
     } else {
       const w = waiting.get(m.id);
       waiting.delete(m.id);
-      m.broken ? w.reject(new Error(m.broken)) : w.resolve(m);
+      m.broken ? w.reject(new Error(m.broken)) : w.resolve(m.result);
     }
   };
   const ask = (message, progress) => new Promise((resolve, reject) => {
@@ -64,34 +57,21 @@
 
   // read reads a file into memory, and tells how far it is.
   const read = file => new Promise((resolve, reject) => {
-    if (file.size > most) return reject(new Error("the file is too large for a browser: use creto verify"));
+    if (file.size > most) return reject(new Error("it is too large for a browser; use `creto verify FILE`"));
     const r = new FileReader();
     r.onprogress = e => busy("reading " + file.name, e.total ? e.loaded / e.total / 2 : 0);
     r.onload = () => resolve(new Uint8Array(r.result));
-    r.onerror = () => reject(r.error);
+    // Browsers give a dropped directory as a file that cannot be read.
+    r.onerror = () => reject(new Error("it cannot be read as a file; for a directory, such as an audit pack, use `creto verify DIRECTORY`"));
     r.readAsArrayBuffer(file);
   });
-
-  // Undoes what editors and mail programs do to a text file: encoding, line ends, final newline.
-  // It returns null if the bytes are not valid text.
-  const plainText = bytes => {
-    const [a, b] = new Uint8Array(bytes);
-    const encoding = a === 0xff && b === 0xfe ? "utf-16le" : a === 0xfe && b === 0xff ? "utf-16be" : "utf-8";
-    let text;
-    try { text = new TextDecoder(encoding, {fatal: true}).decode(bytes); } catch (e) { return null; }
-    text = text.replace(/\r{0,2}\n|\r/g, "\n");
-    return text.endsWith("\n") ? text : text + "\n";
-  };
 
   const takeTrust = async file => {
     if (!file) return;
     const bytes = await read(file);
     $("busy").hidden = true;
-    const content = plainText(bytes);
-    const {result} = await ask({trust: content || ""});
-    if (content === null) result.error = "it is not UTF-8 or UTF-16 text; save it as UTF-8";
-    trust = result.error ? null : content;
-    version = result.version;
+    const result = await ask({trust: bytes, files: []});
+    trust = result.error ? null : bytes;
     words = result.fingerprint || "";
     $("words").replaceChildren(...(result.error ?
       [el("p", {class: "bad v"}, file.name + " is not a trust file: " + result.error)] :
@@ -100,53 +80,60 @@
     await check();
   };
 
-  const failed = file => ({kind: "unknown", ok: false, steps: [], statement: [], not_proved: [], keys: [], failure: {step: "file", class: "malformed", detail: file.error, hint: "", exit_code: 14}});
-
-  // check checks everything that was dropped, audit files first: exports are held against them.
   const check = async () => {
-    if (!trust || !dropped.length) return;
-    const out = [];
-    for (const [i, f] of dropped.entries()) {
-      const progress = n => busy("checking " + f.name, (i + 0.5 + n / f.size / 2) / dropped.length);
-      progress(0);
-      if (f.error) { out.push({f, report: failed(f)}); continue; }
-      const m = await ask({file: f.bytes, trust, audits: []}, progress);
-      out.push({f, report: m.result, sha256: m.sha256});
-    }
-    const audits = out.filter(o => o.report.kind === "audit").map(o => o.f.bytes);
-    for (const o of out) {
-      if (audits.length && o.report.kind === "completeness") o.report = (await ask({file: o.f.bytes, trust, audits})).result;
-    }
+    $("verdict").hidden = true; // it was about other files, or another trust file
+    $("results").replaceChildren();
+    if (!dropped.length) return;
+    if (!trust) return verdict("", "A trust file is needed", [el("p", {}, "Choose a trust file to start verification.")]);
+    const files = dropped.filter(f => f.bytes);
+    const answer = await ask({trust, files}, (i, n) => busy("checking " + files[i].name, (i + n / (files[i].size || 1)) / files.length));
+    if (answer.error) throw new Error(answer.error);
     $("busy").hidden = true;
-    show(out);
+    show(dropped.map(f => ({f, ...(f.bytes ? answer.files[files.indexOf(f)] : {unchecked: f.error})})));
   };
 
   const table = (names, rows, stacked) => el("table", stacked ? {class: "s"} : {},
     el("thead", {}, el("tr", {}, ...names.map(n => el("th", {scope: "col"}, n)))), el("tbody", {}, ...rows));
   const list = (title, lines) => lines && lines.length ? [el("h3", {}, title), el("ul", {}, ...lines.map(l => el("li", {}, l)))] : [];
 
+  // block shows lines as the CLI prints them. A line that wraps is indented below its start.
+  const block = (title, lines) => lines ? [el("h3", {}, title[0].toUpperCase() + title.slice(1)), el("div", {class: "lines k"}, ...lines.map(l => el("div", {}, l)))] : [];
+
+  const showVerdict = out => {
+    const bad = out.filter(o => o.report && !o.report.ok), skipped = out.filter(o => !o.report);
+    const one = out.length === 1, valid = out.length - bad.length - skipped.length;
+    const [kind, line] =
+      bad.length ? ["bad", one ? "FAILED, the file did not verify" : `FAILED, ${bad.length} of ${out.length} files did not verify`] :
+      skipped.length ? ["open", one ? "NOT CHECKED, this page cannot verify it" : `NOT CHECKED, ${skipped.length} of ${out.length} files; ${valid} valid`] :
+      ["ok", one ? "PASS, the file is valid" : `PASS, all ${out.length} files are valid`];
+    verdict(kind, line, [
+      ...bad.map(({f, meaning, report: {failure: x}}) => el("p", {}, el("b", {}, f.name), `, step ${x.step}: ${x.detail}. `,
+        el("b", {}, "This means:"), ` ${meaning}. `, el("b", {}, "Next:"), ` ${x.hint || "choose another file"}.`)),
+      ...skipped.map(({f, unchecked}) => el("p", {}, el("b", {}, f.name), ` was not checked: ${unchecked}.`)),
+      ...(valid ? [el("p", {}, "Trust file fingerprint: " + words)] : [])]);
+  };
+
+  const article = ({f, report: r, headlines = [], subject, summary, cost}) => el("article", r.ok ? {} : {"data-failure": `${r.failure.exit_code} ${r.failure.step} ${r.failure.class}`},
+    el("h2", {}, f.name),
+    el("p", {class: "v " + (r.ok ? "ok" : "bad")}, `${r.ok ? "PASS" : "FAIL"} (${r.kind} file)`),
+    ...headlines.map(line => el("p", {class: "v"}, line)),
+    el("p", {}, `${f.size} bytes`, ...(r.sha256 ? [", SHA-256 ", el("code", {}, r.sha256)] : [])),
+    ...block(subject, summary),
+    ...list("Proved", r.statement),
+    ...(r.ok && r.as_of ? [el("p", {}, "As of " + r.as_of + "." + (r.test ? " This is a test ledger, whose clock can be moved." : ""))] : []),
+    ...(r.period ? list("Totals", Object.entries(r.period.totals).map(([m, n]) => `${n} ${m}`).concat(`${r.period.leaves} leaves from ${r.period.from} to ${r.period.to} (exclusive)`)) : []),
+    ...block("Cost by delegation chain", cost),
+    el("h3", {}, "Steps"),
+    table(["Result", "Step", "What was checked"], r.steps.map(s => el("tr", {},
+      el("td", {class: s.skipped ? "" : s.ok ? "ok" : "bad v"}, s.skipped ? "skipped" : s.ok ? "ok" : "FAIL"), el("td", {}, s.name), el("td", {}, s.detail)))),
+    ...(r.keys.length ? [el("h3", {}, "Signing keys"), table(["Role", "Name", "Key", "Signed"], r.keys.map(k => el("tr", {},
+      el("td", {}, k.role), el("td", {class: "k"}, k.name), el("td", {class: "k"}, k.id), el("td", {}, k.time || ""))), true)] : []),
+    ...list("Not proved", r.not_proved));
+
   const show = out => {
-    const bad = out.filter(o => !o.report.ok);
-    const all = out.length === 1;
-    const line = bad.length ? (all ? "FAILED, the file did not verify" : `FAILED, ${bad.length} of ${out.length} files did not verify`) :
-      (all ? "PASS, the file is valid" : `PASS, all ${out.length} files are valid`);
-    verdict(bad.length ? "bad" : "ok", line, bad.length ? bad.map(({f, report: {failure: x}}) => el("p", {}, el("b", {}, f.name), `, step ${x.step}: ${x.detail}. `,
-      el("b", {}, "This means:"), ` ${meanings[x.class] || x.class}. `, el("b", {}, "Next:"), ` ${x.hint || "choose another file"}.`)) :
-      [el("p", {}, "Trust file fingerprint: " + words)]);
-    $("results").replaceChildren(...out.map(({f, report: r, sha256}) => el("article", {},
-      el("h2", {}, f.name),
-      el("p", {class: "v " + (r.ok ? "ok" : "bad")}, `${r.ok ? "PASS" : "FAIL"} (${r.kind} file)`),
-      el("p", {}, `${f.size} bytes, SHA-256 `, el("code", {}, sha256 || "unknown")),
-      ...list("Proved", r.statement),
-      ...(r.ok && r.as_of ? [el("p", {}, "As of " + r.as_of + "." + (r.test ? " This is a test ledger, whose clock can be moved." : ""))] : []),
-      ...(r.period ? list("Totals", Object.entries(r.period.totals).map(([m, n]) => `${n} ${m}`).concat(`${r.period.leaves} leaves from ${r.period.from} to ${r.period.to} (exclusive)`)) : []),
-      el("h3", {}, "Steps"),
-      table(["Result", "Step", "What was checked"], r.steps.map(s => el("tr", {},
-        el("td", {class: s.skipped ? "" : s.ok ? "ok" : "bad v"}, s.skipped ? "skipped" : s.ok ? "ok" : "FAIL"), el("td", {}, s.name), el("td", {}, s.detail)))),
-      ...(r.keys.length ? [el("h3", {}, "Signing keys"), table(["Role", "Name", "Key", "Signed"], r.keys.map(k => el("tr", {},
-        el("td", {}, k.role), el("td", {class: "k"}, k.name), el("td", {class: "k"}, k.id), el("td", {}, k.time || ""))), true)] : []),
-      ...list("Not proved", r.not_proved))));
-    $("results").append(el("p", {class: "foot"}, `Checked at ${new Date().toISOString()} by this computer's clock, with the verifier of version ${version}, offline.`));
+    showVerdict(out);
+    $("results").replaceChildren(...out.filter(o => o.report).map(article),
+      el("p", {class: "foot"}, `Checked at ${new Date().toISOString()} by this computer's clock, with the verifier of version ${document.body.dataset.version}, offline.`));
     $("verdict").scrollIntoView({block: "start"});
     document.body.dataset.done = String(++shows);
   };
@@ -160,12 +147,11 @@
       dropped.push(f);
     }
     $("busy").hidden = true;
-    if (!trust) verdict("", "A trust file is needed", [el("p", {}, "Choose a trust file to start verification.")]);
     await check();
   };
   // One after the other, so that what is shown belongs to what was dropped last.
   const queue = job => {
-    running = running.then(job).catch(e => { $("busy").hidden = true; verdict("bad", "FAILED, the file could not be checked", [el("p", {}, String(e.message || e))]); });
+    running = running.then(job).catch(e => { $("busy").hidden = true; verdict("open", "NOT CHECKED, the verifier stopped", [el("p", {}, String(e.message || e))]); });
   };
   for (const [input, zone, take] of [["trust", "drop-trust", l => takeTrust(l[0])], ["files", "drop-files", takeFiles]]) {
     $(input).addEventListener("change", e => { const l = [...e.target.files]; queue(() => take(l)); });

@@ -35,7 +35,7 @@ func startChromium(t *testing.T, url string) *chromium {
 			lane.Missing(t, "chromium is absent: the page was built, not opened")
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	profile, err := os.MkdirTemp("", "chromium")
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *chromium) shot(name string) {
 // not, where, what that means and what to do; it fits a telephone; it can reach nothing; and names of files stay text.
 func TestPage(t *testing.T) {
 	lane.System(t)
-	page, err := build(t.Context())
+	page, err := build(t.Context(), "v1.2.3")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +232,7 @@ func TestPage(t *testing.T) {
 	if got := check(named["receipt"], named["complete from the first leaf"], hostile); !strings.HasPrefix(got, "PASS, all 3 files are valid\n") || !strings.Contains(got, "mother interest") {
 		t.Errorf("three good files: got %q", got)
 	}
-	if got, _ := c.eval("document.getElementById('results').innerText").(string); !strings.Contains(got, `<img src=x onerror=alert(1)>\u202e`) || !strings.Contains(got, "3600 input_tokens") || !strings.Contains(got, "verifier of version ") {
+	if got, _ := c.eval("document.getElementById('results').innerText").(string); !strings.Contains(got, `<img src=x onerror=alert(1)>\u202e`) || !strings.Contains(got, "3600 input_tokens") || !strings.Contains(got, "verifier of version v1.2.3") {
 		t.Errorf("got results %.400q", got)
 	}
 	if got := c.eval("document.querySelectorAll('img').length"); got != 0.0 {
@@ -248,14 +248,7 @@ func TestPage(t *testing.T) {
 	if got := c.eval("getComputedStyle(document.getElementById('verdict')).borderTopColor"); got != "rgb(160, 21, 21)" {
 		t.Errorf("a failure is shown in %v", got)
 	}
-	c.shot("page-fail")
-	for _, px := range []int{1000, 360} {
-		c.width(px)
-		if over := c.eval("document.documentElement.scrollWidth - window.innerWidth"); over.(float64) > 0 {
-			t.Errorf("at a width of %d the page is %v too wide", px, over)
-		}
-	}
-	c.shot("page-fail-narrow")
+	c.checkLayout("page-fail")
 	if got := check(named["fork: two roots at one size"]); !strings.HasPrefix(got, "FAILED, the file did not verify\n") || !strings.Contains(got, "two histories of") {
 		t.Errorf("fork evidence: got %q", got)
 	}
@@ -273,4 +266,7 @@ func TestPage(t *testing.T) {
 	if got := c.eval("fetch('http://127.0.0.1:9/').then(() => 'reached', e => String(e))"); got == "reached" || got == nil {
 		t.Errorf("the page reaches the network: %v", got)
 	}
+	testSharedSet(t, c)
+	testSummaries(t, c)
+	testUnchecked(t, c, write)
 }

@@ -8,12 +8,7 @@ onmessage = ({data: m}) => {
     return;
   }
   ready.then(() => {
-    if (m.trust !== undefined && !m.file) {
-      postMessage({id: m.id, result: JSON.parse(cretoTrust(m.trust))});
-      return;
-    }
-    const told = read => postMessage({id: m.id, read});
-    const result = JSON.parse(cretoVerify(m.file, m.trust, m.audits, told));
-    postMessage({id: m.id, result, sha256: cretoSHA256(m.file)});
+    const progress = (file, read) => postMessage({id: m.id, file, read});
+    postMessage({id: m.id, result: JSON.parse(cretoCheck(m.trust, m.files, progress))});
   }).catch(e => postMessage({id: m.id, broken: String(e)}));
 };
