@@ -41,6 +41,9 @@ func baseIndex(ctx context.Context, o options) (v1.ImageIndex, error) {
 	if files["usr/share/creto/LICENSE"], err = os.ReadFile(filepath.Join(o.staged, "LICENSE")); err != nil {
 		return nil, err
 	}
+	if files["usr/share/creto/verify.html"], err = os.ReadFile(filepath.Join(o.staged, "share", "verify.html")); err != nil {
+		return nil, err
+	}
 
 	var index v1.ImageIndex = empty.Index
 	for _, arch := range o.archs {

@@ -31,7 +31,7 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.out, "o", "", "archive to write")
-	flag.StringVar(&o.staged, "staged", "bin/package", "directory with LICENSE and notices/linux_ARCH")
+	flag.StringVar(&o.staged, "staged", "bin/package", "directory with LICENSE, share/verify.html and notices/linux_ARCH")
 	flag.StringVar(&o.version, "version", "", "version, which is also the image's tag")
 	flag.StringVar(&o.commit, "commit", "", "commit ID")
 	flag.Parse()

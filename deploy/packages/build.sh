@@ -32,6 +32,7 @@ stage() {
 	cp deploy/grafana/*.json $work/share/grafana
 	cp deploy/systemd/*.service $work/share/systemd
 	cp -R LICENSE deploy/packages/{completions,needrestart.conf} $work
+	go run ./cmd/verifypage -version "$VERSION" -o $work/share/verify.html >/dev/null
 	for unit in deploy/systemd/*.service; do
 		sed 's#/usr/local/bin/#/usr/bin/#' "$unit" >"$work/units/${unit##*/}"
 	done

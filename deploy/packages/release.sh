@@ -96,7 +96,7 @@ checksums() (
 )
 
 release() {
-	go run ./cmd/verifypage -o "$work/dist/verify.html"
+	cp "$work/share/verify.html" "$work/dist"
 	sdks
 	chart
 	packages
