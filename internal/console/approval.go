@@ -305,6 +305,10 @@ func (c *Console) downloadEvidence(r *request) error {
 	if err != nil {
 		return err
 	}
+	return c.downloadApproval(r, id)
+}
+
+func (c *Console) downloadApproval(r *request, id uint64) error {
 	file, err := evidence.Fetch(r.Context(), c.cfg.Conn, r.Tenant, id, evidence.FetchOptions{})
 	if err != nil {
 		return err

@@ -75,6 +75,10 @@ func (c *Console) callProof(r *request) error {
 	if err != nil {
 		return errNotFound
 	}
+	return c.downloadCall(r, id)
+}
+
+func (c *Console) downloadCall(r *request, id uint64) error {
 	evidence, _, err := modelcall.Fetch(r.Context(), c.cfg.Conn, r.Tenant, id, modelcall.FetchOptions{Names: true})
 	if errors.Is(err, modelcall.ErrNotCall) {
 		return errNotFound

@@ -125,6 +125,7 @@ func New(cfg Config) (*Console, error) {
 	c.priceRoutes()
 	c.modelRoutes()
 	c.reportRoutes()
+	c.verifyRoutes()
 
 	return c, nil
 }

@@ -25,6 +25,7 @@ var sections = []struct{ group, name, label string }{
 	{"Tenant", "people", "People"},
 	{"Tenant", "policy", "Policy"},
 	{"Tenant", "events", "Events"},
+	{"Tenant", "verify", "Verify"},
 	{"Tenant", "cluster", "Cluster"},
 	{"Tenant", "account", "Account"},
 }
@@ -33,7 +34,7 @@ var sections = []struct{ group, name, label string }{
 // access itself.
 func (s *session) Opens(section string) bool {
 	switch section {
-	case "overview", "cluster", "account":
+	case "overview", "verify", "cluster", "account":
 		return true
 	case "approvals":
 		return s.CanOpen(roles.ApprovalRead)

@@ -28,6 +28,7 @@ func (c *Console) reportRoutes() {
 	c.private("GET /events", needs(roles.EventRead, "events", "auditor", c.eventsPage))
 	c.private("GET /events/{index}", needs(roles.EventRead, "events", "auditor", c.eventPage))
 	c.private("GET /events/{index}/proof", needs(roles.LedgerProof, "proofs", "auditor", c.eventProof))
+	c.private("GET /events/{index}/evidence", needs(roles.LedgerProof, "proofs", "auditor", c.eventEvidence))
 	c.private("GET /cluster", c.clusterPage)
 }
 

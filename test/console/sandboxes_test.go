@@ -29,5 +29,9 @@ func TestSandboxesInBrowser(t *testing.T) {
 		t.Errorf("got running sandboxes %v, want %s", got, running)
 	}
 	v.get("sandboxes/"+ended, 200, "dev-owner › bot", "killed", "Run time", "sha256:", "denied.test")
+	// The sandbox that ended and the one that runs have evidence.
+	if got := proofs(t, d, v, "timeline?agent=bot"); strings.Count(strings.Join(got, " "), "sandbox") != 2 {
+		t.Errorf("the timeline has files of the kinds %v, want two of sandboxes", got)
+	}
 	d.runScript(t, "sandboxes.mjs", "SANDBOX="+ended)
 }
