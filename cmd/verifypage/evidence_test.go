@@ -23,7 +23,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// A file with code that calls the API needs the build constraint !js, or the page triples in size.
+// A file with code that calls the API needs the build constraint !js, or the page links gRPC and every API type.
 func TestVerifierLinksNoClient(t *testing.T) {
 	lane.Volume(t)
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{.ImportPath}}: {{.Imports}}", packagePath)
@@ -56,8 +56,21 @@ func (c *chromium) verify(trust string, files ...string) (verdict string) {
 	return c.give(func() { c.choose("files", paths...) })
 }
 
-// testSharedSet compares the page's verdicts with those that the Go and Python verifiers must give.
-func testSharedSet(t *testing.T, c *chromium) {
+func TestPageOnWholeSharedSet(t *testing.T) {
+	lane.System(t)
+	page := filepath.Join(t.TempDir(), "verify.html")
+	if err := os.WriteFile(page, must(build(t.Context(), "test")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := startChromium(t, "file://"+page)
+	c.until("document.body && document.body.dataset.ready === 'true'")
+	c.choose("trust", must(filepath.Abs("testdata/trust.txt")))
+	testSharedSet(t, c, 1)
+}
+
+// testSharedSet compares the page's verdicts with those that the Go and Python verifiers must give,
+// for one case in every stride.
+func testSharedSet(t *testing.T, c *chromium, stride int) {
 	const root = "../../test/vectors/evidence"
 	type vector struct {
 		File, What, Trust, Step string
@@ -72,6 +85,9 @@ func testSharedSet(t *testing.T, c *chromium) {
 	}
 	dir, byTrust := t.TempDir(), map[string][]vector{}
 	for i, v := range manifest.Cases {
+		if i%stride != 0 {
+			continue
+		}
 		file := must(os.ReadFile(filepath.Join(root, v.File)))
 		for _, cut := range slices.Backward(v.Cuts) {
 			at := int(cut[0].(float64))
@@ -88,6 +104,7 @@ func testSharedSet(t *testing.T, c *chromium) {
 		for _, v := range vectors {
 			paths = append(paths, v.path)
 		}
+		c.eval("document.getElementById('files').value = ''")
 		c.give(func() { c.choose("files", must(filepath.Abs("doc.go"))) }) // or the last files are verified again
 		c.verify(filepath.Join(root, trust), paths...)
 		got := c.eval("[...document.querySelectorAll('article')].map(a => [a.querySelector('.v').innerText.slice(0, 4), a.dataset.failure].join(' '))").([]any)

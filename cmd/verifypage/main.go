@@ -87,10 +87,7 @@ func build(ctx context.Context, version string) ([]byte, error) {
 // pack compresses and encodes; the same bytes give the same text.
 func pack(r io.Reader) (string, error) {
 	var b bytes.Buffer
-	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
-	if err != nil {
-		return "", err
-	}
+	w := gzip.NewWriter(&b)
 	if _, err := io.Copy(w, r); err != nil {
 		return "", err
 	}

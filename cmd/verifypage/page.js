@@ -83,6 +83,7 @@
   const check = async () => {
     $("verdict").hidden = true; // it was about other files, or another trust file
     $("results").replaceChildren();
+    document.title = "Verify proofs";
     if (!dropped.length) return;
     if (!trust) return verdict("", "A trust file is needed", [el("p", {}, "Choose a trust file to start verification.")]);
     const files = dropped.filter(f => f.bytes);

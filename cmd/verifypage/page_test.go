@@ -266,7 +266,7 @@ func TestPage(t *testing.T) {
 	if got := c.eval("fetch('http://127.0.0.1:9/').then(() => 'reached', e => String(e))"); got == "reached" || got == nil {
 		t.Errorf("the page reaches the network: %v", got)
 	}
-	testSharedSet(t, c)
+	testSharedSet(t, c, 12)
 	testSummaries(t, c)
 	testUnchecked(t, c, write)
 }

@@ -78,6 +78,12 @@ func testDenials(t *testing.T, d *devCluster) {
 	}
 	deny(reviewer, push)
 	deny(ada, install)
+	file := filepath.Join(t.TempDir(), "push")
+	link := find(`/(events/`+push+`/[^"]*)" aria-label="Proof`, admin.get("timeline?agent=other&day=today", 200))[0]
+	check(t, os.WriteFile(file, []byte(admin.get(link, 200)), 0o600))
+	if out := d.creto(t, "verify", file); !strings.Contains(out, "git push --force") || !strings.Contains(out, `"dev-reviewer" denied`) {
+		t.Errorf("the proof of a denied command lacks the command or the denial:\n%s", out)
+	}
 	send(t, http.DefaultClient, "POST", d.vars["CRETO_INFERENCE_URL"]+"/v1/chat/completions", `{"model": "large", "max_tokens": 1, "messages": [{"role": "user", "content": "Hi"}]}`,
 		"Authorization", "Bearer "+tokens["other"], "Content-Type", "application/json")
 	rows(admin, "approvals?view=owners", 1, "ada denied (console session)")

@@ -155,7 +155,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"sdk/typescript"}, []string{"test/{compat,sandboxsdk,typescript}"}},
 	{[]string{"internal/console/static", "test/{clients,console}/testdata"}, []string{"test/typescript/typescript_test.go"}},
 	{[]string{"internal/messaging/ratchet/testdata"}, []string{"test/messagepeer"}},
-	{[]string{"internal/evidence", "cmd/verifypage", "test/vectors"}, []string{"cmd/verifypage"}},
+	{[]string{"cmd/verifypage/{internal,wasm}", "internal/evidence/testdata"}, []string{"cmd/verifypage"}},
 	{[]string{"meter/testdata"}, []string{"meter/catalog"}},
 	{[]string{"test/compat/testdata"}, []string{"test/cluster/upgrade_test.go", "test/deploy"}},
 	{[]string{"test/*/testdata"}, []string{"test/python/lint_test.go"}},
