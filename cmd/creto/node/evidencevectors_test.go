@@ -167,7 +167,7 @@ func (r *recorder) votes() {
 }
 
 func (r *recorder) budgetRequest() {
-	team, personal := newID(r.t.(*testing.T)), newID(r.t.(*testing.T))
+	team, personal := nhi.ID{1}, nhi.ID{2}
 	r.byAuthority(ledger.KindTenantDelegate, &ledger.TenantDelegateBody{Delegated: true})
 	r.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: team, Type: "team"})
 	r.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: personal, Parent: team, Type: "person"})

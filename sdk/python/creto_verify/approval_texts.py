@@ -66,7 +66,7 @@ def _explain(request: Request, entry: Entry, *, with_request: bool = False) -> s
             found += through + series
         if request.allowed:
             found += [e for e in request.of("admin.retention.set") if any(c.kind == _ARGUMENTS_CLASS for c in e.body.classes)]
-    restores = [] if found else [e for e in request.of("system.tenant.restored") if e.index > entry.index][-1:]
+    restores = [] if found else [e for e in request.of("system.tenant.restored") if e.index > entry.index]
     for e in found + restores:
         e.used = True
     return "erased" if found else "lost" if restores else ""

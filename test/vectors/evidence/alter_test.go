@@ -146,8 +146,9 @@ func (m *manifest) alterApprovals() {
 	}
 
 	// A file can end early, so some of these pass with an earlier outcome.
-	for i, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-approval")) {
-		seen := map[string]bool{"identity.register": i > 0, "policy.publish": i > 0, "approval.request": i > 0}
+	for n, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-approval")) {
+		// Every file has these kinds, so the first one covers them.
+		seen := map[string]bool{"identity.register": n > 0, "policy.publish": n > 0, "approval.request": n > 0}
 		e := must(approval.Decode(read(name)))
 		entries := e.Entries
 		for i, entry := range slices.Backward(entries) {
