@@ -46,7 +46,10 @@ func nameAccess(ctx context.Context) nameapi.Access {
 	held &^= roles.SetOf(roles.Inference)
 	return nameapi.Access{
 		Agents:    c.engine.Allows(held, roles.IdentityRead, c.on),
-		People:    held&roles.SetOf(roles.Registrar, roles.Approver, roles.Security, roles.Billing) != 0, // to suspend, stop or charge them
+		People:    held&roles.SetOf(roles.Registrar, roles.Approver, roles.Security) != 0, // they suspend or stop them by name
+		Personal:  held.Has(roles.Billing),                                                // finance charges their spending back
 		Customers: c.engine.Allows(held, roles.InvoiceRead, c.on),
+
+		PeopleByID: held.Has(roles.Billing), // statements name them
 	}
 }

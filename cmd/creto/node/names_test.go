@@ -65,7 +65,7 @@ func TestNameService(t *testing.T) {
 	}{
 		"auditor":   {as(roles.Auditor), all},
 		"registrar": {as(roles.Registrar), all},
-		"billing":   {as(roles.Billing), all},
+		"billing":   {as(roles.Billing), []string{"bot", ada.AgentName}},
 		"gateway":   {as(roles.Inference), nil},
 		"operator":  {c.dial(0, "", true), nil},
 	} {

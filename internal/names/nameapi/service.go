@@ -39,6 +39,8 @@ type Access struct {
 	People    bool // people, and the agents and accounts that sign-in creates for them
 	Personal  bool // those agents and accounts without the people
 	Customers bool // customers and their own accounts
+	// PeopleByID is People for GetNames only: the caller cannot search for a name.
+	PeopleByID bool
 }
 
 // Config connects the service to a node.
@@ -181,8 +183,9 @@ func (s *Service) Taken(ctx context.Context, tenant nhi.ID, name string) (by []n
 }
 
 // authorize returns the caller's access, and whether it covers only some names of a kind.
-func (s *Service) authorize(ctx context.Context, kind names.Kind) (a Access, partial bool, err error) {
-	switch a = s.cfg.Access(ctx); {
+func (s *Service) authorize(ctx context.Context, kind names.Kind, byID bool) (a Access, partial bool, err error) {
+	a = s.cfg.Access(ctx)
+	switch a.People = a.People || byID && a.PeopleByID; {
 	case kind != names.Identity && kind != names.Account && kind != names.Customer:
 		return a, false, status.Errorf(codes.InvalidArgument, "kind %q is unknown: use identity, account or customer", kind)
 	case !a.Agents:
@@ -196,7 +199,7 @@ func (s *Service) authorize(ctx context.Context, kind names.Kind) (a Access, par
 // LookupName returns the objects that have a name.
 func (s *Service) LookupName(ctx context.Context, req *cretov1.LookupNameRequest) (*cretov1.LookupNameResponse, error) {
 	kind := names.Kind(req.GetKind())
-	access, partial, err := s.authorize(ctx, kind)
+	access, partial, err := s.authorize(ctx, kind, false)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +220,7 @@ func (s *Service) LookupName(ctx context.Context, req *cretov1.LookupNameRequest
 // GetNames returns the names of objects.
 func (s *Service) GetNames(ctx context.Context, req *cretov1.GetNamesRequest) (*cretov1.GetNamesResponse, error) {
 	kind := names.Kind(req.GetKind())
-	access, partial, err := s.authorize(ctx, kind)
+	access, partial, err := s.authorize(ctx, kind, true)
 	if err != nil {
 		return nil, err
 	}
