@@ -165,9 +165,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	}
 	defer resp.Body.Close()
 	a.observed.FirstByte, a.observed.Status = time.Now(), resp.StatusCode
-	// Vertex AI logs the ID in a response's body, and no header.
-	idInBody := a.target.SendCallID && a.target.Platform == PlatformVertex && a.api == wire.Messages && resp.StatusCode/100 == 2
-	if id := a.target.requestID(resp.Header); id != "" && !idInBody {
+	if id := a.target.loggedID(a.api, resp); id != "" {
 		a.settlement.RequestID = id
 		if resp.ContentLength < 0 { // the body can take long
 			a.noteProgress("", nil, false)

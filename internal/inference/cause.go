@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
+	"github.com/creto-systems/creto/internal/inference/wire"
 )
 
 const maxLoggedReason = 1024
@@ -49,6 +50,15 @@ func withoutURL(err error) error {
 		return e.Err
 	}
 	return err
+}
+
+// loggedID returns the ID in a response's headers under which the provider logs the call, or "".
+// Vertex AI logs the ID in the body instead.
+func (d *deployment) loggedID(api wire.API, resp *http.Response) string {
+	if d.SendCallID && d.Platform == PlatformVertex && api == wire.Messages && resp.StatusCode/100 == 2 {
+		return ""
+	}
+	return d.requestID(resp.Header)
 }
 
 // requestID returns the provider's ID of a request, or "". Azure's support asks for its own header.

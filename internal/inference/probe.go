@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 )
 
@@ -58,10 +60,17 @@ func (g *Gateway) probe(t target, s service, query string, h *serviceHealth) {
 	} else {
 		h.recordAnswer(sent)
 	}
-	b, cost := g.books.current.Load(), uint64(0)
+	var u usage
+	b := g.books.current.Load()
 	if result.Call != nil {
-		u, _ := b.bill(t, *result.Call) // usage without a price has no known cost
-		cost = u.cost
+		u, _ = b.bill(t, *result.Call) // usage without a price has no known cost
+	}
+	cost := u.cost
+	if result.ID != "" || result.Call != nil { // the provider took the call
+		entry, _ := b.entry(t) // the waiting call was priced with it
+		g.accounting.RecordProbe(kind.Probe{
+			Deployment: t.Name, Provider: entry.Provider, Model: cmp.Or(entry.Model, t.model), RequestID: result.ID, Quantities: u.quantities, Cost: cost, Currency: b.Currency,
+		})
 	}
 	g.telemetry.Probed(t.Name, t.model, outcome, cost, b.Currency)
 	log("probe "+outcome, "deployment", t.Name, "model", t.model, "cause", cause,
@@ -92,6 +101,7 @@ func (g *Gateway) sendProbe(t target, s service, query string) (_ wire.Result, c
 		return wire.Result{}, t.outageCause(resp)
 	}
 	result := readProbe(request, t.responseSource(resp), resp, ids)
+	result.ID = cmp.Or(t.loggedID(s.api, resp), result.ID)
 	if !result.Complete || result.Failed {
 		return result, "the response broke off"
 	}

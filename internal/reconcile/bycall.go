@@ -118,7 +118,7 @@ func (l *line) time() int64 { return (int64(l.second) + year2000) * int64(time.S
 // claim returns a call's line, or nil. A line belongs to at most one call.
 func (t *lineTable) claim(c *call) *line {
 	i, ok := t.byKey[hashKey(c.requestID)]
-	if !ok || t.at(i).claimed {
+	if !c.probe && (!ok || t.at(i).claimed) {
 		i, ok = t.byCall[c.id]
 	}
 	if !ok || t.at(i).claimed {
@@ -193,8 +193,20 @@ func (m *match) byCall(ctx context.Context, events source) error {
 	return nil
 }
 
+// maxProbeTokens keeps a gateway from explaining a real call as a probe.
+const maxProbeTokens = 1000
+
 func (m *match) matchCall(c *call) {
 	l := m.lines.claim(c)
+	if c.probe {
+		if l != nil {
+			p := m.lines.statement(l)
+			if l.claimed = p.prompt()+p.output <= maxProbeTokens; l.claimed {
+				m.Counts.Probes++
+			}
+		}
+		return
+	}
 	if !m.inPeriod(c.start) && (l == nil || !m.inPeriod(l.time())) {
 		if l != nil {
 			m.Counts.Outside++

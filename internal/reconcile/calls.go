@@ -31,6 +31,7 @@ type call struct {
 	requestID   string
 	start, end  int64 // end is when the gateway last knew it to be running
 	reported    bool  // the gateway settled it, or reported it as unresolved
+	probe       bool  // the gateway's own call, which has no ID
 	// settlement is nil while the call is open.
 	settlement *kind.CallSettleBody
 }
@@ -58,6 +59,7 @@ type source func(visit func(*verify.Leaf, []byte) (more bool, _ error)) error
 // else after the last event.
 func followCalls(events source, b *kind.ReconcileBody, visit func(*call)) error {
 	open := map[uint64]*call{}
+	near := func(at int64) bool { return at >= b.From-margin && at-margin < b.To }
 	add := func(leaf *verify.Leaf, payload []byte) error {
 		if payload == nil {
 			return fmt.Errorf("its %s body is missing", leaf.Kind)
@@ -72,12 +74,19 @@ func followCalls(events source, b *kind.ReconcileBody, visit func(*call)) error 
 		switch leaf.Kind {
 		case kind.CallReserve:
 			r, err := kind.DecodeCallReserveBody(payload)
-			if leaf.Time >= b.From-margin && leaf.Time-margin < b.To {
+			if near(leaf.Time) {
 				open[leaf.Index] = &call{id: leaf.Index, reservation: r, start: leaf.Time, end: leaf.Time}
 			}
 			return err
 		case kind.CallProgress:
 			p, err := kind.DecodeCallProgressBody(payload)
+			if probe := p.Probe; probe != nil && near(leaf.Time) {
+				visit(&call{
+					probe: true, requestID: probe.RequestID, start: leaf.Time, end: leaf.Time,
+					reservation: &kind.CallReserveBody{Deployment: probe.Deployment, Provider: probe.Provider, Model: probe.Model, Currency: probe.Currency},
+					settlement:  &kind.CallSettleBody{Quantities: probe.Quantities, Cost: probe.Cost},
+				})
+			}
 			for _, running := range p.Calls {
 				if c := open[running.Call]; c != nil && !c.reported {
 					c.requestID, c.end = cmp.Or(running.RequestID, c.requestID), leaf.Time

@@ -201,9 +201,23 @@ type Entry struct {
 	Body   *kind.ReconcileBody
 }
 
+// describe says how to repeat a reconciliation.
+func (e *Entry) describe() string {
+	b := e.Body
+	flags := fmt.Sprintf("--from %s --to %s", utc(b.From).Format(time.RFC3339Nano), utc(b.To).Format(time.RFC3339Nano))
+	if b.TimeZone != "" {
+		flags += fmt.Sprintf(" --time-zone %q", b.TimeZone)
+	}
+	if len(b.Deployments) > 0 {
+		flags += fmt.Sprintf(" --deployment %q", strings.Join(b.Deployments, ","))
+	}
+	return fmt.Sprintf("entry %d records another result for these files (%s), with %s", e.Index, Summary(b), flags)
+}
+
 // record returns the event with b's result, which it submits unless the log has one. It returns
 // nil if that needs a signer.
 func (j *Job) record(ctx context.Context, b *kind.ReconcileBody) (*Entry, error) {
+	var hint string
 	for e, err := range modelcall.AcceptedEvents(ctx, j.Client, j.Tenant, &cretov1.EventFilter{Kind: kind.CallReconcile}, true) {
 		if err != nil {
 			return nil, err
@@ -212,12 +226,18 @@ func (j *Job) record(ctx context.Context, b *kind.ReconcileBody) (*Entry, error)
 		if err != nil {
 			return nil, err
 		}
+		if hint == "" && slices.Equal(old.Body.Digests, b.Digests) {
+			hint = old.describe()
+		}
 		same := *b
 		if same.LogSize = old.Body.LogSize; reflect.DeepEqual(&same, old.Body) {
 			return old, nil
 		}
 	}
 	if j.Signer == nil {
+		if hint != "" {
+			j.Warn(hint)
+		}
 		return nil, nil
 	}
 	raw, err := b.Encode()

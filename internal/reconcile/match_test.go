@@ -190,6 +190,11 @@ func TestMatch(t *testing.T) {
 			files: []string{header + row("a", "150,10,0.00045") + row("b", same) + row("c", "120,10,0.00045")},
 			want:  []string{"matched 2", "different c input tokens"},
 		},
+		"thousands in token counts": {
+			calls: []testCall{{id: "a", at: noon, cached: 1900}},
+			files: []string{header + row("a", `"2,000",10,0.00045`)},
+			want:  []string{"matched 1"},
+		},
 		"another model": {
 			calls: []testCall{{id: "a", at: noon, model: "claude-haiku-4-5"}},
 			files: []string{header + row("a", same)},

@@ -42,6 +42,7 @@ type Counts struct {
 	Repeated   uint64 `json:"repeated_lines"` // the same as an earlier line
 	Outside    uint64 `json:"outside_lines"`  // outside the period, and of no call in it
 	Failed     uint64 `json:"failed_lines"`   // errors without usage, and of no call
+	Probes     uint64 `json:"probe_lines"`    // of the gateway's own health checks
 	Crossing   uint64 `json:"crossing_calls"` // ran past the end of the period and of the files
 	OtherCalls uint64 `json:"other_deployment_calls"`
 }

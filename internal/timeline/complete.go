@@ -207,7 +207,7 @@ func (r *Reader) loadState(ctx context.Context, a *action) error {
 		return nil
 	}
 	switch a.Kind {
-	case oversight.Request:
+	case oversight.Request, oversight.BudgetRequest:
 		if opened := a.opened(); opened != nil && (opened.Request == 0 || opened.Claimed != nil && a.reportedState() != "") {
 			return nil
 		}
@@ -241,7 +241,7 @@ func (r *Reader) summarizeAll(ctx context.Context, actions []*action) error {
 
 // summarize keeps only the summary of a request, so that a page never holds all its arguments.
 func (r *Reader) summarize(ctx context.Context, a *action, limit int) error {
-	if a.request == nil && a.approval == nil {
+	if a.Kind != oversight.Request || a.request == nil && a.approval == nil {
 		return nil
 	}
 	a.withheld, a.omitted = "", 0

@@ -77,6 +77,8 @@ func (a *action) describe() Row {
 		if r.Model != "" {
 			r.Text = append(r.Text, words(" to "), a.model(r.Model))
 		}
+	case a.Kind == oversight.BudgetRequest:
+		a.describeBudgetRequest(&r)
 	case a.request != nil || a.approval != nil:
 		a.describeRequest(&r, "")
 	case a.usage != nil:
@@ -111,7 +113,7 @@ func (a *action) row() Row {
 		a.finishCall(&r)
 	case a.Kind == meter.CallResolved: // its body is hidden
 		r.Actor = identity(a.Agent)
-	case a.Kind == oversight.Request:
+	case a.Kind == oversight.Request, a.Kind == oversight.BudgetRequest:
 		a.finishRequest(&r)
 	case a.sandbox != nil:
 		a.finishSandbox(&r)
@@ -288,6 +290,20 @@ func (a *action) describeRequest(r *Row, state string) {
 	}
 }
 
+func (a *action) describeBudgetRequest(r *Row) {
+	r.Text = a.phrase()
+	if !a.accepted() {
+		return
+	}
+	body, _ := oversight.DecodeBody(a.Kind, a.body)
+	if b, ok := body.(*oversight.BudgetRequestBody); ok && b != nil {
+		currency, _ := money.Currency(b.Raise.Meter)
+		r.Actor = identity(b.Human)
+		r.note(words(money.Format(uint64(b.Raise.By), currency) + " more"))
+	}
+	r.note(numbered(LinkRequest, "Request", a.Index))
+}
+
 // reportedState returns the state of the request after its report, or "".
 func (a *action) reportedState() string {
 	if a.report != nil {
@@ -305,7 +321,7 @@ var voteWords = map[string]string{
 
 func (a *action) finishRequest(r *Row) {
 	state := cmp.Or(a.approval.GetState(), a.reportedState())
-	if a.request != nil || a.approval != nil {
+	if a.Kind == oversight.Request && (a.request != nil || a.approval != nil) {
 		a.describeRequest(r, state)
 	}
 	switch state {

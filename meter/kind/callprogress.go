@@ -6,7 +6,7 @@ import (
 )
 
 // CallProgress is the kind of the event with which a gateway, in its own name, renews the leases of
-// its running calls.
+// its running calls or reports a probe.
 const CallProgress = "inference.progress"
 
 const (
@@ -26,7 +26,29 @@ func (b *CallReserveBody) Leased() bool { return b.Timeout == int64(CallLease) }
 // CallProgressBody is the body of `inference.progress`.
 type CallProgressBody struct {
 	Replica [8]byte       `cbor:"1,keyasint"`
-	Calls   []RunningCall `cbor:"2,keyasint"`
+	Calls   []RunningCall `cbor:"2,keyasint,omitempty"`
+	Probe   *Probe        `cbor:"3,keyasint,omitempty"`
+}
+
+// Probe is a call that a gateway made by itself, to see whether a provider answers. No budget pays
+// for it. The log has it so that a reconciliation can explain the provider's charge.
+type Probe struct {
+	Deployment string            `cbor:"1,keyasint"`
+	Provider   string            `cbor:"2,keyasint,omitempty"`
+	Model      string            `cbor:"3,keyasint"`
+	RequestID  string            `cbor:"4,keyasint,omitempty"`
+	Quantities map[string]uint64 `cbor:"5,keyasint,omitempty"` // empty if the response had no usage
+	Cost       uint64            `cbor:"6,keyasint,omitempty"`
+	Currency   string            `cbor:"7,keyasint"`
+}
+
+func (p *Probe) check() error {
+	for _, s := range []string{p.Deployment, p.Provider, p.Model, p.RequestID, p.Currency} {
+		if !text(s, MaxDimSize) {
+			return invalid("probe", "has a name that is not one line of at most 128 bytes")
+		}
+	}
+	return checkCallUsage(p.Quantities, nil, p.Cost)
 }
 
 // RunningCall names a call that is still running. Its other fields are those of the call's
@@ -59,7 +81,12 @@ func DecodeCallProgressBody(body []byte) (*CallProgressBody, error) {
 
 // Check validates the body. Its error does not depend on map order.
 func (b *CallProgressBody) Check() error {
-	if len(b.Calls) == 0 || len(b.Calls) > MaxRunningCalls {
+	if b.Probe != nil {
+		if err := b.Probe.check(); err != nil {
+			return err
+		}
+	}
+	if len(b.Calls) == 0 && b.Probe == nil || len(b.Calls) > MaxRunningCalls {
 		return invalid("calls", "are not between 1 and 256")
 	}
 	for i := range b.Calls {

@@ -31,8 +31,10 @@ func TestReconcileAtScale(t *testing.T) {
 // reconcileCalls hides 7 direct calls, one doubled price and 20 broken streams among other calls.
 func reconcileCalls(t *testing.T, calls int) {
 	s := startTenant(t).newScenario(t)
-	p, a := s.startProvider(provider.Options{Key: providerKey}), s.newAgent(0)
-	g := s.newGateway(passThrough(p, nil))
+	p, a := s.newProvider(), s.newAgent(0)
+	config := passThrough(p, nil)
+	config["defaults"] = "recommended" // sends a probe after each broken stream
+	g := s.newGateway(config)
 	start := time.Now()
 	var load sync.WaitGroup
 	for range 20 {
@@ -49,7 +51,7 @@ func reconcileCalls(t *testing.T, calls int) {
 	load.Wait()
 	for i := range 20 {
 		_, _ = g.try(t.Context(), a, request{api: []string{chat, messages}[i%2], stream: true, script: "input=30 cache_read=4 output=50 fail=drop"})
-		g.succeed(a, request{}) // the gateway stops sending after three broken calls in a row
+		g.succeed(a, request{script: "output=3"})
 	}
 	var direct []string
 	for range 7 {
@@ -76,9 +78,11 @@ func reconcileCalls(t *testing.T, calls int) {
 
 	bill, doubled := p.Bill(), 11
 	file := []string{"request_id,time,model,input_tokens,output_tokens,cache_read_tokens,cache_write_tokens,cost"}
-	var throughGateway int64
+	var throughGateway, probes int64
 	for i, c := range bill.Calls {
-		if !slices.Contains(direct, c.RequestID) {
+		if bytes.Contains(c.Body, []byte("Say OK.")) {
+			probes++
+		} else if !slices.Contains(direct, c.RequestID) {
 			throughGateway += c.Cost
 		}
 		if i == doubled {
@@ -114,6 +118,9 @@ func reconcileCalls(t *testing.T, calls int) {
 		t.Errorf("calls only at the provider (-want +got):\n%s", diff)
 	}
 	equal(t, "with a billing token", [4]uint64{before.Matched, before.Counts.Different, before.Counts.OnlyCreto, before.Entry}, [4]uint64{uint64(calls - 1), 21, 0, 0})
+	if probes == 0 || before.Counts.Probes != uint64(probes) {
+		t.Errorf("got %d probes, want %d and more than 0", before.Counts.Probes, probes)
+	}
 	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != 20 {
 		t.Errorf("got %v, want the billing role to be refused --resolve", err)
 	}

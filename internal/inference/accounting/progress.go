@@ -129,34 +129,42 @@ func (c *Client) renewLeases(ctx context.Context) {
 			for ; n < min(len(calls), kind.MaxRunningCalls) && size < maxProgressBytes; n++ {
 				size += len(canon.MustMarshal(calls[n]))
 			}
-			if err := c.sendProgress(calls[:n]); err != nil {
-				c.config.Log.Error(notRenewed, "err", err)
-			}
+			c.running.inFlight.Add(1)
+			c.sendProgress(kind.CallProgressBody{Calls: calls[:n]}, func(err error) {
+				if c.running.inFlight.Add(-1); err != nil {
+					c.config.Log.Error("cannot report running calls; they appear as unresolved until they end", "err", err)
+				}
+			})
 			calls = calls[n:]
 		}
 	}
 }
 
-const notRenewed = "cannot report running calls; they appear as unresolved until they end"
-
-func (c *Client) sendProgress(calls []kind.RunningCall) error {
-	body, err := kind.CallProgressBody{Replica: c.config.Spool.replica, Calls: calls}.Encode()
-	if err != nil {
-		return err
+// RecordProbe puts a probe in the log, if the cluster accepts it. It is not spooled.
+func (c *Client) RecordProbe(p kind.Probe) {
+	if c.config.FeatureLevel() < level.Reconciliation {
+		return
 	}
-	ev := c.newEvent(Caller{Agent: c.config.ID}, kind.CallProgress, body)
-	ev.Gateway = nil // it is not signed for a token
-	payload, err := ev.Encode()
-	if err != nil {
-		return err
-	}
-	c.running.inFlight.Add(1)
-	c.batcher.submit(&submission{payload: payload, done: func(r *creto.Result) {
-		if c.running.inFlight.Add(-1); r.Err() != nil {
-			c.config.Log.Error(notRenewed, "err", r.Err())
+	c.sendProgress(kind.CallProgressBody{Probe: &p}, func(err error) {
+		if err != nil {
+			c.config.Log.Error("cannot record a probe; a reconciliation will list it as only at the provider", "request_id", p.RequestID, "err", err)
 		}
-	}}, 0)
-	return nil
+	})
+}
+
+func (c *Client) sendProgress(b kind.CallProgressBody, done func(error)) {
+	b.Replica = c.config.Spool.replica
+	payload, err := b.Encode()
+	if err == nil {
+		ev := c.newEvent(Caller{Agent: c.config.ID}, kind.CallProgress, payload)
+		ev.Gateway = nil // it is not signed for a token
+		payload, err = ev.Encode()
+	}
+	if err != nil {
+		done(err)
+		return
+	}
+	c.batcher.submit(&submission{payload: payload, done: func(r *creto.Result) { done(r.Err()) }}, 0)
 }
 
 // leases reports whether the cluster accepts renewals and reported usage.

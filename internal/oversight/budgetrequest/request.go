@@ -66,6 +66,9 @@ func Submit(ctx context.Context, approvals *approvalapi.Service, tenant nhi.ID, 
 		body.Raise = kind.BudgetRaise{Account: c.Account, Meter: c.Meter, Period: c.Quota.Period.String(), By: int64(ask.By), Until: Until(c, state.Info.GetTimeNs())}
 		if id, ok := oversight.PendingBudgetRequest(state.View, ask.Human, &body.Raise, state.Info.GetTimeNs()); ok {
 			if a, _ := oversight.GetApproval(state.View, id); a.Budget.By == body.Raise.By {
+				if ask.Reason != "" && a.Reasoning == (nhi.Digest{}) {
+					return status.Errorf(codes.FailedPrecondition, "request %d for this amount is waiting without a reason; to replace it, ask for another amount", id)
+				}
 				request = id
 				return nil
 			}

@@ -82,6 +82,9 @@ func (r *row) count(column string) uint64 {
 		return 0
 	}
 	number, err := r.Number(column)
+	if errors.Is(err, table.ErrAmbiguousNumber) && strings.Contains(r.Text(column), ",") { // nobody writes 2 tokens as 2,000
+		number, err = strings.ReplaceAll(r.Text(column), ",", ""), nil
+	}
 	r.check(err)
 	n, err := strconv.ParseUint(number, 10, countBits)
 	if err != nil {

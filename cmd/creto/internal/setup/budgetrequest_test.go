@@ -78,6 +78,14 @@ func TestSelfServiceWithOneAdmin(t *testing.T) {
 		t.Errorf("the login reads the outcome %q, want executed", got)
 	}
 
+	bob.signIn()
+	page, _ = bob.visit(200, "~/timeline?person="+person.String(), nil)
+	for _, want := range []string{"2000.00 USD more", "Cancelled", "20.00 USD more", "Approved by"} {
+		if !strings.Contains(strings.ToLower(page), strings.ToLower(want)) {
+			t.Errorf("bob's timeline lacks %q:\n%s", want, page)
+		}
+	}
+
 	trust := orPanic(verify.ParseTrust([]byte(orPanic(cretov1.NewLedgerServiceClient(read.conn).GetTrust(t.Context(), &cretov1.GetTrustRequest{})).GetTrust())))
 	for id, wanted := range map[uint64][]string{
 		opened.GetRequestId(): {"approved a raise of 20.00 USD", "The ledger performed it", "from their login", "asked as a team manager", "a migration"},

@@ -41,7 +41,7 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 		value uint64
 	}{
 		{"calls resolved", r.Resolved}, {"repeated lines", n.Repeated}, {"lines outside the period", n.Outside},
-		{"failed requests without usage", n.Failed}, {"calls that ran past the end", n.Crossing},
+		{"failed requests without usage", n.Failed}, {"the gateway's own probes", n.Probes}, {"calls that ran past the end", n.Crossing},
 		{"calls to other deployments", n.OtherCalls}, {"recorded as entry", r.Entry},
 	} {
 		if row.value > 0 {

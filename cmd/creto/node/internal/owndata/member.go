@@ -268,8 +268,11 @@ func (m *Member) isOwnAct(leaf *verify.Leaf, payload []byte) bool {
 		return false
 	}
 	body, err := approvalkind.DecodeBody(ev.Kind, ev.Body)
-	if session, ok := body.(*approvalkind.SessionBody); ok {
-		return err == nil && session.Human == m.ID
+	switch b := body.(type) {
+	case *approvalkind.SessionBody:
+		return err == nil && b.Human == m.ID
+	case *approvalkind.BudgetRequestBody:
+		return err == nil && b.Human == m.ID
 	}
 	act, ok := body.(approvalkind.Act)
 	return err == nil && ok && act.Actor().Assurance != 0 && act.Actor().Human == m.ID
