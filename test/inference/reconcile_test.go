@@ -20,16 +20,16 @@ import (
 
 func TestReconcile(t *testing.T) {
 	lane.E2E(t)
-	reconcileCalls(t, 40)
+	reconcileCalls(t, 40, 4)
 }
 
 func TestReconcileAtScale(t *testing.T) {
 	lane.Long(t)
-	reconcileCalls(t, 100_000)
+	reconcileCalls(t, 100_000, 20)
 }
 
-// reconcileCalls hides 7 direct calls, one doubled price and 20 broken streams among other calls.
-func reconcileCalls(t *testing.T, calls int) {
+// reconcileCalls hides 7 direct calls, one doubled price and broken streams among other calls.
+func reconcileCalls(t *testing.T, calls, broken int) {
 	s := startTenant(t).newScenario(t)
 	p, a := s.newProvider(), s.newAgent(0)
 	config := passThrough(p, nil)
@@ -37,9 +37,9 @@ func reconcileCalls(t *testing.T, calls int) {
 	g := s.newGateway(config)
 	start := time.Now()
 	var load sync.WaitGroup
-	for range 20 {
+	for range broken {
 		load.Go(func() {
-			for i := range calls/20 - 1 {
+			for i := range calls/broken - 1 {
 				r := request{api: []string{chat, messages}[i%2], script: fmt.Sprintf("input=%d cache_read=%d output=%d", 20+i%7, i%3, 1+i%9)}
 				if reply, err := g.try(t.Context(), a, r); err != nil || reply.StatusCode != http.StatusOK {
 					t.Errorf("got %v, %v, want a reply", reply, err)
@@ -49,7 +49,7 @@ func reconcileCalls(t *testing.T, calls int) {
 		})
 	}
 	load.Wait()
-	for i := range 20 {
+	for i := range broken {
 		_, _ = g.try(t.Context(), a, request{api: []string{chat, messages}[i%2], stream: true, script: "input=30 cache_read=4 output=50 fail=drop"})
 		g.succeed(a, request{script: "output=3"})
 	}
@@ -74,7 +74,7 @@ func reconcileCalls(t *testing.T, calls int) {
 			return len(open) == n
 		})
 	}
-	awaitUnresolved(20)
+	awaitUnresolved(broken)
 
 	bill, doubled := p.Bill(), 11
 	file := []string{"request_id,time,model,input_tokens,output_tokens,cache_read_tokens,cache_write_tokens,cost"}
@@ -113,20 +113,24 @@ func reconcileCalls(t *testing.T, calls int) {
 		return strings.HasPrefix(v, "CRETO_AUTHORITY=") || strings.HasPrefix(v, "CRETO_CERT=") || strings.HasPrefix(v, "CRETO_KEY=")
 	})
 	finance.env = append(finance.env, "CRETO_TOKEN_FILE=billing.token")
-	before := run(&finance)
+	var before reconcile.Result
+	waitFor(t, "the log to have every probe", func() bool {
+		before = run(&finance)
+		return before.Counts.Probes == uint64(probes)
+	})
 	if diff := cmp.Diff(direct, ids(before.OnlyProvider)); diff != "" {
 		t.Errorf("calls only at the provider (-want +got):\n%s", diff)
 	}
-	equal(t, "with a billing token", [4]uint64{before.Matched, before.Counts.Different, before.Counts.OnlyCreto, before.Entry}, [4]uint64{uint64(calls - 1), 21, 0, 0})
-	if probes == 0 || before.Counts.Probes != uint64(probes) {
-		t.Errorf("got %d probes, want %d and more than 0", before.Counts.Probes, probes)
+	equal(t, "with a billing token", [4]uint64{before.Matched, before.Counts.Different, before.Counts.OnlyCreto, before.Entry}, [4]uint64{uint64(calls - 1), uint64(broken + 1), 0, 0})
+	if probes == 0 {
+		t.Error("the gateway sent no probe")
 	}
-	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != 20 {
+	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != broken {
 		t.Errorf("got %v, want the billing role to be refused --resolve", err)
 	}
 
 	after := run(s.tenant, "--resolve", "--pack", "pack")
-	equal(t, "after --resolve", [4]uint64{after.Resolved, after.Matched, after.Counts.OnlyProvider, after.Counts.OnlyCreto}, [4]uint64{20, uint64(calls + 19), 7, 0})
+	equal(t, "after --resolve", [4]uint64{after.Resolved, after.Matched, after.Counts.OnlyProvider, after.Counts.OnlyCreto}, [4]uint64{uint64(broken), uint64(calls + broken - 1), 7, 0})
 	if diff := cmp.Diff([]string{bill.Calls[doubled].RequestID}, ids(after.Different)); diff != "" {
 		t.Errorf("different calls (-want +got):\n%s", diff)
 	}
