@@ -185,6 +185,8 @@ func (a *apply) command(e Entry) (any, error) {
 		result, err = a.rewrap(c)
 	case CommandSecret:
 		err = a.storeSecret(c)
+	case CommandArchive:
+		result, err = a.archive(c)
 	case CommandContinue:
 		result, err = a.goOn(c.Continue)
 	case CommandSkip:

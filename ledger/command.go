@@ -52,6 +52,8 @@ const (
 
 	CommandSecret CommandType = 19 // stores a tenant's secret if it has none; from level 4 on
 
+	CommandArchive CommandType = 20 // one step of a tenant's archive; from level 5 on
+
 	CommandDispute CommandType = 24 // an auditor holds that the signature of a leaf does not hold; from level 2 on
 )
 
@@ -82,6 +84,8 @@ type Command struct {
 	Skip []byte // skip: 4, an encoded SignedSkip
 
 	Secret keyring.SealedAddendum // secret: 5
+
+	Archive *ArchiveStep // archive: 5; its tenant is 4
 
 	Class   RetentionClass // prune: 5
 	Job     uint64         // erase: 5, rewrap: 4, the index of the act
@@ -118,7 +122,7 @@ func (c *Command) Encode() ([]byte, error) {
 	b := make([]byte, 0, n)
 	pairs := 3
 	switch c.Type {
-	case CommandPrune, CommandErase, CommandSecret:
+	case CommandPrune, CommandErase, CommandSecret, CommandArchive:
 		pairs += 2
 	case CommandRewrap:
 		pairs += 5
@@ -186,6 +190,13 @@ func (c *Command) Encode() ([]byte, error) {
 	case CommandSecret:
 		b = canon.AppendBytes(append(b, 4), c.Tenant[:])
 		b = appendSealed(append(b, 5), &c.Secret)
+	case CommandArchive:
+		step, err := canon.Marshal(c.Archive)
+		if err != nil {
+			return nil, fmt.Errorf("encode command: %w", err)
+		}
+		b = canon.AppendBytes(append(b, 4), c.Tenant[:])
+		b = canon.AppendBytes(append(b, 5), step)
 	case CommandContinue:
 		b = append(b, 4)
 		b = canon.AppendBytes(b, c.Continue)
@@ -569,6 +580,14 @@ func DecodeCommand(b []byte) (*Command, error) {
 		r.fixed(c.Tenant[:])
 		r.key(5)
 		r.sealed(&c.Secret)
+		left -= 2
+	case CommandArchive:
+		r.key(4)
+		r.fixed(c.Tenant[:])
+		r.key(5)
+		var err error
+		c.Archive, err = decodeArchiveStep(r.bytes(MaxCommandSize))
+		r.fail(err)
 		left -= 2
 	case CommandContinue:
 		r.key(4)

@@ -150,6 +150,9 @@ func (a *apply) disputed(ts *tenantState, index uint64) (*verify.Leaf, *Signatur
 		return nil, nil, 0, nil, nil
 	}
 	rec, err := decodeSignature(bytes.Clone(b))
+	if err == nil && len(rec.Signature) == 0 { // only the archive has it
+		return nil, nil, 0, nil, nil
+	}
 	return leaf, rec, position, payload, err
 }
 

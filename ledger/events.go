@@ -251,7 +251,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	at := a.now()
 	if !a.genesis.Test { // where the clock can be moved, no client's is near it
 		switch {
-		case tooOld(v, ev):
+		case tooOld(v, ev, at.Time):
 			return invalid(ErrReplay)
 		case tooFarAhead(v, ev, at.Time) && !certain(a.genesis, at.Quality):
 			return EventResult{State: Stale, Slot: ts.Slot, Kind: ev.Kind, Err: ErrAhead}, nil // it may be the ledger that is behind

@@ -171,7 +171,8 @@ type Verdict struct {
 	Chains   []string       `cbor:"4,keyasint,omitempty"` // approval chains that are asked for, sorted
 	Policies []string       `cbor:"5,keyasint,omitempty"` // ids of the policies that decided, sorted
 	// Quotes is the event's price for money budgets, which only the meter reads. It is independent
-	// of the policy decision and its epochs, and empty below level.PricedUsage.
+	// of the policy decision and its epochs, and empty below level.PricedUsage. For a reversal it is
+	// the result of Recall.
 	Quotes string `cbor:"-"`
 	// Findings is what the edge derived from data that Apply cannot read, in an encoding of the kind's
 	// handler. It is not part of the leaf. It needs an Outcome, and is empty below level.ToolControl.

@@ -119,10 +119,17 @@ func (s *Snapshot) List(slot uint32, q Query) (page *Page, err error) {
 		return nil, err
 	}
 	defer closeAll(c)
+	search := &search{snap: s, slot: slot, lists: c, newest: q.NewestFirst, archive: s.searchArchive(slot, &q)}
+	if len(c) == 0 {
+		if search.gapsEnd, _, err = s.WholeFrom(slot); err != nil {
+			return nil, err
+		}
+		search.gapsEnd = max(search.gapsEnd, evictedTo(s.rows, slot))
+	}
 	known := make(signatures)
 	size := 0
 	for lo < hi && len(page.Events) < limit && (q.MaxBytes == 0 || size < q.MaxBytes) && (left > 0 || len(c) == 0) {
-		i, found, err := nextMatch(c, lo, hi, q.NewestFirst, &left)
+		i, found, err := search.next(lo, hi, &left)
 		page.steps = budget - left
 		if err != nil {
 			return nil, err
@@ -144,17 +151,10 @@ func (s *Snapshot) List(slot uint32, q Query) (page *Page, err error) {
 			lo, page.From = i+1, i+1
 		}
 		page.Next = encodeCursor(q.NewestFirst, i)
-		raw, err := s.Leaf(slot, i)
+		e, err := search.event(i, known)
 		if errors.Is(err, ErrPruned) {
-			if len(c) == 0 { // no list leads on: to the next leaf that is there
-				lo, hi = s.skipPruned(slot, lo, hi, q.NewestFirst)
-			}
 			continue
 		}
-		if err != nil {
-			return nil, err
-		}
-		e, err := s.event(slot, i, raw, known)
 		if err != nil {
 			return nil, err
 		}
@@ -168,25 +168,6 @@ func (s *Snapshot) List(slot uint32, q Query) (page *Page, err error) {
 	return page, nil
 }
 
-// skipPruned narrows [lo, hi) to where the next leaf is there.
-func (s *Snapshot) skipPruned(slot uint32, lo, hi uint64, newest bool) (uint64, uint64) {
-	if lo >= hi {
-		return lo, hi
-	}
-	if newest {
-		at, _, ok := s.leafNear(slot, hi-1, true)
-		if !ok || at < lo {
-			return lo, lo
-		}
-		return lo, at + 1
-	}
-	at, _, ok := s.leafNear(slot, lo, false)
-	if !ok || at > hi {
-		return hi, hi
-	}
-	return at, hi
-}
-
 // window turns times and indices into one range of indices [lo, hi) within the log.
 func (s *Snapshot) window(slot uint32, q *Query) (lo, hi uint64, err error) {
 	head, err := s.Head(slot)
@@ -197,15 +178,19 @@ func (s *Snapshot) window(slot uint32, q *Query) (lo, hi uint64, err error) {
 	if q.ToIndex != 0 {
 		hi = min(hi, q.ToIndex)
 	}
+	indexAt := s.IndexAt
+	if q.Kind != "" && ClassOf(q.Kind) == Permanent { // the node has all of them
+		indexAt = s.localIndexAt
+	}
 	if q.FromTime > 0 {
-		i, err := s.IndexAt(slot, q.FromTime)
+		i, err := indexAt(slot, q.FromTime)
 		if err != nil {
 			return 0, 0, err
 		}
 		lo = max(lo, i)
 	}
 	if q.ToTime > 0 {
-		i, err := s.IndexAt(slot, q.ToTime)
+		i, err := indexAt(slot, q.ToTime)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -229,9 +214,8 @@ type cursor struct {
 	row    []uint64 // indices of the row the iterator stands on
 }
 
-// cursors opens one union of lists for each field that the query sets.
-func (s *Snapshot) cursors(slot uint32, q *Query) ([]*union, error) {
-	var fields [][]store.Posting
+// postings returns, for each field that the query sets, the lists of which one must have a leaf.
+func (q *Query) postings(slot uint32) (fields [][]store.Posting) {
 	add := func(d store.Dimension, t store.Term) {
 		fields = append(fields, []store.Posting{{Slot: slot, Dim: d, Term: t}})
 	}
@@ -268,8 +252,13 @@ func (s *Snapshot) cursors(slot uint32, q *Query) ([]*union, error) {
 	if q.Outcome != nil {
 		add(store.ByOutcome, store.Term{byte(*q.Outcome)})
 	}
+	return fields
+}
+
+// cursors opens one union of lists for each field that the query sets.
+func (s *Snapshot) cursors(slot uint32, q *Query) ([]*union, error) {
 	var out []*union
-	for _, keys := range fields {
+	for _, keys := range q.postings(slot) {
 		u := new(union)
 		out = append(out, u)
 		for _, k := range keys {

@@ -48,6 +48,9 @@ type Config struct {
 	// of the store and must not call the Log. Optional.
 	Failed func(error)
 
+	// Archive is where snapshots read the events that have left the nodes. Optional.
+	Archive Archive
+
 	// Skips are signed orders to step over a command, see SignedSkip; optional.
 	Skips [][]byte
 
@@ -143,6 +146,7 @@ type Log struct {
 	tiles    *store.TileCache
 	rowCache *store.RowCache
 	scans    store.ScanLimit
+	parts    partCache
 
 	reclaimedBytes atomic.Uint64
 

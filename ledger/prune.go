@@ -80,9 +80,13 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 		return PruneResult{}, err
 	}
 	a.keepPartialTile(ts, p.gone)
-	pruned := uint64(len(p.gone))
+	var expired bool
+	if !more && a.meta.Active >= level.Archive {
+		expired, more = p.expireParts(&row)
+	}
+	pruned := uint64(len(p.gone)) + p.archived
 	row.Pruned += pruned
-	if pruned > 0 {
+	if pruned > 0 || expired {
 		row.Before, row.Leaf = max(row.Before, p.cutoff), ts.tree.Size()
 		for i := range p.gone {
 			row.Whole = max(row.Whole, p.gone[i].index+1)
@@ -109,15 +113,16 @@ func certain(g *Genesis, q verify.Quality) bool {
 // pruning is one step.
 type pruning struct {
 	*apply
-	ts     *tenantState
-	class  RetentionClass
-	cutoff int64
-	from   uint64
-	kept   uint64
-	gone   []pruned
-	cites  map[nhi.Digest]*citation
-	lists  map[store.Posting][]uint64
-	roots  map[nhi.LinkID]nhi.ID
+	ts       *tenantState
+	class    RetentionClass
+	cutoff   int64
+	from     uint64
+	kept     uint64
+	archived uint64 // evicted leaves whose parts expired
+	gone     []pruned
+	cites    map[nhi.Digest]*citation
+	lists    map[store.Posting][]uint64
+	roots    map[nhi.LinkID]nhi.ID
 }
 
 // pruned is a leaf that goes.
@@ -128,8 +133,9 @@ type pruned struct {
 
 // citation counts how many leaves that go cite one signature.
 type citation struct {
-	n      uint32
-	record *SignatureRecord
+	n        uint32
+	archived uint32 // leaves that stay, and read the signature from the archive
+	record   *SignatureRecord
 }
 
 // collect finds what goes, moves the class's point and notes what is open. more says that the bound ended it.
@@ -246,8 +252,6 @@ func (p *pruning) clientTime(index uint64) int64 {
 func (p *pruning) remove(g *pruned) error {
 	slot, x := p.ts.Slot, p.x
 	signed := g.leaf.Signature != (nhi.Digest{})
-	// Before its level nothing bounded a client's time. What is too far ahead for a replay to be too old keeps its request row.
-	ahead := signed && p.clientTime(g.index) >= p.cutoff+replayMargin
 	if k := p.kinds[g.leaf.Kind]; k != nil && k.Pruned != nil && g.leaf.Outcome.Code.Accepted() && p.meta.Active >= level.ToolControl {
 		if err := p.perform(p.ts, k.handler, &Decision{Writes: k.Pruned(p.ts.view, g.leaf)}); err != nil {
 			return err
@@ -269,21 +273,38 @@ func (p *pruning) remove(g *pruned) error {
 		}
 		c.n++
 		key = c.record.Key
-		rkey := store.RequestKey(nil, slot, g.leaf.Agent, g.leaf.ID)
-		if b, ok := x.Get(rkey); ok {
-			var r request
-			if err := r.decode(b); err != nil {
-				return err
-			}
-			if r.index == g.index && !ahead {
-				x.Del(rkey)
-			}
+		if err := p.dropRequest(g.leaf); err != nil {
+			return err
+		}
+	}
+	if p.class != retainLocal && p.meta.Active >= level.Archive {
+		note := store.RowKey(nil, store.TableRetention, slot, openKey(retainLocal, g.index))
+		if _, ok := x.Get(note); ok {
+			x.Del(note)
 		}
 	}
 	if len(g.leaf.Addenda) > 0 {
 		p.dropAddenda(slot, g.index)
 	}
 	p.list(g, key, topics)
+	return nil
+}
+
+// dropRequest deletes the request row of a signed leaf. Before its level nothing bounded a client's time: what is too far ahead
+// for a replay to be too old keeps its row.
+func (p *pruning) dropRequest(leaf *verify.Leaf) error {
+	key := store.RequestKey(nil, p.ts.Slot, leaf.Agent, leaf.ID)
+	b, ok := p.x.Get(key)
+	if !ok {
+		return nil
+	}
+	var r request
+	if err := r.decode(b); err != nil {
+		return err
+	}
+	if r.index == leaf.Index && p.clientTime(leaf.Index) < p.cutoff+replayMargin {
+		p.x.Del(key)
+	}
 	return nil
 }
 
@@ -314,19 +335,25 @@ func (p *pruning) settleSignatures() {
 	slices.SortFunc(digests, func(a, b nhi.Digest) int { return bytes.Compare(a[:], b[:]) })
 	for _, d := range digests {
 		c := p.cites[d]
+		n := uint32(1)
 		if c.record.Batch {
 			key := store.RowKey(nil, store.TableCites, p.ts.Slot, d[:])
-			n, ok := citesOf(p.x, key)
-			if !ok {
+			var ok bool
+			if n, ok = citesOf(p.x, key); !ok {
 				continue
 			}
 			if n > c.n {
 				p.x.Set(key, binary.BigEndian.AppendUint32(nil, n-c.n))
-				continue
+			} else {
+				p.x.Del(key)
 			}
-			p.x.Del(key)
 		}
-		p.x.Drop(store.RowKey(nil, store.TableSigs, p.ts.Slot, d[:]))
+		switch {
+		case n <= c.n:
+			p.x.Drop(store.RowKey(nil, store.TableSigs, p.ts.Slot, d[:]))
+		case n == c.n+c.archived:
+			p.dropSignatureBytes(d, c.record)
+		}
 	}
 }
 
@@ -676,6 +703,12 @@ func (s *Snapshot) PruneDue(t Tenant, at int64) (out []RetentionClass, err error
 				return nil, store.Corrupt("leaf of slot %d: %v", t.Slot, err)
 			}
 			if leaf.Time < cutoff {
+				out = append(out, c)
+				continue
+			}
+		}
+		if c < retentionClasses {
+			if next := segmentAt(s.rows, t.Slot, archiveState(s.rows, t.Slot).Expired[c]); next != nil && next.Segment.Last < cutoff {
 				out = append(out, c)
 				continue
 			}

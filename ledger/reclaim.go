@@ -112,6 +112,10 @@ func (l *Log) recall(ctx context.Context) (err error) {
 
 // lastPruned returns when leaves of a slot were pruned last, ns; 0 = never.
 func (s *Snapshot) lastPruned(slot uint32) (at int64, err error) {
+	defer store.Recover(&err)
+	if evictedTo(s.rows, slot) > 0 { // eviction goes on while the tenant has events
+		return s.meta.Last, nil
+	}
 	_, index, err := s.WholeFrom(slot)
 	if err != nil || index == 0 {
 		return 0, err

@@ -229,6 +229,11 @@ const (
 	retainJob    = 'j' // tenant: index of the act → jobRow
 	retainActive = 'a' // tenant: index of the act → 1: a job that is not finished
 	retainKEK    = 'k' // system → kekRow
+
+	retainArchive = 'r' // tenant → ArchiveState
+	retainSegment = 's' // tenant: first index → ArchivedSegment
+	retainFilter  = 'f' // tenant: first index → termFilter of the segment
+	retainEvicted = 'l' // tenant → pruneRow of retainLocal
 )
 
 type retentionRow struct {
@@ -272,8 +277,11 @@ func holdKey(system bool, slot uint32, id nhi.ID) []byte {
 }
 
 func classKey(c RetentionClass) []byte {
-	if c == RetainArguments {
-		return []byte{retainExpiry} // rows under retainClass mean that leaves are missing
+	switch c { // rows under retainClass mean that leaves are missing
+	case RetainArguments:
+		return []byte{retainExpiry}
+	case retainLocal:
+		return []byte{retainEvicted}
 	}
 	return []byte{retainClass, byte(c)}
 }
@@ -304,7 +312,7 @@ func (l *Log) retentionKinds() []Kind {
 	terms, rotate := kind(KindRetentionTerms, bodyCheck[TermsBody]), kind(KindKEKRotate, bodyCheck[KEKBody])
 	terms.System, rotate.System = true, true
 	set := kind(KindRetentionSet, bodyCheck[RetentionBody])
-	set.Hold = checkAtEdge(checkRetentionLevel)
+	set.Hold = l.holdRetention
 	return []Kind{
 		rotate, set, terms, hold, release, kind(KindEraseSubject, bodyCheck[EraseSubjectBody]),
 		kind(KindEraseTenant, bodyCheck[EraseTenantBody]),
@@ -506,7 +514,7 @@ func tooFarAhead(v View, ev *nhi.Event, at int64) bool {
 }
 
 // tooOld says whether a new event of a class could be one whose request row went with its leaf.
-func tooOld(v View, ev *nhi.Event) bool {
+func tooOld(v View, ev *nhi.Event, now int64) bool {
 	if v.Active() < level.Retention {
 		return false
 	}
@@ -514,6 +522,13 @@ func tooOld(v View, ev *nhi.Event) bool {
 	if c == Permanent {
 		return false
 	}
-	row, ok := getRow[pruneRow](v, store.TableRetention, classKey(c))
-	return ok && row.Pruned > 0 && ev.ClientTime < row.Before+replayMargin
+	if row, ok := getRow[pruneRow](v, store.TableRetention, classKey(c)); ok && row.Pruned > 0 && ev.ClientTime < row.Before+replayMargin {
+		return true
+	}
+	// The cutoff of an eviction is at least MinRetentionDays old, so a current event needs no lookup.
+	if v.Active() < level.Archive || ev.ClientTime >= now-MinRetentionDays*day+replayMargin {
+		return false
+	}
+	row, ok := getRow[pruneRow](v, store.TableRetention, classKey(retainLocal))
+	return ok && row.Before > 0 && ev.ClientTime < row.Before+replayMargin
 }

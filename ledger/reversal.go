@@ -62,6 +62,12 @@ func (v *view) Leaf(index uint64) (Recorded, bool) {
 		get = x.GetBlind
 	}
 	raw, ok := get(store.IndexKey(nil, store.TableLeaves, slot, index))
+	if !ok && v.snap != nil {
+		e, err := v.snap.evicted(slot, index)
+		if store.Must(err); e != nil {
+			return Recorded{Leaf: e.Leaf, Detail: e.Detail, TakenBackBy: takenBackBy(v.st, slot, index), Event: e.Payload}, true
+		}
+	}
 	if !ok {
 		return Recorded{}, false
 	}

@@ -178,6 +178,7 @@ func (s *scrub) begin(slot uint32, first uint64) (*scrubLog, error) {
 	if log.since, _, err = s.snap.WholeFrom(slot); err != nil {
 		return nil, err
 	}
+	log.since = max(log.since, evictedTo(s.snap.rows, slot))
 	if first > log.since {
 		return nil, store.Corrupt("leaf %d of slot %d is missing", log.since, slot)
 	}

@@ -153,6 +153,15 @@ func (s *Snapshot) seeker(prefix []byte) (*pebble.Iterator, func() error, error)
 // IndexAt returns the index of the first leaf of a log with a commit time at or after t; the log's size if there is none.
 func (s *Snapshot) IndexAt(slot uint32, t int64) (index uint64, err error) {
 	defer store.Recover(&err)
+	if index, err = s.localIndexAt(slot, t); err != nil {
+		return 0, err
+	}
+	return s.evictedIndexAt(slot, index, t)
+}
+
+// localIndexAt returns the index after the last leaf on the node that is older than t.
+func (s *Snapshot) localIndexAt(slot uint32, t int64) (index uint64, err error) {
+	defer store.Recover(&err)
 	head, err := s.Head(slot)
 	if err != nil {
 		return 0, err

@@ -1,11 +1,12 @@
 package ledger
 
 import (
-	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -20,6 +21,8 @@ type Snapshot struct {
 	since uint64 // applied index when it was opened, or a little before
 	meta  store.Meta
 	ident *identity // nil before genesis
+
+	segment atomic.Pointer[openSegment] // of the archive, read last
 }
 
 // Read opens a snapshot at the last applied command. The error is ErrNoLedger before genesis, and ErrClosed once the log is closed.
@@ -197,7 +200,7 @@ func (s *Snapshot) view(t Tenant) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{st: s.rows, ledger: s.ident.ledger, active: s.meta.Active, tenant: &t, next: head.Size, still: true}
+	v := &view{st: s.rows, ledger: s.ident.ledger, active: s.meta.Active, tenant: &t, next: head.Size, still: true, snap: s}
 	b, ok, err := s.rows.Row(store.RowKey(nil, store.TableEpochs, t.Slot, nil))
 	if err != nil {
 		return nil, err
@@ -317,7 +320,7 @@ func (s *Snapshot) Leaf(slot uint32, index uint64) ([]byte, error) {
 		return nil, err
 	}
 	if !ok {
-		return nil, s.missing(slot, index)
+		return s.evictedLeaf(slot, index)
 	}
 	return b, nil
 }
@@ -328,26 +331,34 @@ func (s *Snapshot) Leaves(slot uint32, from, to uint64, fn func(index uint64, le
 	defer store.Recover(&err)
 	defer s.log.scans.Begin(s.log.db, max(from, to)-from)()
 	next := from
-	s.rows.Scan(store.RowKey(nil, store.TableLeaves, slot, nil), store.IndexKey(nil, store.TableLeaves, slot, from), false, func(raw, leaf []byte) bool {
-		if next >= to {
-			return false
+	fillGap := func(end uint64) error {
+		for ; next < end; next++ {
+			leaf, err := s.evictedLeaf(slot, next)
+			if errors.Is(err, ErrNotFound) {
+				return fmt.Errorf("leaf %d of slot %d: %w", next, slot, ErrRange)
+			}
+			if err == nil {
+				err = fn(next, leaf)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if !bytes.Equal(raw, store.IndexKey(nil, store.TableLeaves, slot, next)) {
-			return false
-		}
-		if err = fn(next, leaf); err != nil {
-			return false
-		}
-		next++
-		return true
-	})
-	if err == nil && next < to {
-		if err := s.missing(slot, next); errors.Is(err, ErrPruned) {
-			return err
-		}
-		return fmt.Errorf("leaf %d of slot %d: %w", next, slot, ErrRange)
+		return nil
 	}
-	return err
+	s.rows.Scan(store.RowKey(nil, store.TableLeaves, slot, nil), store.IndexKey(nil, store.TableLeaves, slot, from), false, func(raw, leaf []byte) bool {
+		index := binary.BigEndian.Uint64(raw[store.RowPrefix:])
+		if err = fillGap(min(index, to)); err != nil || index >= to {
+			return false
+		}
+		err = fn(next, leaf)
+		next++
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	return fillGap(to)
 }
 
 // ReadTokenValid says whether a bearer token opens a tenant's log at a time. Tokens are looked up by their SHA-256: how long

@@ -60,7 +60,7 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 	if e.Leaf, err = verify.DecodeLeaf(raw); err != nil {
 		return nil, store.Corrupt("leaf %d of slot %d: %v", index, slot, err)
 	}
-	if e.Position, e.Detail, e.Payload, err = readPayload(s.rows.Row, slot, e.Leaf); err != nil {
+	if e.Position, e.Detail, e.Payload, err = s.readPayload(s.rows.Row, slot, e.Leaf); err != nil {
 		return nil, err
 	}
 	if len(e.Detail) > 0 && DetailDigest(e.Detail) != e.Leaf.Outcome.Detail {
@@ -68,7 +68,7 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 	}
 	if e.Leaf.Signature != (nhi.Digest{}) {
 		if e.Signature = known[e.Leaf.Signature]; e.Signature == nil {
-			if e.Signature, err = s.Signature(slot, e.Leaf.Signature); err != nil {
+			if e.Signature, err = s.signatureOf(slot, e.Leaf); err != nil {
 				return nil, err
 			}
 			if len(known) == maxKnownSignatures {
@@ -103,17 +103,21 @@ func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures
 
 // Payload returns the event of a leaf, or a system leaf's body, and its detail, without what else is kept beside it.
 func (s *Snapshot) Payload(slot uint32, leaf *verify.Leaf) (payload, detail []byte, err error) {
-	_, detail, payload, err = readPayload(s.rows.Row, slot, leaf)
+	_, detail, payload, err = s.readPayload(s.rows.Row, slot, leaf)
 	return payload, detail, err
 }
 
-func readPayload(row store.RowFunc, slot uint32, leaf *verify.Leaf) (position int, detail, payload []byte, err error) {
+func (s *Snapshot) readPayload(row store.RowFunc, slot uint32, leaf *verify.Leaf) (position int, detail, payload []byte, err error) {
 	b, ok, err := row(store.IndexKey(nil, store.TablePayloads, slot, leaf.Index))
 	if err != nil {
 		return 0, nil, nil, err
 	}
 	if !ok {
-		return 0, nil, nil, store.Corrupt("payload of leaf %d of slot %d is missing", leaf.Index, slot)
+		e, err := s.archivedEvent(slot, leaf)
+		if err != nil {
+			return 0, nil, nil, err
+		}
+		return e.Position, e.Detail, e.Payload, nil
 	}
 	if position, detail, payload, err = decodePayload(b); err != nil {
 		return 0, nil, nil, err
@@ -124,17 +128,35 @@ func readPayload(row store.RowFunc, slot uint32, leaf *verify.Leaf) (position in
 	return position, detail, payload, nil
 }
 
-// Signature returns the record of a signature by its digest.
+// Signature returns the record of a signature that is on the node, by its digest.
 func (s *Snapshot) Signature(slot uint32, digest nhi.Digest) (*SignatureRecord, error) {
-	b, ok, err := s.rows.Row(store.RowKey(nil, store.TableSigs, slot, digest[:]))
+	r, err := s.localSignature(slot, digest)
+	if r == nil && err == nil {
+		err = store.Corrupt("signature %x of slot %d is missing", digest[:8], slot)
+	}
+	return r, err
+}
+
+// signatureOf returns the signature of a leaf from the node or the archive.
+func (s *Snapshot) signatureOf(slot uint32, leaf *verify.Leaf) (*SignatureRecord, error) {
+	if r, err := s.localSignature(slot, leaf.Signature); r != nil || err != nil {
+		return r, err
+	}
+	e, err := s.archivedEvent(slot, leaf)
 	if err != nil {
 		return nil, err
 	}
-	if !ok {
-		return nil, store.Corrupt("signature %x of slot %d is missing", digest[:8], slot)
+	return &SignatureRecord{Key: e.Signature.Key, Batch: e.Signature.Batch, Signature: e.Signature.Bytes, Digests: e.Signature.Digests}, nil
+}
+
+// localSignature returns nil if the node lacks the signature.
+func (s *Snapshot) localSignature(slot uint32, digest nhi.Digest) (*SignatureRecord, error) {
+	b, ok, err := s.rows.Row(store.RowKey(nil, store.TableSigs, slot, digest[:]))
+	if err != nil || !ok {
+		return nil, err
 	}
 	r, err := decodeSignature(b)
-	if err != nil {
+	if err != nil || len(r.Signature) == 0 {
 		return nil, err
 	}
 	if sha256.Sum256(r.Signature) != digest {

@@ -23,6 +23,7 @@ type view struct {
 	system *view // itself in slot 0
 	key    []byte
 	tokens *tokenCache
+	snap   *Snapshot // nil in Apply, which never reads the archive
 
 	still  bool  // nothing changes under it: the view is a snapshot's
 	closed *bool // what closed has found, if still

@@ -20,7 +20,7 @@ func (s *Snapshot) Walk(slot uint32, from, to uint64, wants func(*verify.Leaf) b
 			}
 			var payload, detail []byte
 			if wants(leaf) {
-				if _, detail, payload, err = readPayload(row, slot, leaf); err != nil {
+				if _, detail, payload, err = s.readPayload(row, slot, leaf); err != nil {
 					return err
 				}
 			}
@@ -39,11 +39,11 @@ func (s *Snapshot) WalkIndices(slot uint32, indices []uint64, wants func(*verify
 			for i, index := range indices {
 				key = store.IndexKey(key[:0], store.TableLeaves, slot, index)
 				raw, ok, err := leaves(key)
+				if err == nil && !ok {
+					raw, err = s.evictedLeaf(slot, index)
+				}
 				if err != nil {
 					return err
-				}
-				if !ok {
-					return s.missing(slot, index)
 				}
 				leaf, err := verify.DecodeLeaf(raw)
 				if err != nil {
@@ -51,7 +51,7 @@ func (s *Snapshot) WalkIndices(slot uint32, indices []uint64, wants func(*verify
 				}
 				var payload []byte
 				if wants(leaf) {
-					if _, _, payload, err = readPayload(payloads, slot, leaf); err != nil {
+					if _, _, payload, err = s.readPayload(payloads, slot, leaf); err != nil {
 						return err
 					}
 				}

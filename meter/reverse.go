@@ -32,7 +32,7 @@ func (m *Meter) decideReverse(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 	if !mayAdminister(v, ev, kind.Reverse, ev.Account, v.Tenant().ID) {
 		return refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names usage.reverse on the tenant's root account, reverses usage")
 	}
-	r, refused := m.findReport(v, ev.Account, b)
+	r, refused := m.findReport(v, ev, b)
 	if refused != nil {
 		return refused.Decision()
 	}
@@ -49,8 +49,9 @@ func (m *Meter) decideReverse(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 }
 
 // findReport returns the report that a reversal names, if it still stands.
-func (m *Meter) findReport(v ledger.View, account nhi.ID, b *kind.ReverseBody) (*report, *Refusal) {
-	l, ok := v.Leaf(b.Index)
+func (m *Meter) findReport(v ledger.View, ev *ledger.Event, b *kind.ReverseBody) (*report, *Refusal) {
+	account := ev.Account
+	l, ok := ledger.Recalled(v, b.Index, ev.Verdict.Quotes)
 	switch {
 	case !ok:
 		return nil, refusal(verify.OutcomeNotFound, "there is no such leaf, or it has been pruned")

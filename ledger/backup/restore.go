@@ -165,6 +165,9 @@ func CheckEvents(s *ledger.Snapshot) (n uint64, err error) {
 			}
 			n++
 			_, err := event(binary.BigEndian.Uint64(key[store.RowPrefix:]))
+			if errors.Is(err, ledger.ErrArchive) { // the payload is intact, and only the archive has its signature
+				return nil
+			}
 			return err
 		})
 		if err != nil {

@@ -103,6 +103,8 @@ const (
 	OwnerConfirms = V5 // a rule can leave an action to the agent's owner
 	PolicyChanges = V5 // approvals survive changes to other rules, and a publication can name the version it replaces
 
+	Archive = V5 // a tenant's history can be copied to a bucket and removed from the nodes
+
 	BudgetRequests = V5 // teams have managers, who approve people's requests for a higher budget
 	SelfService    = V5 // a passkey can set managers and sign-in rules and propose prices, and personal budgets can alert
 )

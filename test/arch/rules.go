@@ -45,6 +45,7 @@ var Rooms = []Room{
 	{Path: "internal/durable", Own: []string{}, External: []string{}},
 	{Path: "internal/paging", Own: []string{"proto"}, AnyProto: true},
 	{Path: "internal/logquery", Own: []string{"ledger"}},
+	{Path: "internal/segment", Own: []string{"nhi", "ledger/verify"}},
 	{Path: "internal/eventbody", Own: []string{"nhi"}},
 	{Path: "internal/rpcarg", Own: []string{"nhi"}},
 	{Path: "internal/ctxtime", Own: []string{}, External: []string{}},
@@ -62,7 +63,7 @@ var Rooms = []Room{
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"internal/ctxtime", "internal/durable", "internal/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"internal/ctxtime", "internal/durable", "internal/segment", "internal/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
 	{Path: "ledger/keyring", Own: []string{"internal/durable", "nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
@@ -109,7 +110,7 @@ var Rooms = []Room{
 
 	{Path: "sdk", Own: []string{"internal/durable", "internal/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/segment", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

@@ -93,6 +93,9 @@ var methods = map[string]rule{
 	cretov1.RetentionService_ListErasures_FullMethodName:     of(roles.LedgerRead),
 	cretov1.RetentionService_GetKeyEncryption_FullMethodName: accessOperator,
 
+	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // it only does sooner what the leader does anyway
+	cretov1.ArchiveService_ForwardArchive_FullMethodName: accessNode,
+
 	cretov1.MeterService_GetQuota_FullMethodName:         of(roles.MeterRead),
 	cretov1.MeterService_QueryUsage_FullMethodName:       of(roles.MeterRead),
 	cretov1.MeterService_StreamUsage_FullMethodName:      of(roles.MeterRead),

@@ -118,6 +118,9 @@ func classify(err error) *Error {
 			e.Hint = "the earliest available start time is " + time.Unix(0, pruned.Time).UTC().Format(time.RFC3339Nano)
 		}
 		return e
+	case errors.Is(err, ledger.ErrArchive):
+		return &Error{Kind: KindUnavailable, Message: validText(err), Cause: err,
+			Hint: "newer events are not affected; retry later, or ask an operator to run creto doctor"}
 	case errors.Is(err, authn.ErrUnavailable):
 		return &Error{Kind: KindUnavailable, Message: authn.ErrUnavailable.Error(), Cause: err,
 			Hint: "retry with the same credentials and event IDs, on this node or another"}

@@ -185,6 +185,7 @@ func newMetrics(s *Server) *metrics {
 	m.all = append(append(m.all, newRetentionMetrics(s)), s.stripeMetrics()...)
 	m.all = append(m.all, s.channelMetrics()...)
 	m.all = append(m.all, s.backupMetrics()...)
+	m.all = append(m.all, archiveMetrics(s)...)
 	m.all = append(m.all, vaultMetrics(s.identity.KEKs)...)
 	if s.opt.Inference != nil {
 		m.all = append(m.all, s.opt.Inference)

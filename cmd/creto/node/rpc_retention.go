@@ -43,6 +43,11 @@ func (r *retentionService) GetRetention(ctx context.Context, req *cretov1.GetRet
 		if resp.Closed, err = snap.Closed(t.Slot); err != nil {
 			return err
 		}
+		if archived, err := tenantArchive(snap, t); err != nil {
+			return err
+		} else if archived.GetToIndex() > 0 {
+			resp.Archive = archived
+		}
 		terms, err := snap.Terms()
 		resp.LogDays, resp.BackupDays = terms.LogDays, terms.BackupDays
 		return err

@@ -74,6 +74,9 @@ func (s *Server) Run(ctx context.Context) error {
 	task("notifications", s.runOutbox)
 	task("expiring access", func(ctx context.Context) error { return watchExpiry(ctx, s) })
 	task("mailbox watcher", s.messages.Run)
+	if s.archiver != nil {
+		task("archive", s.archiver.Run)
+	}
 	if s.backups != nil {
 		task("backups", s.backups.Run)
 	}

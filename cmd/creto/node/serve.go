@@ -165,6 +165,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterIdentityServiceServer(g, &identityService{s: s})
 	cretov1.RegisterNameServiceServer(g, s.names)
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})
+	cretov1.RegisterArchiveServiceServer(g, &archiveService{s: s})
 	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, configSum: s.cfg.FileSum()})
 	cretov1.RegisterCertificateServiceServer(g, &certificateService{s: s})
 	cretov1.RegisterMaintenanceServiceServer(g, &maintenanceService{s: s})

@@ -26,8 +26,10 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/workloadapi"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/internal/names/nameapi"
+	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/internal/oversight/notify"
@@ -141,6 +143,7 @@ type Server struct {
 	usageBatches *usageBatches
 	outbox       *outbox.Worker
 	backups      *backups.Scheduler // nil without a schedule
+	archiver     *archive.Archiver  // nil without an archive
 	history      keyHistory
 	logKeys      *logkeys.Ring
 
@@ -277,6 +280,13 @@ func (s *Server) open() error {
 		Damaged: s.stateDamaged, Failed: s.stateFailed, Skips: skips,
 		Copies: func(ctx context.Context) error { return s.pins.Outdate(ctx) }, // nothing is purged before the pins are open
 	}
+	var objects bucket.Bucket
+	if s.cfg.Archive != "" {
+		if objects, err = bucket.Open(s.cfg.Archive); err != nil {
+			return err
+		}
+		cfg.Archive = objects
+	}
 	if s.opt.editLedger != nil {
 		s.opt.editLedger(&cfg)
 	}
@@ -285,6 +295,9 @@ func (s *Server) open() error {
 		return err
 	}
 	s.opened.Store(s.ledger)
+	if objects != nil {
+		s.archiver = archive.New(archive.Config{Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, KeepLocal: s.cfg.KeepLocal, Logger: s.log})
+	}
 	if g, raw, err := s.ledger.Genesis(); err == nil && string(raw) != string(s.identity.Raw) {
 		return fmt.Errorf("the state store belongs to ledger %x (cluster %q), but the directory's genesis belongs to %x", ledger.LedgerID(raw), g.Cluster, s.identity.LedgerID)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 var housekeeping = []string{
-	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, ledger.KindPruned,
+	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, ledger.KindPruned, ledger.KindArchived,
 	oversight.Session, oversight.SignOut, oversight.Confirm, access.Person, access.Token, access.SignOut, workload.KindExchange,
 	meter.CallProgress, meter.LeaseExpired, meter.BookStore, meter.StripeBatch, meter.StripeSent, meter.StripeRefresh,
 	message.Prekeys, sandbox.Offer, sandbox.Allocated, sandbox.Sample, sandbox.Token,

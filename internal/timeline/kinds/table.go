@@ -9,6 +9,7 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/internal/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/timecert"
@@ -168,7 +169,8 @@ var table = map[string]Kind{
 		OCSF: "register/registered node {id}[, role {role}]"},
 	ledger.KindNodeRemove: {Body: ledger.NodeRemoveBody{},
 		OCSF: "remove/removed node {id}"},
-	ledger.KindPruned: {Body: ledger.PrunedBody{}},
+	ledger.KindPruned:   {Body: ledger.PrunedBody{}},
+	ledger.KindArchived: {Body: segment.Segment{}},
 	ledger.KindReadTokenAdd: {Body: ledger.ReadTokenBody{},
 		OCSF: "add/added a read token[, roles {roles}][, until {expires}]"},
 	ledger.KindReadTokenRemove: {Body: ledger.ReadTokenBody{},

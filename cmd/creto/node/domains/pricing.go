@@ -83,6 +83,9 @@ func (d *Domains) Pricer(knows func(kind string) bool) edge.Pricer {
 		var once sync.Once
 		var quoter *cost.Quoter
 		return func(ev *nhi.Event, chain *registry.Chain) (string, error) {
+			if ev.Kind == meterkind.Reverse {
+				return recallReversed(v, ev)
+			}
 			read := spendReaders[ev.Kind]
 			if read == nil {
 				return "", nil
@@ -97,6 +100,15 @@ func (d *Domains) Pricer(knows func(kind string) bool) edge.Pricer {
 			return quoter.Quote(s)
 		}
 	}
+}
+
+// recallReversed fetches the report that a reversal names if only the archive has it.
+func recallReversed(v ledger.View, ev *nhi.Event) (string, error) {
+	b, err := meterkind.DecodeReverseBody(ev.Body)
+	if err != nil {
+		return "", nil // Apply refuses it
+	}
+	return ledger.Recall(v, b.Index)
 }
 
 func readUsage(_ ledger.View, ev *nhi.Event, s *cost.Spend) bool {

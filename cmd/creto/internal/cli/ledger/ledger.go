@@ -28,7 +28,8 @@ import (
 func NewLedgerCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("ledger", "Download checkpoints, proofs and exports",
 		"Download evidence from the cluster. Check it offline with `creto verify` before relying on it.",
-		newLedgerCheckpointCmd(env), newLedgerProofCmd(env), newLedgerExportCmd(env), newLedgerConsistencyCmd(env), newLedgerAuditCmd(env), newLedgerTrustCmd(env))
+		newLedgerCheckpointCmd(env), newLedgerProofCmd(env), newLedgerExportCmd(env), newLedgerArchiveCmd(env),
+		newLedgerConsistencyCmd(env), newLedgerAuditCmd(env), newLedgerTrustCmd(env))
 }
 
 type headsView struct {

@@ -64,6 +64,7 @@ type retentionView struct {
 	Closed    bool                 `json:"closed"`
 	LogDays   cmdenv.Count         `json:"log_days"`
 	Backups   cmdenv.Count         `json:"backup_days"`
+	Archive   *archiveView         `json:"archive,omitempty"`
 	Read      *cmdenv.ReadView     `json:"read,omitempty" table:"-"`
 }
 
@@ -99,6 +100,7 @@ func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 				v := retentionView{
 					WholeFrom: cmdenv.Count(r.GetWholeFromIndex()), PrunedBy: cmdenv.Count(r.GetPrunedByIndex()), Closed: r.GetClosed(), LogDays: cmdenv.Count(r.GetLogDays()),
 					Backups: cmdenv.Count(r.GetBackupDays()), Read: cmdenv.ReadOf(r.GetRead()), Classes: []retentionClassView{}, Holds: []holdView{},
+					Archive: archiveViewOf(r.GetArchive()),
 				}
 				for _, k := range r.GetClasses() {
 					v.Classes = append(v.Classes, retentionClassView{

@@ -1,0 +1,62 @@
+package ledger
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+type archiveView struct {
+	To        cmdenv.Count   `json:"archived_to_index"`
+	Bytes     cmdenv.Count   `json:"bytes"`
+	Waiting   cmdenv.Instant `json:"oldest_waiting"`
+	EvictedTo cmdenv.Count   `json:"local_from_index"`
+	Evicted   cmdenv.Count   `json:"removed_from_nodes"`
+}
+
+func (v archiveView) QuietID() string { return v.To.String() }
+
+// String is the archive in the table of retention show.
+func (v archiveView) String() string {
+	return "events before index " + v.To.String() + " are archived; " + v.Evicted.String() + " have left the nodes"
+}
+
+// archiveViewOf returns nil for a tenant that has no archived events.
+func archiveViewOf(a *cretov1.TenantArchive) *archiveView {
+	if a.GetToIndex() == 0 {
+		return nil
+	}
+	return &archiveView{
+		To: cmdenv.Count(a.GetToIndex()), Bytes: cmdenv.Count(a.GetBytes()), Waiting: cmdenv.InstantNs(a.GetWaitingNs()),
+		EvictedTo: cmdenv.Count(a.GetEvictedToIndex()), Evicted: cmdenv.Count(a.GetEvicted()),
+	}
+}
+
+func newLedgerArchiveCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "archive", Short: "Write the tenant's events to the archive now", Args: cmdenv.NoArgs,
+		Long: `Write all events so far to the cluster's archive, and wait until they were read back. Without this
+command, the cluster archives an event within about an hour. Check a copy of the archive with
+creto verify DIR.`,
+		Example: "  creto ledger archive",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var r *cretov1.WriteArchiveResponse
+			for !r.GetDone() {
+				size := r.GetSize()
+				err := env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
+					r, err = cretov1.NewArchiveServiceClient(cl).WriteArchive(ctx, &cretov1.WriteArchiveRequest{Tenant: tenant, Size: size})
+					return err
+				})
+				if err != nil {
+					return err
+				}
+			}
+			return env.PrintObject(cmp.Or(archiveViewOf(r.GetArchive()), &archiveView{}))
+		},
+	}
+}

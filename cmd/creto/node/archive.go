@@ -1,0 +1,145 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/creto-systems/creto/internal/ops/archive"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// archiveCluster implements [archive.Cluster].
+type archiveCluster struct{ s *Server }
+
+func (c archiveCluster) Leading() bool { return c.s.raft.Leading() }
+func (c archiveCluster) Now() int64    { return c.s.now() }
+
+func (c archiveCluster) Propose(ctx context.Context, command *ledger.Command) (any, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeWait)
+	defer cancel()
+	return c.s.propose(ctx, command)
+}
+
+func (c archiveCluster) Anchor(ctx context.Context, tenant nhi.ID, index uint64) (ledger.Anchor, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := c.s.waitPublished(ctx, tenant, index); err != nil {
+		return ledger.Anchor{}, err
+	}
+	head, note := c.s.checkpoint()
+	if note == nil {
+		return ledger.Anchor{}, errNotPublished
+	}
+	return ledger.Anchor{Size: head.Size, Note: note}, nil
+}
+
+// archiveService implements ArchiveService.
+type archiveService struct {
+	cretov1.UnsafeArchiveServiceServer
+	s *Server
+}
+
+// WriteArchive has the leader write a tenant's next segment.
+func (r *archiveService) WriteArchive(ctx context.Context, req *cretov1.WriteArchiveRequest) (*cretov1.WriteArchiveResponse, error) {
+	s := r.s
+	if s.archiver == nil {
+		return nil, errNoArchive
+	}
+	if s.raft.Leading() {
+		return r.write(ctx, req)
+	}
+	leader, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := s.conns.to(leader)
+	if err != nil || leader == s.identity.ID {
+		return nil, fmt.Errorf("%w: the leader is not ready", edge.ErrUnavailable)
+	}
+	resp, err := cretov1.NewArchiveServiceClient(conn).ForwardArchive(ctx, &cretov1.ForwardArchiveRequest{Request: req})
+	return resp.GetResponse(), err
+}
+
+// ForwardArchive is WriteArchive from a follower.
+func (r *archiveService) ForwardArchive(ctx context.Context, req *cretov1.ForwardArchiveRequest) (*cretov1.ForwardArchiveResponse, error) {
+	if r.s.archiver == nil {
+		return nil, errNoArchive
+	}
+	if !r.s.raft.Leading() {
+		return nil, fmt.Errorf("%w: this node is not the leader", edge.ErrUnavailable)
+	}
+	resp, err := r.write(ctx, req.GetRequest())
+	return &cretov1.ForwardArchiveResponse{Response: resp}, err
+}
+
+var errNoArchive = &Error{Kind: KindConflict, Message: "no archive is configured", Hint: "set archive in node.yaml on every node, or start creto dev with --archive URL"}
+
+func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveRequest) (*cretov1.WriteArchiveResponse, error) {
+	resp := &cretov1.WriteArchiveResponse{Size: req.GetSize()}
+	var tenant ledger.Tenant
+	read := func(c cretov1.Consistency) error {
+		return r.s.tenantRead(ctx, req.GetTenant(), c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) (err error) {
+			if tenant = t; resp.Size == 0 {
+				resp.Size = info.GetTreeSize()
+			}
+			resp.Archive, err = tenantArchive(snap, t)
+			return err
+		})
+	}
+	if err := read(cretov1.Consistency_CONSISTENCY_LINEARIZABLE); err != nil {
+		return nil, err
+	}
+	if tenant.Slot == ledger.SystemSlot {
+		return nil, &Error{Kind: KindInvalid, Message: "the system log is not archived", Hint: "name a tenant"}
+	}
+	var err error
+	switch resp.Done, err = r.s.archiver.Flush(ctx, tenant, resp.Size); {
+	case errors.Is(err, archive.ErrLevel), errors.Is(err, ledger.ErrLockTooLong):
+		return nil, &Error{Kind: KindConflict, Message: err.Error(), Cause: err}
+	case err != nil:
+		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the archive: " + validText(err), Cause: err, Hint: "nodes keep the events, and the leader retries"}
+	}
+	return resp, read(cretov1.Consistency_CONSISTENCY_STALE)
+}
+
+func validText(err error) string { return strings.ToValidUTF8(err.Error(), "?") }
+
+func tenantArchive(snap *ledger.Snapshot, t ledger.Tenant) (*cretov1.TenantArchive, error) {
+	st, err := snap.ArchiveStatus(t.Slot)
+	return &cretov1.TenantArchive{ToIndex: st.To, Bytes: st.Bytes, WaitingNs: st.Waiting, EvictedToIndex: st.EvictedTo, Evicted: st.Evicted}, err
+}
+
+// archiveStatus returns nil if the node has no archive.
+func archiveStatus(s *Server) *cretov1.ArchiveStatus {
+	if s.archiver == nil {
+		return nil
+	}
+	st := s.archiver.Status()
+	out := &cretov1.ArchiveStatus{Url: s.archiver.Bucket.String(), KeepLocalNs: int64(s.cfg.KeepLocal)}
+	if st.Waiting != 0 {
+		out.LagNs = max(0, s.now()-st.Waiting)
+	}
+	if st.Err != nil {
+		out.Error = validText(st.Err)
+	}
+	return out
+}
+
+func archiveMetrics(s *Server) []prometheus.Collector {
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "creto_archive_lag_seconds", Help: "Age of the oldest event that is not archived; 0 on followers and without an archive.",
+		}, func() float64 { return time.Duration(archiveStatus(s).GetLagNs()).Seconds() }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "creto_archive_failing", Help: "1 if this node leads and its last attempt to write, verify or delete an archive object failed.",
+		}, func() float64 { return float64(min(1, len(archiveStatus(s).GetError()))) }),
+	}
+}

@@ -1,0 +1,140 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/ledger"
+)
+
+// maxDeletes limits the segments of one class that a step deletes parts of.
+const maxDeletes = 64
+
+// evict removes a tenant's oldest segment from the nodes if it is due, after verifying the bucket's copy.
+func (a *Archiver) evict(ctx context.Context, t ledger.Tenant) (worked bool, err error) {
+	if a.KeepLocal == 0 {
+		return false, nil
+	}
+	step := ledger.ArchiveStep{Op: ledger.ArchiveEvict, Days: min(uint64((a.KeepLocal+day-1)/day), ledger.MaxRetentionDays)}
+	var next *ledger.ArchivedSegment
+	var due bool
+	err = a.read(func(snap *ledger.Snapshot) error {
+		next, due, err = snap.EvictionDue(t, a.Cluster.Now(), step.Days)
+		return err
+	})
+	if err != nil || !due {
+		return false, err
+	}
+	if next != nil {
+		if err := a.verify(ctx, t, next); err != nil {
+			return false, err
+		}
+		step.To = next.Segment.To
+	}
+	for {
+		applied, err := a.propose(ctx, t, step)
+		if err != nil || !applied {
+			return worked, err
+		}
+		worked = true
+		if st, err := a.statusOf(t); err != nil || st.EvictedTo >= step.To {
+			return true, err
+		}
+	}
+}
+
+// verify reads back all objects of a segment that retention has not expired. It uploads missing ones again.
+func (a *Archiver) verify(ctx context.Context, t ledger.Tenant, s *ledger.ArchivedSegment) error {
+	st, err := a.statusOf(t)
+	if err != nil {
+		return err
+	}
+	m, err := a.manifest(ctx, t, s)
+	if err != nil {
+		return err
+	}
+	for _, part := range m.Parts {
+		if m.From < st.Expired[part.Class] {
+			continue
+		}
+		name := m.PartName(part.Class)
+		object, err := a.get(ctx, t, name)
+		if errors.Is(err, fs.ErrNotExist) {
+			object, err = a.replacePart(ctx, t, m.Segment, &part)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := m.ReadPart(&part, object); err != nil {
+			return a.objectError(t, name, fmt.Errorf("%w; delete it, and the leader writes it again", err))
+		}
+	}
+	return nil
+}
+
+// replacePart uploads a missing part from the events on this node.
+func (a *Archiver) replacePart(ctx context.Context, t ledger.Tenant, s *segment.Segment, part *segment.Part) ([]byte, error) {
+	draft, err := a.draft(t, s.From, s.To, 0)
+	if err != nil {
+		return nil, err
+	}
+	name := s.PartName(part.Class)
+	object, err := draft.Parts[part.Class].Encode()
+	if err != nil || part.Check(object) != nil {
+		return nil, a.objectError(t, name, errors.New("it is missing, and this node cannot rebuild it; restore it from a copy"))
+	}
+	a.Logger.WarnContext(ctx, "uploading a missing archive object again", "object", segment.Object(t.ID, name))
+	return a.store(ctx, t, s, name, object)
+}
+
+// deleteExpired deletes the parts that retention has expired, unless a legal hold came since.
+func (a *Archiver) deleteExpired(ctx context.Context, t ledger.Tenant) (worked bool, err error) {
+	var st ledger.ArchiveStatus
+	var holds []ledger.Hold
+	err = a.read(func(snap *ledger.Snapshot) error {
+		if st, err = snap.ArchiveStatus(t.Slot); err == nil {
+			holds, err = snap.Holds(t)
+		}
+		return err
+	})
+	if err != nil || len(holds) > 0 || st.Deleted == st.Expired {
+		return false, err
+	}
+	if err := a.checkLast(ctx, t, &st); err != nil {
+		return false, err
+	}
+	for _, class := range ledger.RetentionClasses() {
+		if st.Deleted[class] == st.Expired[class] || st.ExpiredBy[class] >= st.To {
+			continue
+		}
+		to, err := a.deleteParts(ctx, t, uint8(class), st.Deleted[class], st.Expired[class])
+		if err != nil {
+			return worked, err
+		}
+		applied, err := a.propose(ctx, t, ledger.ArchiveStep{Op: ledger.ArchiveDeleted, Class: class, To: to})
+		if worked = worked || applied; err != nil {
+			return worked, err
+		}
+	}
+	return worked, nil
+}
+
+// deleteParts deletes a class's parts in [from, to), and returns how far it came.
+func (a *Archiver) deleteParts(ctx context.Context, t ledger.Tenant, class uint8, from, to uint64) (uint64, error) {
+	for n := 0; from < to && n < maxDeletes; n++ {
+		s, err := a.segmentAt(t, from)
+		if err != nil {
+			return 0, err
+		}
+		if s.Segment.Part(class) != nil {
+			if err := a.Bucket.Delete(ctx, segment.Object(t.ID, s.Segment.PartName(class))); err != nil {
+				return 0, err
+			}
+		}
+		from = s.Segment.To
+	}
+	return from, nil
+}
