@@ -125,8 +125,7 @@ func (a *Archiver) get(ctx context.Context, t ledger.Tenant, name string) ([]byt
 	return a.Bucket.Get(ctx, segment.Object(t.ID, name), segment.MaxObjectBytes)
 }
 
-// checkLast makes sure that the last segment has its manifest. The one before it must have one
-// already, or this is not the bucket that the cluster has been writing to.
+// checkLast makes sure that the last segment has its manifest.
 func (a *Archiver) checkLast(ctx context.Context, t ledger.Tenant, st *ledger.ArchiveStatus) error {
 	if st.To == 0 {
 		return nil
@@ -134,14 +133,6 @@ func (a *Archiver) checkLast(ctx context.Context, t ledger.Tenant, st *ledger.Ar
 	last, err := a.segmentAt(t, st.To-1)
 	if err != nil || a.checked[t.ID] == last.Segment.Name {
 		return err
-	}
-	if previous := last.Segment.Previous; previous != "" && a.checked[t.ID] != previous {
-		name := previous + segment.ManifestSuffix
-		if _, err := a.get(ctx, t, name); errors.Is(err, fs.ErrNotExist) {
-			return a.objectError(t, name, errors.New("it is missing; check that all nodes use the same archive, or copy the earlier objects there"))
-		} else if err != nil {
-			return err
-		}
 	}
 	if _, err := a.manifest(ctx, t, last); err != nil {
 		return err
@@ -170,7 +161,17 @@ func (a *Archiver) manifest(ctx context.Context, t ledger.Tenant, s *ledger.Arch
 	return m, nil
 }
 
+// writeManifest requires the previous manifest, so that a wrong or unshared bucket is an error
+// instead of the start of an archive without its history.
 func (a *Archiver) writeManifest(ctx context.Context, t ledger.Tenant, s *ledger.ArchivedSegment) (object []byte, err error) {
+	if s.Segment.Previous != "" {
+		name := s.Segment.Previous + segment.ManifestSuffix
+		if _, err := a.get(ctx, t, name); errors.Is(err, fs.ErrNotExist) {
+			return nil, a.objectError(t, name, errors.New("it is missing; check that all nodes use the same archive, or copy the earlier objects there"))
+		} else if err != nil {
+			return nil, err
+		}
+	}
 	anchor, err := a.Cluster.Anchor(ctx, t.ID, s.Leaf)
 	if err != nil {
 		return nil, fmt.Errorf("wait for a checkpoint: %w", err)

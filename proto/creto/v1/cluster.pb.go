@@ -339,7 +339,9 @@ type StatusResponse struct {
 	// Expiry of the api_tls certificate. 0 if there is none.
 	ApiCertificateExpiresNs int64 `protobuf:"varint,76,opt,name=api_certificate_expires_ns,json=apiCertificateExpiresNs,proto3" json:"api_certificate_expires_ns,omitempty"`
 	// The tokens of the node's key-encryption keys in Vault.
-	VaultTokens   []*VaultTokenStatus `protobuf:"bytes,77,rep,name=vault_tokens,json=vaultTokens,proto3" json:"vault_tokens,omitempty"`
+	VaultTokens []*VaultTokenStatus `protobuf:"bytes,77,rep,name=vault_tokens,json=vaultTokens,proto3" json:"vault_tokens,omitempty"`
+	// Unset if the node has no archive setting.
+	Archive       *ArchiveStatus `protobuf:"bytes,78,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +670,85 @@ func (x *StatusResponse) GetVaultTokens() []*VaultTokenStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetArchive() *ArchiveStatus {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+// ArchiveStatus is a node's archive setting. Only the leader reports a lag or an error.
+type ArchiveStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// Time that nodes keep archived events. 0 means forever.
+	KeepLocalNs int64 `protobuf:"varint,2,opt,name=keep_local_ns,json=keepLocalNs,proto3" json:"keep_local_ns,omitempty"`
+	// Age of the oldest event that is not archived.
+	LagNs int64 `protobuf:"varint,3,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
+	// Why the last attempt to write, verify or delete an object failed. Empty if it succeeded.
+	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveStatus) Reset() {
+	*x = ArchiveStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveStatus) ProtoMessage() {}
+
+func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
+func (*ArchiveStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ArchiveStatus) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ArchiveStatus) GetKeepLocalNs() int64 {
+	if x != nil {
+		return x.KeepLocalNs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetLagNs() int64 {
+	if x != nil {
+		return x.LagNs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // VaultTokenStatus is the result of a node's last attempt to renew a Vault token.
 type VaultTokenStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -687,7 +768,7 @@ type VaultTokenStatus struct {
 
 func (x *VaultTokenStatus) Reset() {
 	*x = VaultTokenStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +780,7 @@ func (x *VaultTokenStatus) String() string {
 func (*VaultTokenStatus) ProtoMessage() {}
 
 func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +793,7 @@ func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultTokenStatus.ProtoReflect.Descriptor instead.
 func (*VaultTokenStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VaultTokenStatus) GetFile() string {
@@ -771,7 +852,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +864,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +877,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupStatus) GetEveryNs() int64 {
@@ -872,7 +953,7 @@ type TimeStatus struct {
 
 func (x *TimeStatus) Reset() {
 	*x = TimeStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +965,7 @@ func (x *TimeStatus) String() string {
 func (*TimeStatus) ProtoMessage() {}
 
 func (x *TimeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +978,7 @@ func (x *TimeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeStatus.ProtoReflect.Descriptor instead.
 func (*TimeStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TimeStatus) GetQuality() string {
@@ -1004,7 +1085,7 @@ type Taint struct {
 
 func (x *Taint) Reset() {
 	*x = Taint{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1097,7 @@ func (x *Taint) String() string {
 func (*Taint) ProtoMessage() {}
 
 func (x *Taint) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1110,7 @@ func (x *Taint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taint.ProtoReflect.Descriptor instead.
 func (*Taint) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Taint) GetIndex() uint64 {
@@ -1095,7 +1176,7 @@ type ClockState struct {
 
 func (x *ClockState) Reset() {
 	*x = ClockState{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1188,7 @@ func (x *ClockState) String() string {
 func (*ClockState) ProtoMessage() {}
 
 func (x *ClockState) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1201,7 @@ func (x *ClockState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockState.ProtoReflect.Descriptor instead.
 func (*ClockState) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ClockState) GetNodeId() string {
@@ -1159,7 +1240,7 @@ type AuditStatus struct {
 
 func (x *AuditStatus) Reset() {
 	*x = AuditStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1252,7 @@ func (x *AuditStatus) String() string {
 func (*AuditStatus) ProtoMessage() {}
 
 func (x *AuditStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1265,7 @@ func (x *AuditStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditStatus.ProtoReflect.Descriptor instead.
 func (*AuditStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AuditStatus) GetFromEpoch() uint64 {
@@ -1230,7 +1311,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1323,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1336,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -1306,7 +1387,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1399,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1412,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JoinRequest) GetToken() string {
@@ -1425,7 +1506,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1518,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1531,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JoinResponse) GetSvidChain() []byte {
@@ -1526,7 +1607,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1619,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1632,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -1571,7 +1652,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1664,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1677,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RenewResponse) GetSvidChain() []byte {
@@ -1624,7 +1705,7 @@ type PeerAddress struct {
 
 func (x *PeerAddress) Reset() {
 	*x = PeerAddress{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1717,7 @@ func (x *PeerAddress) String() string {
 func (*PeerAddress) ProtoMessage() {}
 
 func (x *PeerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1730,7 @@ func (x *PeerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAddress.ProtoReflect.Descriptor instead.
 func (*PeerAddress) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PeerAddress) GetNodeId() string {
@@ -1684,7 +1765,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1777,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1790,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChangeMemberRequest) GetEnvelope() *Envelope {
@@ -1736,7 +1817,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1829,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1842,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeMemberResponse) GetResult() *Result {
@@ -1786,7 +1867,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1879,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1892,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type TransferLeadershipResponse struct {
@@ -1823,7 +1904,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1916,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1929,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -1866,7 +1947,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1959,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1972,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 type DrainResponse struct {
@@ -1904,7 +1985,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +1997,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +2010,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainResponse) GetLeaderId() string {
@@ -1954,7 +2035,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1966,7 +2047,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1979,7 +2060,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetClockRequest) GetAdvanceNs() int64 {
@@ -2020,7 +2101,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2113,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2126,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetClockResponse) GetTimeNs() int64 {
@@ -2070,7 +2151,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2163,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2176,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 type ReadIndexResponse struct {
@@ -2107,7 +2188,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2200,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2213,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadIndexResponse) GetRaftIndex() uint64 {
@@ -2156,7 +2237,7 @@ type CosignRequest struct {
 
 func (x *CosignRequest) Reset() {
 	*x = CosignRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2249,7 @@ func (x *CosignRequest) String() string {
 func (*CosignRequest) ProtoMessage() {}
 
 func (x *CosignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2262,7 @@ func (x *CosignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignRequest.ProtoReflect.Descriptor instead.
 func (*CosignRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CosignRequest) GetNodeId() string {
@@ -2232,7 +2313,7 @@ type CosignResponse struct {
 
 func (x *CosignResponse) Reset() {
 	*x = CosignResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2325,7 @@ func (x *CosignResponse) String() string {
 func (*CosignResponse) ProtoMessage() {}
 
 func (x *CosignResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2338,7 @@ func (x *CosignResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignResponse.ProtoReflect.Descriptor instead.
 func (*CosignResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CosignResponse) GetEpoch() uint64 {
@@ -2299,7 +2380,7 @@ type ObserveClockRequest struct {
 
 func (x *ObserveClockRequest) Reset() {
 	*x = ObserveClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2392,7 @@ func (x *ObserveClockRequest) String() string {
 func (*ObserveClockRequest) ProtoMessage() {}
 
 func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2405,7 @@ func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockRequest.ProtoReflect.Descriptor instead.
 func (*ObserveClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ObserveClockRequest) GetNonce() []byte {
@@ -2352,7 +2433,7 @@ type ObserveClockResponse struct {
 
 func (x *ObserveClockResponse) Reset() {
 	*x = ObserveClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2445,7 @@ func (x *ObserveClockResponse) String() string {
 func (*ObserveClockResponse) ProtoMessage() {}
 
 func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2458,7 @@ func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockResponse.ProtoReflect.Descriptor instead.
 func (*ObserveClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ObserveClockResponse) GetStatement() []byte {
@@ -2404,7 +2485,7 @@ type WitnessedRequest struct {
 
 func (x *WitnessedRequest) Reset() {
 	*x = WitnessedRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2497,7 @@ func (x *WitnessedRequest) String() string {
 func (*WitnessedRequest) ProtoMessage() {}
 
 func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2510,7 @@ func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedRequest.ProtoReflect.Descriptor instead.
 func (*WitnessedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WitnessedRequest) GetNote() []byte {
@@ -2447,7 +2528,7 @@ type WitnessedResponse struct {
 
 func (x *WitnessedResponse) Reset() {
 	*x = WitnessedResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2540,7 @@ func (x *WitnessedResponse) String() string {
 func (*WitnessedResponse) ProtoMessage() {}
 
 func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2553,7 @@ func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedResponse.ProtoReflect.Descriptor instead.
 func (*WitnessedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 type PinStateRequest struct {
@@ -2485,7 +2566,7 @@ type PinStateRequest struct {
 
 func (x *PinStateRequest) Reset() {
 	*x = PinStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2578,7 @@ func (x *PinStateRequest) String() string {
 func (*PinStateRequest) ProtoMessage() {}
 
 func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2591,7 @@ func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateRequest.ProtoReflect.Descriptor instead.
 func (*PinStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PinStateRequest) GetMinIndex() uint64 {
@@ -2529,7 +2610,7 @@ type PinStateResponse struct {
 
 func (x *PinStateResponse) Reset() {
 	*x = PinStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2622,7 @@ func (x *PinStateResponse) String() string {
 func (*PinStateResponse) ProtoMessage() {}
 
 func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2635,7 @@ func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateResponse.ProtoReflect.Descriptor instead.
 func (*PinStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PinStateResponse) GetManifest() []byte {
@@ -2576,7 +2657,7 @@ type StateChunkRequest struct {
 
 func (x *StateChunkRequest) Reset() {
 	*x = StateChunkRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2669,7 @@ func (x *StateChunkRequest) String() string {
 func (*StateChunkRequest) ProtoMessage() {}
 
 func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2682,7 @@ func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkRequest.ProtoReflect.Descriptor instead.
 func (*StateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StateChunkRequest) GetPin() []byte {
@@ -2634,7 +2715,7 @@ type StateChunkResponse struct {
 
 func (x *StateChunkResponse) Reset() {
 	*x = StateChunkResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2646,7 +2727,7 @@ func (x *StateChunkResponse) String() string {
 func (*StateChunkResponse) ProtoMessage() {}
 
 func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2659,7 +2740,7 @@ func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkResponse.ProtoReflect.Descriptor instead.
 func (*StateChunkResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StateChunkResponse) GetData() []byte {
@@ -2678,7 +2759,7 @@ type ReleaseStateRequest struct {
 
 func (x *ReleaseStateRequest) Reset() {
 	*x = ReleaseStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2771,7 @@ func (x *ReleaseStateRequest) String() string {
 func (*ReleaseStateRequest) ProtoMessage() {}
 
 func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2784,7 @@ func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReleaseStateRequest) GetPin() []byte {
@@ -2721,7 +2802,7 @@ type ReleaseStateResponse struct {
 
 func (x *ReleaseStateResponse) Reset() {
 	*x = ReleaseStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2814,7 @@ func (x *ReleaseStateResponse) String() string {
 func (*ReleaseStateResponse) ProtoMessage() {}
 
 func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2827,7 @@ func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type DisputeRequest struct {
@@ -2760,7 +2841,7 @@ type DisputeRequest struct {
 
 func (x *DisputeRequest) Reset() {
 	*x = DisputeRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2853,7 @@ func (x *DisputeRequest) String() string {
 func (*DisputeRequest) ProtoMessage() {}
 
 func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2866,7 @@ func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeRequest.ProtoReflect.Descriptor instead.
 func (*DisputeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DisputeRequest) GetTenant() []byte {
@@ -2813,7 +2894,7 @@ type DisputeResponse struct {
 
 func (x *DisputeResponse) Reset() {
 	*x = DisputeResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2906,7 @@ func (x *DisputeResponse) String() string {
 func (*DisputeResponse) ProtoMessage() {}
 
 func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2919,7 @@ func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeResponse.ProtoReflect.Descriptor instead.
 func (*DisputeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DisputeResponse) GetVoid() bool {
@@ -2885,7 +2966,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\x8f\f\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xc2\f\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -2934,7 +3015,13 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\rca_expires_ns\x18J \x01(\x03R\vcaExpiresNs\x12\x15\n" +
 	"\x06has_ca\x18K \x01(\bR\x05hasCa\x12;\n" +
 	"\x1aapi_certificate_expires_ns\x18L \x01(\x03R\x17apiCertificateExpiresNs\x12=\n" +
-	"\fvault_tokens\x18M \x03(\v2\x1a.creto.v1.VaultTokenStatusR\vvaultTokens\"\x8a\x01\n" +
+	"\fvault_tokens\x18M \x03(\v2\x1a.creto.v1.VaultTokenStatusR\vvaultTokens\x121\n" +
+	"\aarchive\x18N \x01(\v2\x17.creto.v1.ArchiveStatusR\aarchive\"r\n" +
+	"\rArchiveStatus\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\"\n" +
+	"\rkeep_local_ns\x18\x02 \x01(\x03R\vkeepLocalNs\x12\x15\n" +
+	"\x06lag_ns\x18\x03 \x01(\x03R\x05lagNs\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x8a\x01\n" +
 	"\x10VaultTokenStatus\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x1d\n" +
 	"\n" +
@@ -3126,105 +3213,107 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
 	(*StateTransfer)(nil),              // 2: creto.v1.StateTransfer
 	(*StatusResponse)(nil),             // 3: creto.v1.StatusResponse
-	(*VaultTokenStatus)(nil),           // 4: creto.v1.VaultTokenStatus
-	(*BackupStatus)(nil),               // 5: creto.v1.BackupStatus
-	(*TimeStatus)(nil),                 // 6: creto.v1.TimeStatus
-	(*Taint)(nil),                      // 7: creto.v1.Taint
-	(*ClockState)(nil),                 // 8: creto.v1.ClockState
-	(*AuditStatus)(nil),                // 9: creto.v1.AuditStatus
-	(*WitnessStatus)(nil),              // 10: creto.v1.WitnessStatus
-	(*JoinRequest)(nil),                // 11: creto.v1.JoinRequest
-	(*JoinResponse)(nil),               // 12: creto.v1.JoinResponse
-	(*RenewRequest)(nil),               // 13: creto.v1.RenewRequest
-	(*RenewResponse)(nil),              // 14: creto.v1.RenewResponse
-	(*PeerAddress)(nil),                // 15: creto.v1.PeerAddress
-	(*ChangeMemberRequest)(nil),        // 16: creto.v1.ChangeMemberRequest
-	(*ChangeMemberResponse)(nil),       // 17: creto.v1.ChangeMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 18: creto.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 19: creto.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 20: creto.v1.DrainRequest
-	(*DrainResponse)(nil),              // 21: creto.v1.DrainResponse
-	(*SetClockRequest)(nil),            // 22: creto.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 23: creto.v1.SetClockResponse
-	(*ReadIndexRequest)(nil),           // 24: creto.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),          // 25: creto.v1.ReadIndexResponse
-	(*CosignRequest)(nil),              // 26: creto.v1.CosignRequest
-	(*CosignResponse)(nil),             // 27: creto.v1.CosignResponse
-	(*ObserveClockRequest)(nil),        // 28: creto.v1.ObserveClockRequest
-	(*ObserveClockResponse)(nil),       // 29: creto.v1.ObserveClockResponse
-	(*WitnessedRequest)(nil),           // 30: creto.v1.WitnessedRequest
-	(*WitnessedResponse)(nil),          // 31: creto.v1.WitnessedResponse
-	(*PinStateRequest)(nil),            // 32: creto.v1.PinStateRequest
-	(*PinStateResponse)(nil),           // 33: creto.v1.PinStateResponse
-	(*StateChunkRequest)(nil),          // 34: creto.v1.StateChunkRequest
-	(*StateChunkResponse)(nil),         // 35: creto.v1.StateChunkResponse
-	(*ReleaseStateRequest)(nil),        // 36: creto.v1.ReleaseStateRequest
-	(*ReleaseStateResponse)(nil),       // 37: creto.v1.ReleaseStateResponse
-	(*DisputeRequest)(nil),             // 38: creto.v1.DisputeRequest
-	(*DisputeResponse)(nil),            // 39: creto.v1.DisputeResponse
-	(*ReadInfo)(nil),                   // 40: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 41: creto.v1.Envelope
-	(*Result)(nil),                     // 42: creto.v1.Result
-	(*SubmitRequest)(nil),              // 43: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 44: creto.v1.SubmitResponse
+	(*ArchiveStatus)(nil),              // 4: creto.v1.ArchiveStatus
+	(*VaultTokenStatus)(nil),           // 5: creto.v1.VaultTokenStatus
+	(*BackupStatus)(nil),               // 6: creto.v1.BackupStatus
+	(*TimeStatus)(nil),                 // 7: creto.v1.TimeStatus
+	(*Taint)(nil),                      // 8: creto.v1.Taint
+	(*ClockState)(nil),                 // 9: creto.v1.ClockState
+	(*AuditStatus)(nil),                // 10: creto.v1.AuditStatus
+	(*WitnessStatus)(nil),              // 11: creto.v1.WitnessStatus
+	(*JoinRequest)(nil),                // 12: creto.v1.JoinRequest
+	(*JoinResponse)(nil),               // 13: creto.v1.JoinResponse
+	(*RenewRequest)(nil),               // 14: creto.v1.RenewRequest
+	(*RenewResponse)(nil),              // 15: creto.v1.RenewResponse
+	(*PeerAddress)(nil),                // 16: creto.v1.PeerAddress
+	(*ChangeMemberRequest)(nil),        // 17: creto.v1.ChangeMemberRequest
+	(*ChangeMemberResponse)(nil),       // 18: creto.v1.ChangeMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 19: creto.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 20: creto.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 21: creto.v1.DrainRequest
+	(*DrainResponse)(nil),              // 22: creto.v1.DrainResponse
+	(*SetClockRequest)(nil),            // 23: creto.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 24: creto.v1.SetClockResponse
+	(*ReadIndexRequest)(nil),           // 25: creto.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),          // 26: creto.v1.ReadIndexResponse
+	(*CosignRequest)(nil),              // 27: creto.v1.CosignRequest
+	(*CosignResponse)(nil),             // 28: creto.v1.CosignResponse
+	(*ObserveClockRequest)(nil),        // 29: creto.v1.ObserveClockRequest
+	(*ObserveClockResponse)(nil),       // 30: creto.v1.ObserveClockResponse
+	(*WitnessedRequest)(nil),           // 31: creto.v1.WitnessedRequest
+	(*WitnessedResponse)(nil),          // 32: creto.v1.WitnessedResponse
+	(*PinStateRequest)(nil),            // 33: creto.v1.PinStateRequest
+	(*PinStateResponse)(nil),           // 34: creto.v1.PinStateResponse
+	(*StateChunkRequest)(nil),          // 35: creto.v1.StateChunkRequest
+	(*StateChunkResponse)(nil),         // 36: creto.v1.StateChunkResponse
+	(*ReleaseStateRequest)(nil),        // 37: creto.v1.ReleaseStateRequest
+	(*ReleaseStateResponse)(nil),       // 38: creto.v1.ReleaseStateResponse
+	(*DisputeRequest)(nil),             // 39: creto.v1.DisputeRequest
+	(*DisputeResponse)(nil),            // 40: creto.v1.DisputeResponse
+	(*ReadInfo)(nil),                   // 41: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 42: creto.v1.Envelope
+	(*Result)(nil),                     // 43: creto.v1.Result
+	(*SubmitRequest)(nil),              // 44: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 45: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	40, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
-	6,  // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
-	10, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
+	41, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	7,  // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
+	11, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
-	9,  // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
-	5,  // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
-	4,  // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
-	8,  // 8: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
-	7,  // 9: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
-	15, // 10: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	41, // 11: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	42, // 12: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 13: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	11, // 14: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	13, // 15: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	16, // 16: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	18, // 17: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	20, // 18: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	22, // 19: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	43, // 20: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	24, // 21: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	26, // 22: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	28, // 23: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	30, // 24: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	32, // 25: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	34, // 26: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	36, // 27: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	38, // 28: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 29: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	12, // 30: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	14, // 31: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	17, // 32: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	19, // 33: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	21, // 34: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	23, // 35: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	44, // 36: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	25, // 37: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	27, // 38: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	29, // 39: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	31, // 40: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	33, // 41: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	35, // 42: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	37, // 43: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	39, // 44: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	29, // [29:45] is the sub-list for method output_type
-	13, // [13:29] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	10, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
+	6,  // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
+	5,  // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
+	4,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
+	9,  // 9: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
+	8,  // 10: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
+	16, // 11: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
+	42, // 12: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	43, // 13: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	0,  // 14: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	12, // 15: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	14, // 16: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	17, // 17: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	19, // 18: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	21, // 19: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	23, // 20: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	44, // 21: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	25, // 22: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	27, // 23: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	29, // 24: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	31, // 25: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	33, // 26: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	35, // 27: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	37, // 28: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	39, // 29: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	3,  // 30: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	13, // 31: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	15, // 32: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	18, // 33: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	20, // 34: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	22, // 35: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	24, // 36: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	45, // 37: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	26, // 38: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	28, // 39: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	30, // 40: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	32, // 41: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	34, // 42: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	36, // 43: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	38, // 44: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	40, // 45: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	30, // [30:46] is the sub-list for method output_type
+	14, // [14:30] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -3240,7 +3329,7 @@ func file_creto_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

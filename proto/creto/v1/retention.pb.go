@@ -22,6 +22,290 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type WriteArchiveRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Archive the events before this index. 0 means the log's current size.
+	Size          uint64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteArchiveRequest) Reset() {
+	*x = WriteArchiveRequest{}
+	mi := &file_creto_v1_retention_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteArchiveRequest) ProtoMessage() {}
+
+func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_retention_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteArchiveRequest.ProtoReflect.Descriptor instead.
+func (*WriteArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *WriteArchiveRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *WriteArchiveRequest) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+type WriteArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if the archive has all events before size, except the records of its own newest segments.
+	Done          bool           `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	Size          uint64         `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Archive       *TenantArchive `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteArchiveResponse) Reset() {
+	*x = WriteArchiveResponse{}
+	mi := &file_creto_v1_retention_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteArchiveResponse) ProtoMessage() {}
+
+func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_retention_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteArchiveResponse.ProtoReflect.Descriptor instead.
+func (*WriteArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WriteArchiveResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *WriteArchiveResponse) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *WriteArchiveResponse) GetArchive() *TenantArchive {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+type ForwardArchiveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *WriteArchiveRequest   `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardArchiveRequest) Reset() {
+	*x = ForwardArchiveRequest{}
+	mi := &file_creto_v1_retention_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardArchiveRequest) ProtoMessage() {}
+
+func (x *ForwardArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_retention_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardArchiveRequest.ProtoReflect.Descriptor instead.
+func (*ForwardArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ForwardArchiveRequest) GetRequest() *WriteArchiveRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type ForwardArchiveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *WriteArchiveResponse  `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardArchiveResponse) Reset() {
+	*x = ForwardArchiveResponse{}
+	mi := &file_creto_v1_retention_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardArchiveResponse) ProtoMessage() {}
+
+func (x *ForwardArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_retention_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardArchiveResponse.ProtoReflect.Descriptor instead.
+func (*ForwardArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ForwardArchiveResponse) GetResponse() *WriteArchiveResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+// TenantArchive is the progress of a tenant's archive.
+type TenantArchive struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The archive has the events before this index, unless retention has removed them.
+	ToIndex uint64 `protobuf:"varint,1,opt,name=to_index,json=toIndex,proto3" json:"to_index,omitempty"`
+	// Compressed size of those events.
+	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Commit time of the oldest event that waits for the archive. 0 if none does.
+	WaitingNs int64 `protobuf:"varint,3,opt,name=waiting_ns,json=waitingNs,proto3" json:"waiting_ns,omitempty"`
+	// Nodes have every event from this index on.
+	EvictedToIndex uint64 `protobuf:"varint,4,opt,name=evicted_to_index,json=evictedToIndex,proto3" json:"evicted_to_index,omitempty"`
+	// Number of events that have left the nodes for the archive.
+	Evicted       uint64 `protobuf:"varint,5,opt,name=evicted,proto3" json:"evicted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantArchive) Reset() {
+	*x = TenantArchive{}
+	mi := &file_creto_v1_retention_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantArchive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantArchive) ProtoMessage() {}
+
+func (x *TenantArchive) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_retention_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantArchive.ProtoReflect.Descriptor instead.
+func (*TenantArchive) Descriptor() ([]byte, []int) {
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TenantArchive) GetToIndex() uint64 {
+	if x != nil {
+		return x.ToIndex
+	}
+	return 0
+}
+
+func (x *TenantArchive) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *TenantArchive) GetWaitingNs() int64 {
+	if x != nil {
+		return x.WaitingNs
+	}
+	return 0
+}
+
+func (x *TenantArchive) GetEvictedToIndex() uint64 {
+	if x != nil {
+		return x.EvictedToIndex
+	}
+	return 0
+}
+
+func (x *TenantArchive) GetEvicted() uint64 {
+	if x != nil {
+		return x.Evicted
+	}
+	return 0
+}
+
 type GetRetentionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -32,7 +316,7 @@ type GetRetentionRequest struct {
 
 func (x *GetRetentionRequest) Reset() {
 	*x = GetRetentionRequest{}
-	mi := &file_creto_v1_retention_proto_msgTypes[0]
+	mi := &file_creto_v1_retention_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +328,7 @@ func (x *GetRetentionRequest) String() string {
 func (*GetRetentionRequest) ProtoMessage() {}
 
 func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[0]
+	mi := &file_creto_v1_retention_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +341,7 @@ func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*GetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{0}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetRetentionRequest) GetTenant() []byte {
@@ -85,16 +369,18 @@ type GetRetentionResponse struct {
 	// True if the tenant was erased and accepts no more events.
 	Closed bool `protobuf:"varint,5,opt,name=closed,proto3" json:"closed,omitempty"`
 	// Days until erased data is gone from Raft logs. backup_days is the same for backups.
-	LogDays       uint64    `protobuf:"varint,6,opt,name=log_days,json=logDays,proto3" json:"log_days,omitempty"`
-	BackupDays    uint64    `protobuf:"varint,7,opt,name=backup_days,json=backupDays,proto3" json:"backup_days,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,8,opt,name=read,proto3" json:"read,omitempty"`
+	LogDays    uint64    `protobuf:"varint,6,opt,name=log_days,json=logDays,proto3" json:"log_days,omitempty"`
+	BackupDays uint64    `protobuf:"varint,7,opt,name=backup_days,json=backupDays,proto3" json:"backup_days,omitempty"`
+	Read       *ReadInfo `protobuf:"bytes,8,opt,name=read,proto3" json:"read,omitempty"`
+	// Unset if no event of the tenant is archived.
+	Archive       *TenantArchive `protobuf:"bytes,9,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetRetentionResponse) Reset() {
 	*x = GetRetentionResponse{}
-	mi := &file_creto_v1_retention_proto_msgTypes[1]
+	mi := &file_creto_v1_retention_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -106,7 +392,7 @@ func (x *GetRetentionResponse) String() string {
 func (*GetRetentionResponse) ProtoMessage() {}
 
 func (x *GetRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[1]
+	mi := &file_creto_v1_retention_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -119,7 +405,7 @@ func (x *GetRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionResponse.ProtoReflect.Descriptor instead.
 func (*GetRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetRetentionResponse) GetClasses() []*RetentionClass {
@@ -178,6 +464,13 @@ func (x *GetRetentionResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *GetRetentionResponse) GetArchive() *TenantArchive {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
 // RetentionClass is a group of leaves with the same retention period.
 type RetentionClass struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -199,7 +492,7 @@ type RetentionClass struct {
 
 func (x *RetentionClass) Reset() {
 	*x = RetentionClass{}
-	mi := &file_creto_v1_retention_proto_msgTypes[2]
+	mi := &file_creto_v1_retention_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -211,7 +504,7 @@ func (x *RetentionClass) String() string {
 func (*RetentionClass) ProtoMessage() {}
 
 func (x *RetentionClass) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[2]
+	mi := &file_creto_v1_retention_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -224,7 +517,7 @@ func (x *RetentionClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionClass.ProtoReflect.Descriptor instead.
 func (*RetentionClass) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RetentionClass) GetName() string {
@@ -290,7 +583,7 @@ type LegalHold struct {
 
 func (x *LegalHold) Reset() {
 	*x = LegalHold{}
-	mi := &file_creto_v1_retention_proto_msgTypes[3]
+	mi := &file_creto_v1_retention_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -302,7 +595,7 @@ func (x *LegalHold) String() string {
 func (*LegalHold) ProtoMessage() {}
 
 func (x *LegalHold) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[3]
+	mi := &file_creto_v1_retention_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -315,7 +608,7 @@ func (x *LegalHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LegalHold.ProtoReflect.Descriptor instead.
 func (*LegalHold) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LegalHold) GetId() []byte {
@@ -365,7 +658,7 @@ type GetErasureRequest struct {
 
 func (x *GetErasureRequest) Reset() {
 	*x = GetErasureRequest{}
-	mi := &file_creto_v1_retention_proto_msgTypes[4]
+	mi := &file_creto_v1_retention_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +670,7 @@ func (x *GetErasureRequest) String() string {
 func (*GetErasureRequest) ProtoMessage() {}
 
 func (x *GetErasureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[4]
+	mi := &file_creto_v1_retention_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +683,7 @@ func (x *GetErasureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetErasureRequest.ProtoReflect.Descriptor instead.
 func (*GetErasureRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetErasureRequest) GetTenant() []byte {
@@ -424,7 +717,7 @@ type GetErasureResponse struct {
 
 func (x *GetErasureResponse) Reset() {
 	*x = GetErasureResponse{}
-	mi := &file_creto_v1_retention_proto_msgTypes[5]
+	mi := &file_creto_v1_retention_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +729,7 @@ func (x *GetErasureResponse) String() string {
 func (*GetErasureResponse) ProtoMessage() {}
 
 func (x *GetErasureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[5]
+	mi := &file_creto_v1_retention_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +742,7 @@ func (x *GetErasureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetErasureResponse.ProtoReflect.Descriptor instead.
 func (*GetErasureResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetErasureResponse) GetErasure() *Erasure {
@@ -493,7 +786,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_creto_v1_retention_proto_msgTypes[6]
+	mi := &file_creto_v1_retention_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +798,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[6]
+	mi := &file_creto_v1_retention_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +811,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Erasure) GetIndex() uint64 {
@@ -604,7 +897,7 @@ type ListErasuresRequest struct {
 
 func (x *ListErasuresRequest) Reset() {
 	*x = ListErasuresRequest{}
-	mi := &file_creto_v1_retention_proto_msgTypes[7]
+	mi := &file_creto_v1_retention_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +909,7 @@ func (x *ListErasuresRequest) String() string {
 func (*ListErasuresRequest) ProtoMessage() {}
 
 func (x *ListErasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[7]
+	mi := &file_creto_v1_retention_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +922,7 @@ func (x *ListErasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListErasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListErasuresRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListErasuresRequest) GetTenant() []byte {
@@ -672,7 +965,7 @@ type ListErasuresResponse struct {
 
 func (x *ListErasuresResponse) Reset() {
 	*x = ListErasuresResponse{}
-	mi := &file_creto_v1_retention_proto_msgTypes[8]
+	mi := &file_creto_v1_retention_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +977,7 @@ func (x *ListErasuresResponse) String() string {
 func (*ListErasuresResponse) ProtoMessage() {}
 
 func (x *ListErasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[8]
+	mi := &file_creto_v1_retention_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +990,7 @@ func (x *ListErasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListErasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListErasuresResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListErasuresResponse) GetErasures() []*Erasure {
@@ -729,7 +1022,7 @@ type GetKeyEncryptionRequest struct {
 
 func (x *GetKeyEncryptionRequest) Reset() {
 	*x = GetKeyEncryptionRequest{}
-	mi := &file_creto_v1_retention_proto_msgTypes[9]
+	mi := &file_creto_v1_retention_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +1034,7 @@ func (x *GetKeyEncryptionRequest) String() string {
 func (*GetKeyEncryptionRequest) ProtoMessage() {}
 
 func (x *GetKeyEncryptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[9]
+	mi := &file_creto_v1_retention_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +1047,7 @@ func (x *GetKeyEncryptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeyEncryptionRequest.ProtoReflect.Descriptor instead.
 func (*GetKeyEncryptionRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{14}
 }
 
 type GetKeyEncryptionResponse struct {
@@ -780,7 +1073,7 @@ type GetKeyEncryptionResponse struct {
 
 func (x *GetKeyEncryptionResponse) Reset() {
 	*x = GetKeyEncryptionResponse{}
-	mi := &file_creto_v1_retention_proto_msgTypes[10]
+	mi := &file_creto_v1_retention_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +1085,7 @@ func (x *GetKeyEncryptionResponse) String() string {
 func (*GetKeyEncryptionResponse) ProtoMessage() {}
 
 func (x *GetKeyEncryptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_retention_proto_msgTypes[10]
+	mi := &file_creto_v1_retention_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +1098,7 @@ func (x *GetKeyEncryptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeyEncryptionResponse.ProtoReflect.Descriptor instead.
 func (*GetKeyEncryptionResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_retention_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_retention_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetKeyEncryptionResponse) GetHeld() []string {
@@ -896,10 +1189,28 @@ var File_creto_v1_retention_proto protoreflect.FileDescriptor
 
 const file_creto_v1_retention_proto_rawDesc = "" +
 	"\n" +
-	"\x18creto/v1/retention.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"y\n" +
+	"\x18creto/v1/retention.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"J\n" +
+	"\x13WriteArchiveRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\"q\n" +
+	"\x14WriteArchiveResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\x121\n" +
+	"\aarchive\x18\x03 \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\"X\n" +
+	"\x15ForwardArchiveRequest\x12?\n" +
+	"\arequest\x18\x01 \x01(\v2\x1d.creto.v1.WriteArchiveRequestB\x06\xbaH\x03\xc8\x01\x01R\arequest\"T\n" +
+	"\x16ForwardArchiveResponse\x12:\n" +
+	"\bresponse\x18\x01 \x01(\v2\x1e.creto.v1.WriteArchiveResponseR\bresponse\"\xa3\x01\n" +
+	"\rTenantArchive\x12\x19\n" +
+	"\bto_index\x18\x01 \x01(\x04R\atoIndex\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1d\n" +
+	"\n" +
+	"waiting_ns\x18\x03 \x01(\x03R\twaitingNs\x12(\n" +
+	"\x10evicted_to_index\x18\x04 \x01(\x04R\x0eevictedToIndex\x12\x18\n" +
+	"\aevicted\x18\x05 \x01(\x04R\aevicted\"y\n" +
 	"\x13GetRetentionRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12A\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xc3\x02\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xf6\x02\n" +
 	"\x14GetRetentionResponse\x122\n" +
 	"\aclasses\x18\x01 \x03(\v2\x18.creto.v1.RetentionClassR\aclasses\x12)\n" +
 	"\x05holds\x18\x02 \x03(\v2\x13.creto.v1.LegalHoldR\x05holds\x12(\n" +
@@ -909,7 +1220,8 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\blog_days\x18\x06 \x01(\x04R\alogDays\x12\x1f\n" +
 	"\vbackup_days\x18\a \x01(\x04R\n" +
 	"backupDays\x12&\n" +
-	"\x04read\x18\b \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xc1\x01\n" +
+	"\x04read\x18\b \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x121\n" +
+	"\aarchive\x18\t \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\"\xc1\x01\n" +
 	"\x0eRetentionClass\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\x04R\x04days\x12\x1d\n" +
@@ -976,7 +1288,10 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\n" +
 	"GetErasure\x12\x1b.creto.v1.GetErasureRequest\x1a\x1c.creto.v1.GetErasureResponse\x12M\n" +
 	"\fListErasures\x12\x1d.creto.v1.ListErasuresRequest\x1a\x1e.creto.v1.ListErasuresResponse\x12Y\n" +
-	"\x10GetKeyEncryption\x12!.creto.v1.GetKeyEncryptionRequest\x1a\".creto.v1.GetKeyEncryptionResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x10GetKeyEncryption\x12!.creto.v1.GetKeyEncryptionRequest\x1a\".creto.v1.GetKeyEncryptionResponse2\xb4\x01\n" +
+	"\x0eArchiveService\x12M\n" +
+	"\fWriteArchive\x12\x1d.creto.v1.WriteArchiveRequest\x1a\x1e.creto.v1.WriteArchiveResponse\x12S\n" +
+	"\x0eForwardArchive\x12\x1f.creto.v1.ForwardArchiveRequest\x1a .creto.v1.ForwardArchiveResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_retention_proto_rawDescOnce sync.Once
@@ -990,47 +1305,60 @@ func file_creto_v1_retention_proto_rawDescGZIP() []byte {
 	return file_creto_v1_retention_proto_rawDescData
 }
 
-var file_creto_v1_retention_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_creto_v1_retention_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_creto_v1_retention_proto_goTypes = []any{
-	(*GetRetentionRequest)(nil),      // 0: creto.v1.GetRetentionRequest
-	(*GetRetentionResponse)(nil),     // 1: creto.v1.GetRetentionResponse
-	(*RetentionClass)(nil),           // 2: creto.v1.RetentionClass
-	(*LegalHold)(nil),                // 3: creto.v1.LegalHold
-	(*GetErasureRequest)(nil),        // 4: creto.v1.GetErasureRequest
-	(*GetErasureResponse)(nil),       // 5: creto.v1.GetErasureResponse
-	(*Erasure)(nil),                  // 6: creto.v1.Erasure
-	(*ListErasuresRequest)(nil),      // 7: creto.v1.ListErasuresRequest
-	(*ListErasuresResponse)(nil),     // 8: creto.v1.ListErasuresResponse
-	(*GetKeyEncryptionRequest)(nil),  // 9: creto.v1.GetKeyEncryptionRequest
-	(*GetKeyEncryptionResponse)(nil), // 10: creto.v1.GetKeyEncryptionResponse
-	(Consistency)(0),                 // 11: creto.v1.Consistency
-	(*ReadInfo)(nil),                 // 12: creto.v1.ReadInfo
+	(*WriteArchiveRequest)(nil),      // 0: creto.v1.WriteArchiveRequest
+	(*WriteArchiveResponse)(nil),     // 1: creto.v1.WriteArchiveResponse
+	(*ForwardArchiveRequest)(nil),    // 2: creto.v1.ForwardArchiveRequest
+	(*ForwardArchiveResponse)(nil),   // 3: creto.v1.ForwardArchiveResponse
+	(*TenantArchive)(nil),            // 4: creto.v1.TenantArchive
+	(*GetRetentionRequest)(nil),      // 5: creto.v1.GetRetentionRequest
+	(*GetRetentionResponse)(nil),     // 6: creto.v1.GetRetentionResponse
+	(*RetentionClass)(nil),           // 7: creto.v1.RetentionClass
+	(*LegalHold)(nil),                // 8: creto.v1.LegalHold
+	(*GetErasureRequest)(nil),        // 9: creto.v1.GetErasureRequest
+	(*GetErasureResponse)(nil),       // 10: creto.v1.GetErasureResponse
+	(*Erasure)(nil),                  // 11: creto.v1.Erasure
+	(*ListErasuresRequest)(nil),      // 12: creto.v1.ListErasuresRequest
+	(*ListErasuresResponse)(nil),     // 13: creto.v1.ListErasuresResponse
+	(*GetKeyEncryptionRequest)(nil),  // 14: creto.v1.GetKeyEncryptionRequest
+	(*GetKeyEncryptionResponse)(nil), // 15: creto.v1.GetKeyEncryptionResponse
+	(Consistency)(0),                 // 16: creto.v1.Consistency
+	(*ReadInfo)(nil),                 // 17: creto.v1.ReadInfo
 }
 var file_creto_v1_retention_proto_depIdxs = []int32{
-	11, // 0: creto.v1.GetRetentionRequest.consistency:type_name -> creto.v1.Consistency
-	2,  // 1: creto.v1.GetRetentionResponse.classes:type_name -> creto.v1.RetentionClass
-	3,  // 2: creto.v1.GetRetentionResponse.holds:type_name -> creto.v1.LegalHold
-	12, // 3: creto.v1.GetRetentionResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 4: creto.v1.GetErasureRequest.consistency:type_name -> creto.v1.Consistency
-	6,  // 5: creto.v1.GetErasureResponse.erasure:type_name -> creto.v1.Erasure
-	12, // 6: creto.v1.GetErasureResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 7: creto.v1.ListErasuresRequest.consistency:type_name -> creto.v1.Consistency
-	6,  // 8: creto.v1.ListErasuresResponse.erasures:type_name -> creto.v1.Erasure
-	12, // 9: creto.v1.ListErasuresResponse.read:type_name -> creto.v1.ReadInfo
-	12, // 10: creto.v1.GetKeyEncryptionResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 11: creto.v1.RetentionService.GetRetention:input_type -> creto.v1.GetRetentionRequest
-	4,  // 12: creto.v1.RetentionService.GetErasure:input_type -> creto.v1.GetErasureRequest
-	7,  // 13: creto.v1.RetentionService.ListErasures:input_type -> creto.v1.ListErasuresRequest
-	9,  // 14: creto.v1.RetentionService.GetKeyEncryption:input_type -> creto.v1.GetKeyEncryptionRequest
-	1,  // 15: creto.v1.RetentionService.GetRetention:output_type -> creto.v1.GetRetentionResponse
-	5,  // 16: creto.v1.RetentionService.GetErasure:output_type -> creto.v1.GetErasureResponse
-	8,  // 17: creto.v1.RetentionService.ListErasures:output_type -> creto.v1.ListErasuresResponse
-	10, // 18: creto.v1.RetentionService.GetKeyEncryption:output_type -> creto.v1.GetKeyEncryptionResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	4,  // 0: creto.v1.WriteArchiveResponse.archive:type_name -> creto.v1.TenantArchive
+	0,  // 1: creto.v1.ForwardArchiveRequest.request:type_name -> creto.v1.WriteArchiveRequest
+	1,  // 2: creto.v1.ForwardArchiveResponse.response:type_name -> creto.v1.WriteArchiveResponse
+	16, // 3: creto.v1.GetRetentionRequest.consistency:type_name -> creto.v1.Consistency
+	7,  // 4: creto.v1.GetRetentionResponse.classes:type_name -> creto.v1.RetentionClass
+	8,  // 5: creto.v1.GetRetentionResponse.holds:type_name -> creto.v1.LegalHold
+	17, // 6: creto.v1.GetRetentionResponse.read:type_name -> creto.v1.ReadInfo
+	4,  // 7: creto.v1.GetRetentionResponse.archive:type_name -> creto.v1.TenantArchive
+	16, // 8: creto.v1.GetErasureRequest.consistency:type_name -> creto.v1.Consistency
+	11, // 9: creto.v1.GetErasureResponse.erasure:type_name -> creto.v1.Erasure
+	17, // 10: creto.v1.GetErasureResponse.read:type_name -> creto.v1.ReadInfo
+	16, // 11: creto.v1.ListErasuresRequest.consistency:type_name -> creto.v1.Consistency
+	11, // 12: creto.v1.ListErasuresResponse.erasures:type_name -> creto.v1.Erasure
+	17, // 13: creto.v1.ListErasuresResponse.read:type_name -> creto.v1.ReadInfo
+	17, // 14: creto.v1.GetKeyEncryptionResponse.read:type_name -> creto.v1.ReadInfo
+	5,  // 15: creto.v1.RetentionService.GetRetention:input_type -> creto.v1.GetRetentionRequest
+	9,  // 16: creto.v1.RetentionService.GetErasure:input_type -> creto.v1.GetErasureRequest
+	12, // 17: creto.v1.RetentionService.ListErasures:input_type -> creto.v1.ListErasuresRequest
+	14, // 18: creto.v1.RetentionService.GetKeyEncryption:input_type -> creto.v1.GetKeyEncryptionRequest
+	0,  // 19: creto.v1.ArchiveService.WriteArchive:input_type -> creto.v1.WriteArchiveRequest
+	2,  // 20: creto.v1.ArchiveService.ForwardArchive:input_type -> creto.v1.ForwardArchiveRequest
+	6,  // 21: creto.v1.RetentionService.GetRetention:output_type -> creto.v1.GetRetentionResponse
+	10, // 22: creto.v1.RetentionService.GetErasure:output_type -> creto.v1.GetErasureResponse
+	13, // 23: creto.v1.RetentionService.ListErasures:output_type -> creto.v1.ListErasuresResponse
+	15, // 24: creto.v1.RetentionService.GetKeyEncryption:output_type -> creto.v1.GetKeyEncryptionResponse
+	1,  // 25: creto.v1.ArchiveService.WriteArchive:output_type -> creto.v1.WriteArchiveResponse
+	3,  // 26: creto.v1.ArchiveService.ForwardArchive:output_type -> creto.v1.ForwardArchiveResponse
+	21, // [21:27] is the sub-list for method output_type
+	15, // [15:21] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_retention_proto_init() }
@@ -1045,9 +1373,9 @@ func file_creto_v1_retention_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_retention_proto_rawDesc), len(file_creto_v1_retention_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_creto_v1_retention_proto_goTypes,
 		DependencyIndexes: file_creto_v1_retention_proto_depIdxs,

@@ -249,3 +249,151 @@ var RetentionService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "creto/v1/retention.proto",
 }
+
+const (
+	ArchiveService_WriteArchive_FullMethodName   = "/creto.v1.ArchiveService/WriteArchive"
+	ArchiveService_ForwardArchive_FullMethodName = "/creto.v1.ArchiveService/ForwardArchive"
+)
+
+// ArchiveServiceClient is the client API for ArchiveService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ArchiveService writes a tenant's history to the cluster's archive on request.
+type ArchiveServiceClient interface {
+	// WriteArchive writes at most one segment. Repeat it with the returned size until it is done.
+	WriteArchive(ctx context.Context, in *WriteArchiveRequest, opts ...grpc.CallOption) (*WriteArchiveResponse, error)
+	// ForwardArchive passes WriteArchive to the leader. Only nodes can call it.
+	ForwardArchive(ctx context.Context, in *ForwardArchiveRequest, opts ...grpc.CallOption) (*ForwardArchiveResponse, error)
+}
+
+type archiveServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewArchiveServiceClient(cc grpc.ClientConnInterface) ArchiveServiceClient {
+	return &archiveServiceClient{cc}
+}
+
+func (c *archiveServiceClient) WriteArchive(ctx context.Context, in *WriteArchiveRequest, opts ...grpc.CallOption) (*WriteArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteArchiveResponse)
+	err := c.cc.Invoke(ctx, ArchiveService_WriteArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *archiveServiceClient) ForwardArchive(ctx context.Context, in *ForwardArchiveRequest, opts ...grpc.CallOption) (*ForwardArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForwardArchiveResponse)
+	err := c.cc.Invoke(ctx, ArchiveService_ForwardArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ArchiveServiceServer is the server API for ArchiveService service.
+// All implementations must embed UnimplementedArchiveServiceServer
+// for forward compatibility.
+//
+// ArchiveService writes a tenant's history to the cluster's archive on request.
+type ArchiveServiceServer interface {
+	// WriteArchive writes at most one segment. Repeat it with the returned size until it is done.
+	WriteArchive(context.Context, *WriteArchiveRequest) (*WriteArchiveResponse, error)
+	// ForwardArchive passes WriteArchive to the leader. Only nodes can call it.
+	ForwardArchive(context.Context, *ForwardArchiveRequest) (*ForwardArchiveResponse, error)
+	mustEmbedUnimplementedArchiveServiceServer()
+}
+
+// UnimplementedArchiveServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedArchiveServiceServer struct{}
+
+func (UnimplementedArchiveServiceServer) WriteArchive(context.Context, *WriteArchiveRequest) (*WriteArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteArchive not implemented")
+}
+func (UnimplementedArchiveServiceServer) ForwardArchive(context.Context, *ForwardArchiveRequest) (*ForwardArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForwardArchive not implemented")
+}
+func (UnimplementedArchiveServiceServer) mustEmbedUnimplementedArchiveServiceServer() {}
+func (UnimplementedArchiveServiceServer) testEmbeddedByValue()                        {}
+
+// UnsafeArchiveServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ArchiveServiceServer will
+// result in compilation errors.
+type UnsafeArchiveServiceServer interface {
+	mustEmbedUnimplementedArchiveServiceServer()
+}
+
+func RegisterArchiveServiceServer(s grpc.ServiceRegistrar, srv ArchiveServiceServer) {
+	// If the following call panics, it indicates UnimplementedArchiveServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ArchiveService_ServiceDesc, srv)
+}
+
+func _ArchiveService_WriteArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArchiveServiceServer).WriteArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArchiveService_WriteArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArchiveServiceServer).WriteArchive(ctx, req.(*WriteArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ArchiveService_ForwardArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForwardArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArchiveServiceServer).ForwardArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArchiveService_ForwardArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArchiveServiceServer).ForwardArchive(ctx, req.(*ForwardArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// ArchiveService_ServiceDesc is the grpc.ServiceDesc for ArchiveService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ArchiveService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.ArchiveService",
+	HandlerType: (*ArchiveServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "WriteArchive",
+			Handler:    _ArchiveService_WriteArchive_Handler,
+		},
+		{
+			MethodName: "ForwardArchive",
+			Handler:    _ArchiveService_ForwardArchive_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/retention.proto",
+}
