@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/audit"
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/evidence/archivecopy"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/reconcile"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -60,7 +61,8 @@ invoices, use creto invoice verify.
 
 For a directory written by creto audit, the command recomputes every CSV file and page from the log
 and verifies each sampled item. A changed, missing or added file fails. For the pack of creto
-inference reconcile, it repeats the match.
+inference reconcile, it repeats the match. For a copy of the cluster's archive, it checks every
+object and names those that are missing or changed.
 
 For a sandbox (creto sandbox evidence), the command checks the receipt against the template and the
 request, and adds up the usage, egress decisions and cost of all samples.
@@ -93,6 +95,7 @@ files, the first failure sets the code.`,
   creto verify november.creto-complete --audit node1.creto-proof --trust trust.txt
   creto verify call-42.creto-call --trust trust.txt --response response.json --salt "$SALT"
   creto verify october-pack --trust trust.txt
+  creto verify archive-copy --trust trust.txt
   creto verify --index 42 --tenant TENANT leaf.creto-proof -o json`,
 		Args:        cmdenv.MinOneArg("FILE"),
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
@@ -273,6 +276,12 @@ func verifyPath(ctx context.Context, env *cmdenv.Env, path string, t *verify.Tru
 		return reconcile.VerifyPack(ctx, path, t, o)
 	}
 	if !audit.IsDirectory(path) {
+		if archivecopy.Is(path) {
+			p := env.Progress("verifying "+filepath.Base(path), "segments")
+			defer p.Done()
+			o.Progress = p.Set
+			return archivecopy.Verify(ctx, path, t, o)
+		}
 		return env.Verify(ctx, path, t, o)
 	}
 	p := env.Progress("verifying "+filepath.Base(path), "MB")
