@@ -12,12 +12,12 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
-	"github.com/aws/smithy-go/logging"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/creto-systems/creto/internal/cloudcreds"
 )
 
 // NewAWS returns a source that signs requests with SigV4 and the SDK's default credential chain.
@@ -37,11 +37,7 @@ func NewAWS(c AWSConfig) *Refresher {
 }
 
 func (c AWSConfig) retrieve(ctx context.Context) (aws.Credentials, error) {
-	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.Proxy, t.DisableKeepAlives = route, true
-	})
-	chain, err := config.LoadDefaultConfig(ctx,
-		config.WithRegion(c.Region), config.WithSharedConfigProfile(c.Profile), config.WithHTTPClient(client), config.WithLogger(logging.Nop{}),
+	chain, err := cloudcreds.LoadAWS(ctx, config.WithRegion(c.Region), config.WithSharedConfigProfile(c.Profile),
 		// The Refresher decides when to try again and when to renew.
 		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }),
 		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = 0 }))
@@ -61,8 +57,7 @@ func (c AWSConfig) retrieve(ctx context.Context) (aws.Credentials, error) {
 }
 
 func explainAWS(err error) error {
-	// The chain ends with the instance's role, so this is the error of a machine without credentials.
-	if strings.Contains(err.Error(), "no EC2 IMDS role found") {
+	if cloudcreds.NoAWSCredentials(err) {
 		return &failure{"no usable AWS credentials were found", err}
 	}
 	if send, ok := errors.AsType[*smithyhttp.RequestSendError](err); ok {

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"regexp"
 	"strings"
 	"syscall"
+
+	"github.com/creto-systems/creto/internal/cloudcreds"
 )
 
 const causeTimeout = "the token service did not answer in time"
@@ -19,12 +20,8 @@ type failure struct {
 	err   error
 }
 
-// secretPattern matches JWTs and secret JSON fields. The vendors' libraries quote responses, and the
-// output of credential programs, in their errors.
-var secretPattern = regexp.MustCompile(`eyJ[\w-]+\.[\w.-]+|(?i:"\w*(token|secret\w*|private_key|assertion)\\?"\s*:\s*\\?"[^"]*"?)`)
-
 func (f *failure) Error() string {
-	return f.cause + ": " + secretPattern.ReplaceAllString(f.err.Error(), "[redacted]")
+	return f.cause + ": " + cloudcreds.Redact(f.err.Error())
 }
 
 func (f *failure) Unwrap() error { return f.err }
@@ -49,7 +46,7 @@ func explain(vendor string, err error, status int, connErr error) error {
 		Timeout() bool
 	}](connErr)
 	switch text := err.Error(); {
-	case errors.Is(connErr, errClearText):
+	case errors.Is(connErr, cloudcreds.ErrClearText):
 		cause = "the address of the " + vendor + " token service is not https"
 	case errors.Is(err, context.DeadlineExceeded) || timeout != nil && timeout.Timeout():
 		cause = causeTimeout

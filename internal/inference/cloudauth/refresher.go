@@ -6,10 +6,12 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/creto-systems/creto/internal/cloudcreds"
 )
 
 const (
-	fetchTimeout = 30 * time.Second
+	fetchTimeout = cloudcreds.Timeout
 	// A call waits this long for a token service. It waits less if the last attempt failed or if
 	// there is a credential to fall back on.
 	longWait  = 10 * time.Second

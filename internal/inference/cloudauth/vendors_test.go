@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -184,13 +183,4 @@ func TestVendors(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
-}
-
-// The function under test only chooses a route; nothing is sent.
-func TestClearTextOnlyToThisMachine(t *testing.T) {
-	for host, want := range map[string]error{"127.0.0.1:80": nil, "[::1]": nil, "localhost": nil, "sts.invalid": errClearText, "localhost.invalid": errClearText} {
-		if _, got := route(&http.Request{URL: &url.URL{Scheme: "http", Host: host}}); got != want {
-			t.Errorf("%s: got %v, want %v", host, got, want)
-		}
-	}
 }
