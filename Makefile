@@ -174,12 +174,13 @@ HOST_PACKAGES_DIR ?= $(CACHE)/host-packages
 KEYCLOAK_DIR      ?= $(CACHE)/keycloak
 KUBERNETES_DIR    ?= $(CACHE)/kubernetes
 MAILPIT_DIR       ?= $(CACHE)/mailpit
+SEAWEEDFS_DIR     ?= $(CACHE)/seaweedfs
 VAULT_DIR         ?= $(CACHE)/vault
 VDE_DIR           ?= $(CACHE)/vde
 VM_KERNEL_DIR     ?= $(CACHE)/vm-kernel
 CRETO_LLAMA       ?= $(CACHE)/llama
 
-$(GATE_TARGETS): export PATH := $(CURDIR)/bin/tools:$(PATH):$(MAILPIT_DIR)/bin:$(VAULT_DIR)/bin:$(VDE_DIR)/bin
+$(GATE_TARGETS): export PATH := $(CURDIR)/bin/tools:$(PATH):$(MAILPIT_DIR)/bin:$(SEAWEEDFS_DIR)/bin:$(VAULT_DIR)/bin:$(VDE_DIR)/bin
 $(GATE_TARGETS) clients: export CRETO_BIN = $(CURDIR)/bin/creto
 $(GATE_TARGETS): export CRETO_BINARY = $(CURDIR)/bin/creto
 $(GATE_TARGETS): export CRETO_BUF = buf
@@ -219,7 +220,7 @@ system-tools: tools usage-clients model-clients message-peer python-frameworks b
 	host-packages mailpit kubernetes helm idp mcp-packages sandbox-kernel
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 
-long-deps: build tools model-clients coding-agents host-packages keycloak kubernetes llama vault vde vm-kernel
+long-deps: build tools model-clients coding-agents host-packages keycloak kubernetes llama seaweedfs vault vde vm-kernel
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/scim cmd/creto/node/testdata/scim/requirements.txt
 	$(GO) run ./test/cluster/prebuild -all
@@ -227,7 +228,7 @@ long-deps: build tools model-clients coding-agents host-packages keycloak kubern
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 
 .PHONY: python-env python-frameworks browser-env typescript-env usage-clients model-clients message-peer \
-	coding-agents host-packages mailpit keycloak kubernetes helm llama idp mcp-packages vault vde vm-kernel sandbox-kernel
+	coding-agents host-packages mailpit keycloak kubernetes helm llama idp mcp-packages seaweedfs vault vde vm-kernel sandbox-kernel
 
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
@@ -287,6 +288,10 @@ keycloak:
 # A real Kubernetes control plane for the sandbox controller.
 kubernetes:
 	-@deploy/kubernetes/internal/controller/testdata/install.sh '$(KUBERNETES_DIR)'
+
+# A real S3 store for the archive.
+seaweedfs:
+	-@deploy/packages/install-tools.sh '$(SEAWEEDFS_DIR)' seaweedfs=4.18
 
 # A real Vault for key-encryption keys and sandbox secrets.
 vault:

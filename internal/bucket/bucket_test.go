@@ -1,0 +1,74 @@
+package bucket
+
+import (
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+var invalidURLs = map[string]string{
+	"":                                     "s3://BUCKET/PREFIX or file:///DIR",
+	"gs://b/p":                             "s3://BUCKET/PREFIX or file:///DIR",
+	"https://u:hunter2@store/b":             "s3://BUCKET/PREFIX or file:///DIR",
+	"file:///a ":                           "s3://BUCKET/PREFIX or file:///DIR",
+	"/srv/my archive":                      "/srv/my%20archive",
+	"archive":                              "not a path; write file:///",
+	"file://srv/archive":                   "three slashes",
+	"file:archive":                         "three slashes",
+	"file://":                              "three slashes",
+	"file:///100%":                         "%25",
+	"file:///a#b":                          "%23",
+	"file:///a?b":                          "%3F",
+	"s3://":                                "bucket name",
+	"s3://store:9000/b":                    "?endpoint=",
+	"s3://key:hunter2/x@b/p":                "must not contain credentials",
+	"s3://b/a/../c":                        "prefix",
+	"s3://b//a":                            "prefix",
+	"s3://b?secret_key=hunter2":             `unknown parameter "secret_key"`,
+	"s3://b?region=a&region=b":             "repeated",
+	"s3://b?region=":                       "invalid region",
+	"s3://b?region=a;endpoint=http://h":    "?endpoint=URL&region=REGION",
+	"s3://b?endpoint=store:9000":           "invalid endpoint",
+	"s3://b?endpoint=http://h?region=a":    "invalid endpoint",
+	"s3://b?endpoint=http://u:hunter2%40h/": "invalid endpoint",
+}
+
+func TestInvalidURLs(t *testing.T) {
+	for url, want := range invalidURLs {
+		if _, err := Open(url); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got %v, want an error with %q and no secret", url, err, want)
+		}
+	}
+}
+
+func FuzzOpen(f *testing.F) {
+	for url := range invalidURLs {
+		f.Add(url)
+	}
+	f.Add("file:///srv/a%20b")
+	f.Add("s3://b/p/q/?endpoint=https://store:9000&region=eu-west-1")
+	f.Fuzz(func(t *testing.T, url string) {
+		switch s, _ := parse(url); s := s.(type) {
+		case dirStore:
+			if !filepath.IsAbs(string(s)) {
+				t.Errorf("got the relative directory %q", s)
+			}
+		case *s3Store:
+			if s.bucket == "" || !fs.ValidPath(s.prefix+"name") {
+				t.Errorf("got the bucket %q and the prefix %q", s.bucket, s.prefix)
+			}
+		}
+	})
+}
+
+func TestLockUntil(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Date(2026, 3, 20, 12, 0, 0, 0, time.UTC)
+	for from, want := range map[time.Duration]time.Duration{-10 * day: 20 * day, 5 * day: 30 * day, -30 * day: time.Minute, -99 * day: time.Minute} {
+		if got := lockUntil(now.Add(from), now, 30).Sub(now); got != want {
+			t.Errorf("from %v: got %v, want %v", from, got, want)
+		}
+	}
+}

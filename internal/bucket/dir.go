@@ -1,0 +1,127 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/durable"
+)
+
+// uploadPrefix starts the names of temporary files, which no object can have.
+const uploadPrefix = ".upload-"
+
+// dirStore keeps each object in a read-only file below an absolute path. The file system must
+// support hard links.
+type dirStore string
+
+func (d dirStore) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
+
+func (d dirStore) create(_ context.Context, name string, data []byte, _ time.Time) error {
+	path := d.path(name)
+	if err := makeDirs(filepath.Dir(path)); err != nil {
+		return err
+	}
+	d.removeAbandonedUploads()
+	f, err := os.CreateTemp(string(d), uploadPrefix)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	if _, err = f.Write(data); err == nil {
+		err = f.Chmod(0o400)
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	// Unlike a rename, a link fails if the name is taken.
+	linkErr := os.Link(f.Name(), path)
+	if linkErr != nil && !errors.Is(linkErr, fs.ErrExist) {
+		return linkErr
+	}
+	// Sync an existing object too: its writer may have crashed before it did.
+	for dir := path; dir != string(d); {
+		dir = filepath.Dir(dir)
+		if err := durable.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	if linkErr != nil {
+		return errExists
+	}
+	return nil
+}
+
+// makeDirs is os.MkdirAll that makes the new directories durable.
+func makeDirs(dir string) error {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return err
+	}
+	if err := makeDirs(parent); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return durable.SyncDir(parent)
+}
+
+// removeAbandonedUploads deletes what crashes left, which would otherwise outlive retention. A
+// failure only postpones that until the next write.
+func (d dirStore) removeAbandonedUploads() {
+	entries, _ := os.ReadDir(string(d))
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), uploadPrefix) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
+			os.Remove(d.path(e.Name()))
+		}
+	}
+}
+
+func (d dirStore) get(_ context.Context, name string, maxBytes int64) ([]byte, error) {
+	info, err := os.Stat(d.path(name))
+	if err != nil {
+		return nil, d.explain(err)
+	}
+	if !info.Mode().IsRegular() { // opening a pipe would block
+		return nil, fmt.Errorf("%s is not a regular file", d.path(name))
+	}
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, d.explain(err)
+	}
+	defer f.Close()
+	return readObject(f, info.Size(), maxBytes)
+}
+
+func (d dirStore) delete(_ context.Context, name string) error {
+	err := d.explain(os.Remove(d.path(name)))
+	switch err {
+	case nil:
+		return durable.SyncDir(filepath.Dir(d.path(name)))
+	case errMissing:
+		return nil
+	}
+	return err
+}
+
+func (dirStore) lockDays(context.Context) (uint64, error) { return 0, nil }
+
+// explain tells a missing object from a missing directory.
+func (d dirStore) explain(err error) error {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if _, err := os.Stat(string(d)); err != nil {
+		return fmt.Errorf("the directory %s does not exist; check the URL, and that its file system is mounted", d)
+	}
+	return errMissing
+}

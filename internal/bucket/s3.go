@@ -1,0 +1,156 @@
+package bucket
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+)
+
+// s3Store keeps objects in Amazon S3 or a compatible store.
+type s3Store struct {
+	bucket, prefix   string // prefix is empty or ends with a slash
+	endpoint, region string // from the URL; they override the environment
+
+	client atomic.Pointer[s3.Client] // nil until the first call, and after a credential failure
+}
+
+func (s *s3Store) create(ctx context.Context, name string, data []byte, lockFrom time.Time) error {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	mode, days, err := s.defaultLock(ctx, client)
+	if err != nil {
+		return err
+	}
+	sum := sha256.Sum256(data)
+	in := &s3.PutObjectInput{
+		Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data), IfNoneMatch: aws.String("*"),
+		// Object Lock requires a checksum. One that is given in advance goes in a header, which more
+		// stores accept than a trailer.
+		ChecksumAlgorithm: types.ChecksumAlgorithmSha256, ChecksumSHA256: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
+	}
+	permission := "s3:PutObject"
+	if days > 0 {
+		in.ObjectLockMode, in.ObjectLockRetainUntilDate = types.ObjectLockMode(mode), aws.Time(lockUntil(lockFrom, time.Now(), days))
+		permission += " and s3:PutObjectRetention"
+	}
+	_, err = client.PutObject(ctx, in)
+	if httpStatus(err) == http.StatusPreconditionFailed {
+		return errExists
+	}
+	return s.explain(err, permission)
+}
+
+// lockUntil returns the end of a new object's lock. S3 refuses a time in the past.
+func lockUntil(from, now time.Time, days int) time.Time {
+	if from.After(now) {
+		from = now
+	}
+	until, earliest := from.UTC().AddDate(0, 0, days), now.UTC().Add(time.Minute)
+	if until.Before(earliest) {
+		return earliest
+	}
+	return until
+}
+
+func (s *s3Store) get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name)})
+	if errorCode(err) == "NoSuchKey" {
+		return nil, errMissing
+	}
+	if err != nil {
+		// Without s3:ListBucket, S3 reports a missing object as access denied.
+		return nil, s.explain(err, "s3:GetObject and s3:ListBucket")
+	}
+	defer out.Body.Close()
+	return readObject(out.Body, aws.ToInt64(out.ContentLength), maxBytes)
+}
+
+// delete names each version, because a plain delete only hides a versioned object, even a locked one.
+func (s *s3Store) delete(ctx context.Context, name string) error {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	key := s.prefix + name
+	versions, err := s.versions(ctx, client, key)
+	if err != nil {
+		return err
+	}
+	for _, version := range versions {
+		_, err := client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: &key, VersionId: version})
+		if code := errorCode(err); err != nil && code != "NoSuchKey" && code != "NoSuchVersion" {
+			return s.explain(err, "s3:DeleteObjectVersion, and the object must not be locked")
+		}
+	}
+	return nil
+}
+
+// versions returns the IDs of an object's versions and then of its delete markers. For a store
+// without versioning, it returns one nil ID.
+func (s *s3Store) versions(ctx context.Context, client *s3.Client, key string) ([]*string, error) {
+	var versions, markers []*string
+	for pages := s3.NewListObjectVersionsPaginator(client, &s3.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: &key}); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if notImplemented(err) {
+			return []*string{nil}, nil
+		}
+		if err != nil {
+			return nil, s.explain(err, "s3:ListBucketVersions")
+		}
+		for _, v := range page.Versions {
+			if aws.ToString(v.Key) == key {
+				versions = append(versions, v.VersionId)
+			}
+		}
+		for _, m := range page.DeleteMarkers {
+			if aws.ToString(m.Key) == key {
+				markers = append(markers, m.VersionId)
+			}
+		}
+	}
+	return append(versions, markers...), nil
+}
+
+func (s *s3Store) lockDays(ctx context.Context) (uint64, error) {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return 0, err
+	}
+	_, days, err := s.defaultLock(ctx, client)
+	return uint64(days), err
+}
+
+// defaultLock asks the store each time, because an operator can change the setting at any time.
+func (s *s3Store) defaultLock(ctx context.Context, client *s3.Client) (mode types.ObjectLockRetentionMode, days int, err error) {
+	out, err := client.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &s.bucket})
+	if errorCode(err) == "ObjectLockConfigurationNotFoundError" || notImplemented(err) {
+		return "", 0, nil
+	}
+	if err != nil {
+		return "", 0, s.explain(err, "s3:GetBucketObjectLockConfiguration")
+	}
+	c := out.ObjectLockConfiguration
+	if c == nil || c.Rule == nil || c.Rule.DefaultRetention == nil {
+		return "", 0, nil
+	}
+	r := c.Rule.DefaultRetention
+	if days = int(aws.ToInt32(r.Days)) + 365*int(aws.ToInt32(r.Years)); days < 0 {
+		return "", 0, fmt.Errorf("the store reports an invalid Object Lock retention of %d days", days)
+	}
+	return r.Mode, days, nil
+}
