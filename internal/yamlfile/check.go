@@ -225,6 +225,9 @@ func (c *checker) checkValue(n *yaml.Node, t reflect.Type, path string, r role) 
 				n.Tag, n.Value = "!!str", at.Format(time.RFC3339Nano)
 			}
 			return nil
+		case t == reflect.TypeFor[time.Duration]() && c.tag == "yaml" && n.Anchor == "" && wholeDays.MatchString(n.Value):
+			c.doc.days = append(c.doc.days, n)
+			return nil
 		case t.Kind() == reflect.String && !decodesItself(t):
 			if c.tag == "json" { // in a configuration file, an alias may use the same value as a number
 				n.Tag = "!!str"

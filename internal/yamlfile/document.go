@@ -26,6 +26,7 @@ type Document struct {
 	text       []byte                // of YAML
 	lineBreaks [][]int               // in text; set by source
 	strings    map[*yaml.Node]string // of JSON, as they are written
+	days       []*yaml.Node          // durations such as 30d
 }
 
 var (
@@ -147,7 +148,7 @@ func ParseConfig(data []byte, v any, options ...Option) (*Document, error) {
 	if err := newChecker(doc, "yaml", options).check(root, reflect.TypeOf(v), "", roleNameOrPath); err != nil {
 		return nil, err
 	}
-	d := yaml.NewDecoder(bytes.NewReader(text))
+	d := yaml.NewDecoder(bytes.NewReader(daysToHours(text, doc.days)))
 	d.KnownFields(true)
 	if err := d.Decode(v); err != nil {
 		// Only values behind an alias get here.

@@ -113,6 +113,13 @@ type Config struct {
 	Disk DiskConfig `yaml:"disk,omitempty"`
 	// Scheduled backups. The node verifies each backup before it deletes an older one.
 	Backup BackupConfig `yaml:"backup,omitempty"`
+	// Where the cluster archives sealed history: `s3://BUCKET/PREFIX`, or `file:///DIR` on storage
+	// that all nodes share. S3 uses the standard AWS variables, profiles and roles; add
+	// `?endpoint=URL&region=REGION` to override them. Use the same URL on every node.
+	Archive string `yaml:"archive,omitempty"`
+	// Time that nodes keep events that are also in the archive, such as `30d`. At least `2d`.
+	// Requires `archive`. Use the same value on every node. Default: nodes keep everything.
+	KeepLocal time.Duration `yaml:"keep_local,omitempty"`
 }
 
 // ListenConfig holds the listen addresses.

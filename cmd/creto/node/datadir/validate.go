@@ -151,6 +151,12 @@ func (c *Config) Validate() error {
 	}
 	errs = append(errs, checkWorkloadIssuers(c.WorkloadIssuers)...)
 	errs = append(errs, c.checkBackup())
+	if err := CheckArchive(c.Archive); err != nil {
+		bad("archive: %w", err)
+	}
+	if err := CheckKeepLocal(c.KeepLocal, c.Archive); err != nil {
+		bad("keep_local is %v: %w", c.KeepLocal, err)
+	}
 	if c.Disk.MinFreePercent < -1 || c.Disk.MinFreePercent > 90 || c.Disk.BallastBytes < -1 {
 		bad("disk.min_free_percent must be between -1 and 90, and disk.ballast_bytes must be -1 or a size")
 	}
