@@ -31,6 +31,7 @@ var ErrArchive = errors.New("cannot read the archive")
 const (
 	archiveReadTimeout = 30 * time.Second
 	archiveLockTimeout = 5 * time.Second
+	maxPartLoads       = 4
 	partCacheBytes     = 96 << 20
 	decodedEventBytes  = 512 // memory of a decoded event beyond its bytes
 )
@@ -38,6 +39,7 @@ const (
 // partCache keeps the most recently used parts, decoded.
 type partCache struct {
 	loads singleflight.Group
+	slots chan struct{} // one for each running download
 
 	mu    sync.Mutex
 	parts []cachedPart // least recently used first
@@ -95,6 +97,12 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	events, err, _ := cache.loads.Do(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), archiveReadTimeout)
 		defer cancel()
+		select {
+		case cache.slots <- struct{}{}:
+			defer func() { <-cache.slots }()
+		case <-ctx.Done():
+			return nil, errors.New("other reads from the bucket are too slow")
+		}
 		object, err := s.log.cfg.Archive.Get(ctx, name, segment.MaxObjectBytes)
 		if err != nil {
 			return nil, err

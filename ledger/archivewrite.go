@@ -160,7 +160,7 @@ func (s *Snapshot) EvictionDue(t Tenant, at int64, days uint64) (next *ArchivedS
 	if err != nil || !certain(s.ident.genesis, quality) {
 		return nil, false, err
 	}
-	cutoff := at - int64(days)*day
+	cutoff := at - at%pruneLag - int64(days)*day // once an hour, because a compaction follows
 	if next = segmentAt(s.rows, t.Slot, evictedTo(s.rows, t.Slot)); next != nil && next.Segment.Last < cutoff {
 		return next, true, nil
 	}
