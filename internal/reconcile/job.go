@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -109,8 +110,14 @@ func (p *records) period(from, to int64) (_, _ int64, err error) {
 	return from, to, err
 }
 
-// match compares until b describes the final result: again if it narrowed the deployments, and
-// again if it resolved calls.
+// A gateway settles a call shortly after its response, and only then does the log have its request ID.
+const (
+	recentCalls = time.Minute
+	settleWait  = time.Second
+)
+
+// match compares until b describes the final result: again if settlements may have been on their
+// way, if it narrowed the deployments, and if it resolved calls.
 func (j *Job) match(ctx context.Context, p *records, b *kind.ReconcileBody, findings *os.File) (*match, error) {
 	compare := func(all bool) (*match, error) {
 		_, err := findings.Seek(0, io.SeekStart)
@@ -120,8 +127,17 @@ func (j *Job) match(ctx context.Context, p *records, b *kind.ReconcileBody, find
 		return p.compare(ctx, clusterEvents(ctx, j.Client, j.Tenant, b), b, all, findings)
 	}
 	m, err := compare(len(j.Deployments) == 0)
+	recent := !p.daily() && time.Since(utc(p.last)) < recentCalls
+	if err == nil && recent && m.Counts.OnlyProvider > 0 {
+		if err = ctxtime.Sleep(ctx, settleWait); err == nil {
+			m, err = compare(len(j.Deployments) == 0)
+		}
+	}
 	if err != nil {
 		return nil, err
+	}
+	if recent && m.Counts.OnlyProvider > 0 {
+		j.Warn("the files have calls of the last minute; one that is still running appears only at the provider until the gateway settles it")
 	}
 	for _, name := range j.Deployments {
 		if m.seen[name] == nil {

@@ -125,6 +125,11 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 	if probes == 0 {
 		t.Error("the gateway sent no probe")
 	}
+	recent := strings.Replace(file[len(file)-1], start.Format(time.RFC3339), start.Add(5*time.Hour).Format(time.RFC3339), 1)
+	writeFile(t, s.path("recent.csv"), file[0]+"\nreq_running"+recent[strings.Index(recent, ","):])
+	if _, err := finance.try(t.Context(), slices.Concat([]string{"inference", "reconcile", "recent.csv", "--fail-on-difference"}, period)...); !strings.Contains(fmt.Sprint(err), "still running") {
+		t.Errorf("got %v, want a warning about recent calls", err)
+	}
 	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != broken {
 		t.Errorf("got %v, want the billing role to be refused --resolve", err)
 	}

@@ -93,7 +93,7 @@ func (o *reconcileOptions) check(paths []string) (err error) {
 func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (err error) {
 	if env.Settings.From["token"] == cmdenv.FromLogin {
 		return cmdenv.UsageError(errors.New("a login reads only its own agent's calls, whatever your roles"),
-			"ask a tenant admin for `creto token create --role billing`, and set CRETO_ADDR, CRETO_TENANT and CRETO_TOKEN_FILE")
+			"ask a tenant admin for `creto token create --role billing --ttl 2160h --out FILE`, and set CRETO_ADDR, CRETO_TENANT and CRETO_TOKEN_FILE")
 	}
 	o.Warn = func(message string) { env.Infof("warning: %s", message) }
 	var result *reconcile.Result
