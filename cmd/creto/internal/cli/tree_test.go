@@ -140,6 +140,9 @@ func TestStoppedCluster(t *testing.T) {
 	if err := os.WriteFile("history.csv", []byte("id,time,type,subject,value\n1,2026-01-01,tokens,acme,1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile("bill.csv", []byte("request_id,time,model,input_tokens,output_tokens\nr,2026-01-01T00:00:00Z,m,1,1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	agentToken, err := registry.NewToken(bytes.NewReader(seed), nhi.ID{1})
 	if err != nil {
 		t.Fatal(err)
@@ -184,8 +187,8 @@ func TestStoppedCluster(t *testing.T) {
 		"contract create " + id + " 1", "contract list", "contract show " + id, "contract close " + id + " --reason x", "contract cancel " + id + " --reason x",
 		"stripe set --meter tokens=x", "stripe show", "stripe link " + id + " cus_1", "stripe unlink " + id, "stripe customers", "stripe sent", "stripe cancel 1.0 --reason x",
 		"stripe problems", "stripe resolve 1.0", "usage tree --meter tokens",
-		"inference register --authority human.key", "inference calls", "inference resolve 1 --unbilled", "inference proof 1 --wait 0",
-		"usage reverse 1 --reason wrong", "usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof",
+		"inference register --authority human.key", "inference calls", "inference resolve 1 --unbilled", "inference proof 1 --wait 0", "inference reconcile bill.csv",
+		"usage reverse 1 --reason wrong", "usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof", "usage statement 2026-01",
 		"account close " + id, "account reopen " + id, "account move " + id + " --to " + strings.Repeat("b", 25) + "y", "diff -f wanted", "apply -f wanted --yes", "export -f files",
 		"quota share " + id + "/tokens/month " + id + " 1", "quota grant " + id + "/tokens/month +1 --expires 2100-01-01 --reason x", "quota raise " + id + "/tokens/month +1 --for 4h --reason x",
 		"quota request " + id + "/tokens/month +1 --for 4h --reason x", "event forward --kafka 127.0.0.1:1 --topic x --cursor c",
