@@ -162,7 +162,7 @@ func (v *packVerifier) verify(ctx context.Context) (step string, _ error) {
 	events := func(visit func(*verify.Leaf, []byte) (bool, error)) (err error) {
 		o.Visit = func(leaf *verify.Leaf, _, payload []byte) (err error) {
 			if leaf.Index == index && leaf.Kind == kind.CallReconcile && leaf.Outcome.Code.Accepted() {
-				entry, err = DecodeEntry(leaf, payload)
+				entry, err = decodeEntry(leaf, payload)
 				return err
 			}
 			_, err = visit(leaf, payload)

@@ -44,7 +44,7 @@ func (j *Job) record(ctx context.Context, b *kind.ReconcileBody) (*Entry, error)
 		if err != nil {
 			return nil, err
 		}
-		old, err := DecodeEntry(e.Leaf, e.Payload)
+		old, err := decodeEntry(e.Leaf, e.Payload)
 		if err != nil {
 			return nil, err
 		}
@@ -73,8 +73,8 @@ func (j *Job) record(ctx context.Context, b *kind.ReconcileBody) (*Entry, error)
 	return &Entry{Index: r.Index, Time: r.Time.UnixNano(), Signer: j.Signer.ID(), Body: b}, nil
 }
 
-// DecodeEntry reads an accepted `inference.reconcile` event.
-func DecodeEntry(leaf *verify.Leaf, payload []byte) (*Entry, error) {
+// decodeEntry reads an accepted `inference.reconcile` event.
+func decodeEntry(leaf *verify.Leaf, payload []byte) (*Entry, error) {
 	ev, err := nhi.DecodeEvent(payload)
 	if err != nil {
 		return nil, fmt.Errorf("read entry %d: %w", leaf.Index, err)

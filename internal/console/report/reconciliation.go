@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/internal/reconcile"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -29,11 +29,15 @@ func (r *Reader) lastReconciliation(ctx context.Context) (*Reconciliation, error
 		if err != nil {
 			return nil, err
 		}
-		e, err := reconcile.DecodeEntry(event.Leaf, event.Payload)
+		ev, err := nhi.DecodeEvent(event.Payload)
 		if err != nil {
 			return nil, err
 		}
-		return &Reconciliation{e.Body, e.Index, e.Time, r.identityName(ctx, e.Signer)}, nil
+		body, err := kind.DecodeReconcileBody(ev.Body)
+		if err != nil {
+			return nil, err
+		}
+		return &Reconciliation{body, event.Leaf.Index, event.Leaf.Time, r.identityName(ctx, event.Leaf.Agent)}, nil
 	}
 	return nil, nil
 }

@@ -116,6 +116,11 @@ def encode_uint(value: int) -> bytes:
     return bytes((info,)) + value.to_bytes(size, "big")
 
 
+def encode_bytes(value: bytes) -> bytes:
+    """The one encoding of a byte string."""
+    return encode(value)
+
+
 def encode(value: object) -> bytes:
     """The one encoding of a value that decode can return."""
     if value is None or isinstance(value, bool):
