@@ -127,6 +127,14 @@ func (d *Document) ErrorAt(path, problem string) error {
 	return errorAt(0, "%s is missing: %s", path, problem)
 }
 
+// ErrorAtSecret is ErrorAt that omits a value that may contain a secret.
+func (d *Document) ErrorAtSecret(path, problem string) error {
+	if n := d.nodes[path]; n != nil {
+		return mismatchOfSecret(n, path, problem)
+	}
+	return d.ErrorAt(path, problem)
+}
+
 // DecodeConfig stores a YAML document in v by its yaml tags. It refuses unknown keys and values
 // with two readings. Unlike Parse, it accepts aliases and an empty file.
 func DecodeConfig(data []byte, v any, options ...Option) error {

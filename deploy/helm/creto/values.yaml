@@ -36,6 +36,7 @@ ledger:
   # Confirms that `creto cluster remove` has removed the nodes that a lower count stops.
   allowScaleDown: false
   # Settings of node.yaml (docs/reference/node-config.md). The chart sets addresses and paths.
+  # For an archive in S3, set archive and keep_local here, and any AWS variables in env.
   config:
     log:
       format: json

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
@@ -31,6 +32,8 @@ type File struct {
 	Providers []inference.DeploymentConfig `yaml:"providers"` // as written, without defaults
 	Admission string                       `yaml:"admission"` // Load sets the default
 	Teams     []Team                       `yaml:"teams"`
+	Archive   string                       `yaml:"archive"`
+	KeepLocal time.Duration                `yaml:"keep_local"`
 	Node      datadir.Config               `yaml:"node"`
 
 	Path     string   `yaml:"-"` // of the file itself
@@ -81,7 +84,7 @@ func Load(path string) (*File, error) {
 	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateNode()); err != nil {
+	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateArchive(), f.validateNode()); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -240,6 +243,14 @@ func (f *File) validateProviders() error {
 	return errors.Join(errs...)
 }
 
+func (f *File) validateArchive() error {
+	if err := datadir.CheckArchive(f.Archive); err != nil {
+		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("archive", err.Error()))
+	}
+	err := datadir.CheckKeepLocal(f.KeepLocal, f.Archive)
+	return f.require(err == nil, "keep_local", "%v", err)
+}
+
 // validateNode refuses the node.yaml settings that setup chooses itself.
 func (f *File) validateNode() error {
 	n := &f.Node
@@ -250,6 +261,7 @@ func (f *File) validateNode() error {
 		f.require(n.Advertise == datadir.AdvertiseConfig{}, "node.advertise", derived),
 		f.require(n.Peers == nil, "node.peers", derived),
 		f.require(n.Console.URL == "", "node.console.url", derived),
+		f.require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
 		f.require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
 }

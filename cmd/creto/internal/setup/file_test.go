@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
@@ -36,6 +38,50 @@ mail: {smtp: relay, from: creto@example.org}
 	} {
 		if err == nil || !strings.Contains(err.Error(), path+": "+want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestArchiveSettings(t *testing.T) {
+	load := func(lines string) (*File, error) {
+		path := filepath.Join(t.TempDir(), "creto.yaml")
+		if err := os.WriteFile(path, []byte(lines+`
+url: https://creto.example.org
+hosts: [10.0.0.1, 10.0.0.2, 10.0.0.3]
+admins: [ada]
+prices: https://prices.example.org/list.json
+providers: [{name: p, url: "https://models.example.org/v1"}]
+`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return Load(path)
+	}
+	f, err := load("archive: s3://history/creto?region=eu-west-1\nkeep_local: 30d")
+	if err != nil {
+		t.Fatal(err)
+	}
+	recovery, err := NewRecovery(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range f.Hosts {
+		s, err := nodeSettings(f, recovery, i, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c, err := datadir.ParseConfig(s[datadir.ConfigFile]); err != nil || c.Archive != f.Archive || c.KeepLocal != 30*24*time.Hour {
+			t.Errorf("node %d: got %s, %v, want the archive and 30 days", i, s[datadir.ConfigFile], err)
+		}
+	}
+	for lines, want := range map[string]string{
+		"archive: /srv/archive":           `line 1: archive is "/srv/archive": expected a URL, not a path; write file:///`,
+		"archive: s3://key:hunter2@b":     "line 1: archive: the URL must not contain credentials",
+		"keep_local: 30d":                 `line 1: keep_local is "30d": it needs an archive`,
+		"archive: s3://b\nkeep_local: 1d": `line 2: keep_local is "1d": write at least 2d`,
+		"node: {archive: 's3://b'}":       "line 1: node: move archive",
+	} {
+		if _, err := load(lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got %v, want %q and no secret", lines, err, want)
 		}
 	}
 }

@@ -84,6 +84,7 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	c.CADir, c.Certificates.ShareCA, c.PlainAPI = datadir.CADir, true, c.PlainAPI || f.plainHTTP()
 	c.Console.URL, c.Console.SinglePort = f.URL, true
 	c.Inference = datadir.InferenceConfig{Tenant: r.Tenant, Config: datadir.GatewayConfigFile, KeyFile: datadir.GatewayKeyFile}
+	c.Archive, c.KeepLocal = f.Archive, f.KeepLocal
 	if c.Backup.Dir == "" {
 		c.Backup.Dir = defaultBackupDir
 	}
