@@ -66,6 +66,10 @@ type DevConfig struct {
 	Witness datadir.WitnessConfig
 	Stripe  *datadir.StripeConfig // of the development tenant; its Tenant is ignored
 
+	// If Archive is set, these two replace the nodes' settings, also for later starts.
+	Archive   string
+	KeepLocal time.Duration
+
 	clocks     []timekeeper.Clock                         // of each node, instead of Clock
 	production bool                                       // the genesis does not say test
 	edit       func(i int, c *datadir.Config, o *Options) // changes a node before it starts; for tests
@@ -176,10 +180,40 @@ func (d *Dev) start(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+	if err := d.saveArchive(); err != nil {
+		return err
+	}
 	if err := d.makeTenant(ctx); err != nil {
 		return err
 	}
 	return d.writeTrust()
+}
+
+// saveArchive writes the archive settings to each node.yaml, so that a start without them still finds
+// old history. The nodes must be running, which shows that no other cluster uses the directory.
+func (d *Dev) saveArchive() error {
+	if d.cfg.Archive == "" {
+		return nil
+	}
+	for _, dir := range d.dirs {
+		path := filepath.Join(dir, datadir.ConfigFile)
+		cfg, err := datadir.LoadConfig(path)
+		if err != nil {
+			return err
+		}
+		if cfg.DataDir == dir { // LoadConfig's default
+			cfg.DataDir = ""
+		}
+		cfg.Archive, cfg.KeepLocal = d.cfg.Archive, d.cfg.KeepLocal
+		text, err := cfg.YAML()
+		if err != nil {
+			return err
+		}
+		if err := datadir.ReplaceFile(path, text, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // campaign has the node with the longest log ask for the first election. A node that is alone does so by itself.
@@ -321,6 +355,9 @@ func (d *Dev) startNode(ctx context.Context, i int, listeners []Listeners) error
 	cfg.RaftLog.FileBytes = cmp.Or(cfg.RaftLog.FileBytes, devLogFileBytes)
 	if d.cfg.Witness != (datadir.WitnessConfig{}) {
 		cfg.Witness = d.cfg.Witness
+	}
+	if d.cfg.Archive != "" {
+		cfg.Archive, cfg.KeepLocal = d.cfg.Archive, d.cfg.KeepLocal
 	}
 	if d.cfg.Stripe != nil {
 		cfg.Stripe = []datadir.StripeConfig{*d.cfg.Stripe}

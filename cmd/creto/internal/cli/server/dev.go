@@ -33,6 +33,8 @@ type devOptions struct {
 	upstream  upstreamOptions
 	sandbox   sandboxOptions
 	stripe    datadir.StripeConfig
+	archive   string
+	keepLocal string
 	sample    bool
 	run       Runner
 }
@@ -105,6 +107,8 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
 	c.Flags().StringVar(&o.admission, "admission", inference.AdmissionCommit, "`MODE` of the gateway: commit, or ahead to reserve each caller's next call in advance")
 	c.Flags().StringArrayVar(&o.upstream.settings, "upstream-set", nil, "deployment setting of gateway.yaml as `NAME=VALUE`, with a YAML value (repeatable)")
+	c.Flags().StringVar(&o.archive, "archive", "", "archive history at this `URL`: s3://BUCKET/PREFIX or file:///DIR; --dir remembers it")
+	c.Flags().StringVar(&o.keepLocal, "keep-local", "", "`DURATION` that nodes keep archived events, at least 2d; needs --archive (default: forever)")
 	c.Flags().BoolVar(&o.sandbox.enabled, "sandbox", false, "also run a sandbox node")
 	c.Flags().StringVar(&o.sandbox.config, "sandbox-config", "", "the sandbox node's configuration `FILE`")
 	c.Flags().StringVar(&o.stripe.KeyFile, "stripe-key-file", "", "`FILE` with a Stripe test key, mode 0600")
@@ -139,6 +143,10 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	}
 	if err := inference.CheckAdmission(o.admission); err != nil {
 		return cmdenv.UsageError(fmt.Errorf("--admission is %q: %w", o.admission, err))
+	}
+	keepLocal, err := o.checkArchive()
+	if err != nil {
+		return cmdenv.UsageError(err)
 	}
 	var fill bool
 	if o.sample {
@@ -175,7 +183,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	cfg := node.DevConfig{Dir: dir, Port: port, Version: cmdenv.BuildVersion().Version}
+	cfg := node.DevConfig{Dir: dir, Port: port, Archive: o.archive, KeepLocal: keepLocal, Version: cmdenv.BuildVersion().Version}
 	if cfg.Stripe, err = devStripe(o.stripe); err != nil {
 		return err
 	}
@@ -293,6 +301,24 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		return cmdenv.LocalError(err)
 	}
 	return nil
+}
+
+// checkArchive checks --archive and --keep-local, and returns the latter.
+func (o *devOptions) checkArchive() (time.Duration, error) {
+	if err := datadir.CheckArchive(o.archive); err != nil {
+		return 0, fmt.Errorf("--archive: %w", err)
+	}
+	if o.keepLocal == "" {
+		return 0, nil
+	}
+	keep, err := cmdenv.ParseDuration(o.keepLocal)
+	switch {
+	case err != nil || keep < datadir.MinKeepLocal:
+		return 0, fmt.Errorf("--keep-local is %q: write a duration of at least 2d, such as 30d", o.keepLocal)
+	case o.archive == "":
+		return 0, errors.New("--keep-local requires --archive")
+	}
+	return keep, nil
 }
 
 // running reports whether there is such a process.
