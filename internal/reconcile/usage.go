@@ -53,21 +53,21 @@ func ledgerStatement(u usage, currency string) statement {
 
 // differences names the provider's figures that are not between Creto's low and high figures.
 // Costs are equal if they differ by less than rounding.
-func (p statement) differences(low, high usage, currency string, rounding int64) (names []string) {
+func (s statement) differences(low, high usage, currency string, rounding int64) (names []string) {
 	check := func(name string, equal bool) {
 		if !equal {
 			names = append(names, name)
 		}
 	}
 	within := func(n, low, high int64) bool { return n >= low && n <= high }
-	if p.tokens {
+	if s.tokens {
 		// Without cache columns, a file may or may not count cached tokens as input.
-		check("input tokens", within(p.input, low.input, high.input) || !p.cache && within(p.input, low.prompt(), high.prompt()))
-		check("cached tokens", !p.cache || within(p.cacheRead, low.cacheRead, high.cacheRead) && within(p.cacheWrite, low.cacheWrite, high.cacheWrite))
-		check("output tokens", within(p.output, low.output, high.output))
+		check("input tokens", within(s.input, low.input, high.input) || !s.cache && within(s.input, low.prompt(), high.prompt()))
+		check("cached tokens", !s.cache || within(s.cacheRead, low.cacheRead, high.cacheRead) && within(s.cacheWrite, low.cacheWrite, high.cacheWrite))
+		check("output tokens", within(s.output, low.output, high.output))
 	}
-	if p.priced {
-		check("cost", cmp.Or(p.currency, currency) == currency && within(p.cost, low.cost-rounding+1, high.cost+rounding-1))
+	if s.priced {
+		check("cost", cmp.Or(s.currency, currency) == currency && within(s.cost, low.cost-rounding+1, high.cost+rounding-1))
 	}
 	return names
 }
