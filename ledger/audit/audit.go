@@ -125,7 +125,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 		}
 		for more := true; more && !a.cfg.Paused(); {
 			var err error
-			if more, err = a.Step(ctx); errors.Is(err, ledger.ErrCorrupt) {
+			if more, err = a.Step(ctx); errors.Is(err, ledger.ErrCorrupt) || errors.Is(err, ledger.ErrArchive) {
 				// It is for the scrub to stop a node whose disk is damaged; what cannot be read is not vouched for.
 				a.cfg.Logger.Error("audit waits", "err", err)
 				break
@@ -207,9 +207,12 @@ func (a *Auditor) next() (from, to uint64, slots uint32, err error) {
 
 // slot verifies what one log has got in the epochs after from, to and with to.
 func (a *Auditor) slot(ctx context.Context, st *state, slot uint32, from, to uint64, gap *bool) error {
-	lo, hi, err := a.sizes(slot, from, to)
+	lo, hi, evicted, err := a.sizes(slot, from, to)
 	if err != nil {
 		return err
+	}
+	if lo < min(hi, evicted) { // or a new node would download the whole archive
+		lo, *gap = evicted, true
 	}
 	var last checked
 	applied := a.cfg.Log.AppliedIndex() // when the last rest ended
@@ -257,11 +260,11 @@ func (a *Auditor) timed(work func() error) (rest time.Duration, err error) {
 	return a.pace.rest(wall, spent-cpu, known && still), err
 }
 
-// sizes are those of a log that two epochs sealed.
-func (a *Auditor) sizes(slot uint32, from, to uint64) (lo, hi uint64, err error) {
+// sizes are those of a log that two epochs sealed, and the index before which it is evicted.
+func (a *Auditor) sizes(slot uint32, from, to uint64) (lo, hi, evicted uint64, err error) {
 	snap, err := a.cfg.Log.Read()
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
 	defer snap.Close()
 	for _, e := range []struct {
@@ -276,11 +279,15 @@ func (a *Auditor) sizes(slot uint32, from, to uint64) (lo, hi uint64, err error)
 			continue // the log begins later
 		}
 		if err != nil {
-			return 0, 0, err
+			return 0, 0, 0, err
 		}
 		*e.size = head.Size
 	}
-	return lo, hi, nil
+	if lo == hi {
+		return lo, hi, 0, nil
+	}
+	archive, err := snap.ArchiveStatus(slot)
+	return lo, hi, archive.EvictedTo, err
 }
 
 // checked remembers the last signature, since the leaves of a batch follow one another.
