@@ -38,6 +38,7 @@ type roller struct {
 	shape   string
 	omitted []uint64 // the keys of back, ascending
 	read    uint64   // leaves read from the log
+	archive ledger.ArchiveStatus
 
 	buildOnly bool      // save the rollups, but add nothing to the draft
 	reached   time.Time // of the first leaf of the current range
@@ -57,7 +58,10 @@ func newRoller(w *window, d *invoice.Draft) *roller {
 
 // run divides the window into UTC days, and into hours where it covers only part of a day.
 // Times only choose the ranges: any division gives the same result.
-func (r *roller) run(ctx context.Context) error {
+func (r *roller) run(ctx context.Context) (err error) {
+	if r.archive, err = r.snap.ArchiveStatus(r.tenant.Slot); err != nil {
+		return err
+	}
 	r.draft.Begin(r.first)
 	at := time.Unix(0, r.q.From)
 	r.reached = at
@@ -65,7 +69,7 @@ func (r *roller) run(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		committed, err := leafTime(r.snap, r.tenant, first)
+		committed, err := r.timeOf(first, at)
 		if err != nil {
 			return err
 		}
@@ -87,6 +91,21 @@ func (r *roller) run(ctx context.Context) error {
 	return nil
 }
 
+// timeOf returns a leaf's commit time. If the leaf is evicted and its day begins at or after start,
+// it returns some time of that day instead, which needs no bucket.
+func (r *roller) timeOf(index uint64, start time.Time) (time.Time, error) {
+	if index < r.archive.EvictedTo {
+		s, err := r.snap.ArchivedSegment(r.tenant.Slot, index)
+		if err != nil {
+			return time.Time{}, err
+		}
+		if first := time.Unix(0, s.Segment.First).UTC(); !first.Truncate(day).Before(start) {
+			return first, nil
+		}
+	}
+	return leafTime(r.snap, r.tenant, index)
+}
+
 func leafTime(s *ledger.Snapshot, t ledger.Tenant, index uint64) (time.Time, error) {
 	raw, err := s.Leaf(t.Slot, index)
 	if err != nil {
@@ -103,13 +122,18 @@ var errLonger = errors.New("the day's rollup extends past the window")
 
 // addUnit adds the leaves from first to the end of its day or hour, and returns the next index.
 func (r *roller) addUnit(ctx context.Context, first uint64, committed time.Time, unit time.Duration) (uint64, error) {
-	end, err := r.snap.IndexAt(r.tenant.Slot, committed.Truncate(unit).Add(unit).UnixNano())
+	until := committed.Truncate(unit).Add(unit).UnixNano()
+	end, err := r.snap.IndexAt(r.tenant.Slot, until)
 	if err != nil {
 		return 0, err
 	}
 	end = min(max(end, first+1), r.end)
 	store := r.q.Rollups
-	if end-first < store.minLeaves {
+	minLeaves := store.minLeaves
+	if unit == day && r.archive.To > 0 && until <= r.snap.Time() {
+		minLeaves = 1 // after eviction, scanning even one leaf needs the bucket
+	}
+	if end-first < minLeaves {
 		return end, r.scan(ctx, first, end)
 	}
 	name := rollupName(r.tenant.Slot, first, r.shape+unit.String())
@@ -124,7 +148,7 @@ func (r *roller) addUnit(ctx context.Context, first uint64, committed time.Time,
 	case u.Omitted != r.omittedDigest(first, u.End):
 		u = &rollup{End: first}
 	}
-	if end-u.End >= store.minLeaves && len(u.Listed) < maxListed {
+	if end-u.End >= minLeaves && len(u.Listed) < maxListed {
 		if err := r.extend(ctx, name, u, first, end); err != nil {
 			return 0, err
 		}
