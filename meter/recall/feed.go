@@ -48,8 +48,14 @@ func (f *feed) advance(m *meter.Meter, snap *ledger.Snapshot, v ledger.View, slo
 		return f.news, nil
 	}
 	n := news{size: size, latest: f.news.latest, shortages: make(map[meter.Shortage]uint64)}
+	// Evicted events are older than every lease.
+	archive, err := snap.ArchiveStatus(slot)
+	if err != nil {
+		return news{}, err
+	}
+	from := max(f.news.size, archive.EvictedTo)
 	for _, name := range f.causes {
-		p, err := snap.List(slot, ledger.Query{Kind: name, FromIndex: f.news.size, NewestFirst: true, Limit: 1})
+		p, err := snap.List(slot, ledger.Query{Kind: name, FromIndex: from, NewestFirst: true, Limit: 1})
 		if err != nil {
 			return news{}, err
 		}
@@ -57,7 +63,7 @@ func (f *feed) advance(m *meter.Meter, snap *ledger.Snapshot, v ledger.View, slo
 			n.latest = max(n.latest, p.Events[0].Index+1)
 		}
 	}
-	p, err := snap.List(slot, ledger.Query{Outcome: new(verify.OutcomeQuotaExhausted), FromIndex: f.news.size, NewestFirst: true, Limit: maxRefusals})
+	p, err := snap.List(slot, ledger.Query{Outcome: new(verify.OutcomeQuotaExhausted), FromIndex: from, NewestFirst: true, Limit: maxRefusals})
 	if err != nil {
 		return news{}, err
 	}

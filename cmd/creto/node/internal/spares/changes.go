@@ -42,6 +42,10 @@ func ChangesSince(snap *ledger.Snapshot, v ledger.View, from uint64) *Changes {
 	if c.before > 0 || from == end {
 		return c
 	}
+	if archive, err := snap.ArchiveStatus(v.Tenant().Slot); err != nil || from < archive.EvictedTo {
+		c.before = end // a call must not wait for the bucket
+		return c
+	}
 	needsDetail := func(leaf *verify.Leaf) bool {
 		return leaf.Outcome.Code == verify.OutcomeQuotaExhausted || leaf.Kind == access.Token
 	}
