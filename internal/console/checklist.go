@@ -46,6 +46,10 @@ func (c *Console) readChecklist(r *request) (list *checklist, err error) {
 		if !l.Gateway && (hasRows(state.View, meter.TableUsage, nil) || hasRows(state.View, oversight.TableRequest, nil)) {
 			return nil
 		}
+		// A tenant with evicted events is not new, and its last call may be in the archive.
+		if archive, err := state.Log().ArchiveStatus(state.Tenant().Slot); err != nil || archive.Evicted > 0 {
+			return err
+		}
 		calls, err := state.Log().List(state.Tenant().Slot, ledger.Query{Kind: kind.CallSettle, NewestFirst: true, Limit: 1})
 		if err == nil && len(calls.Events) == 0 {
 			l.Account, list = hasRows(state.View, meter.TableAccount, nil), &l

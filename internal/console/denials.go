@@ -140,13 +140,28 @@ type denialSummary struct {
 	Count int
 	More  bool
 	From  string // the first day that is counted
+	Days  int64
 }
 
 func (c *Console) summarizeDenials(r *request) (out denialSummary, err error) {
 	from, _ := timeline.Day(time.Unix(0, r.Now).UTC().AddDate(0, 0, 1-recentDays))
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		// The overview must not depend on the archive, so it counts only days that the nodes have.
+		archive, err := state.Log().ArchiveStatus(state.Tenant().Slot)
+		if err != nil {
+			return err
+		}
+		if archive.EvictedTo > 0 {
+			last, err := state.Log().ArchivedSegment(state.Tenant().Slot, archive.EvictedTo-1)
+			if err != nil {
+				return err
+			}
+			if last.Segment.Last >= from.UnixNano() {
+				_, from = timeline.Day(time.Unix(0, last.Segment.Last).UTC())
+			}
+		}
 		found, next, err := listDenials(r, state, ledger.Query{FromTime: from.UnixNano()})
-		out = denialSummary{len(found), next != 0, from.Format(time.DateOnly)}
+		out = denialSummary{len(found), next != 0, from.Format(time.DateOnly), 1 + (r.Now-from.UnixNano())/int64(24*time.Hour)}
 		return err
 	})
 	return out, err

@@ -91,7 +91,9 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 	if s.export && q.Get("table") == statementTable {
 		return s, r.statement(ctx, s, req)
 	}
-	if s.Reconciliation, err = r.lastReconciliation(ctx); err != nil {
+	if s.Reconciliation, err = r.lastReconciliation(ctx); status.Code(err) == codes.Unavailable { // it can be in the archive
+		s.Notes = append(s.Notes, "The last reconciliation cannot be read now.")
+	} else if err != nil {
 		return nil, err
 	}
 	if s.Book == "" {

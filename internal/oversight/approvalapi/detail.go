@@ -74,8 +74,12 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	d := s.summary(a)
 	d.Names, d.Reason = s.names, s.Reason(a)
 	s.addArguments(d, a)
-	if e, err := s.snap.Event(s.Tenant().Slot, a.ID); err == nil {
-		d.Erased = e.Erased != nil && len(e.Leaf.Addenda) > 0
+	// Not Snapshot.Event, which would fetch an evicted signature.
+	if erased, err := s.snap.Erased(s.Tenant().Slot, a.ID); err != nil {
+		return nil, err
+	} else if erased != nil {
+		leaf, ok := s.Leaf(a.ID)
+		d.Erased = ok && len(leaf.Addenda) > 0
 	}
 	d.Memory = s.memory(a)
 	if reader == a.Agent {
