@@ -285,7 +285,7 @@ func (s *Server) open() error {
 		if objects, err = bucket.Open(s.cfg.Archive); err != nil {
 			return err
 		}
-		cfg.Archive = objects
+		cfg.Archive = archive.NewReader(objects)
 	}
 	if s.opt.editLedger != nil {
 		s.opt.editLedger(&cfg)
