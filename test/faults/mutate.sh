@@ -220,7 +220,7 @@ mutation cited-signatures-are-pruned ./ledger 'TestPruningDoesNotDependOnBatches
 mutation pruning-shares-a-batch ./ledger 'TestPruningDoesNotDependOnBatches' ledger/command.go \
 	'CommandType(data[4]) >= CommandPrune' 'CommandType(data[4]) > CommandDispute'
 mutation pruned-events-are-taken-again ./ledger 'TestRetentionPrunesAPrefix' ledger/events.go \
-	'		case tooOld(v, ev):' '		case tooOld(v, ev) && a.genesis.Test:'
+	'		case tooOld(v, ev, at.Time):' '		case tooOld(v, ev, at.Time) && a.genesis.Test:'
 mutation erased-keys-come-back ./ledger 'TestKEKIsRotated' ledger/kekrotate.go \
 	'		if !ok || sha256.Sum256(old) != w.Old {' '		if ok && sha256.Sum256(old) != w.Old {'
 mutation late-keys-are-forgotten ./ledger 'TestKEKIsRotated' ledger/addenda.go \
