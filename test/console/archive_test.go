@@ -39,11 +39,11 @@ func TestEvictedDay(t *testing.T) {
 	expect.Until(t, "eviction", func() bool {
 		var shown struct {
 			Archive struct {
-				Evicted string `json:"removed_from_nodes"`
+				Evicted int `json:"removed_from_nodes"`
 			}
 		}
 		check(t, json.Unmarshal([]byte(do("retention show -o json")), &shown))
-		return shown.Archive.Evicted == "1"
+		return shown.Archive.Evicted == 1
 	})
 
 	days, err := filepath.Glob(filepath.Join(archive, "*", "*-02"))

@@ -76,7 +76,6 @@ func TestArchivedMonth(t *testing.T) {
 	writeFile(t, m.path("bill.csv"), strings.Join(m.bill, "\n"))
 	m.creto("inference reconcile bill.csv --fail-on-difference --time-zone UTC" + period)
 	m.creto("invoice run --issue --out invoices --period " + month + asAuthority)
-	m.creto("ledger trust --out trust.txt")
 	totals := []string{"usage query --group-by meter" + period, "usage cost" + period, "usage cost --group-by model" + period}
 	history := []string{
 		"usage statement " + month, "inference reconcile bill.csv --time-zone UTC -o json" + period,
@@ -321,7 +320,7 @@ func (m *archivedMonth) outputs(commands []string) map[string]string {
 }
 
 // checkpointLine matches the lines of a report that depend on when the evidence was fetched.
-var checkpointLine = regexp.MustCompile(`(?m)^.*\b(checkpoint|cosigned|anchor)\b.*$`)
+var checkpointLine = regexp.MustCompile(`(?m)^.*\b(spine|checkpoint|cosigner|bytes)\b.*$`)
 
 // evidence downloads the month's evidence to a directory, and returns what it shows offline.
 func (m *archivedMonth) evidence(dir, period string) map[string]string {

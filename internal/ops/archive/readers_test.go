@@ -13,6 +13,8 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/audit"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/recall"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -42,6 +44,21 @@ func TestNewAuditorSkipsEvictedEvents(t *testing.T) {
 	if got := auditor.Status(); got.Leaves != 1 || got.From != got.To {
 		t.Errorf("got %+v, want the one new epoch", got)
 	}
+}
+
+func TestLeaseRecallsNeedNoBucket(t *testing.T) {
+	w := newWorld(t)
+	w.Accepted(w.Submit(w.event(0, "quota.writeoff"))...)
+	w.pass(11 * day)
+	w.mustSettle()
+	w.bucket.fail = func(string, string) bool { return true }
+	follower := recall.NewHub(meter.New()).Follow(recall.Holder{Tenant: w.Tenant, ID: w.agents[0].ID})
+	defer follower.Close()
+	w.read(func(s *ledger.Snapshot) {
+		if _, _, err := follower.Look(s); err != nil || w.status().Evicted != 1 {
+			t.Errorf("got %v with %+v, want one evicted event and no error", err, w.status())
+		}
+	})
 }
 
 type hangingBucket struct {

@@ -116,6 +116,7 @@ func kinds() []ledger.Kind {
 		{Name: "approval.request", Handler: handler{}},
 		{Name: "sandbox.claim", Handler: handler{}, Open: open},
 		{Name: "sandbox.report", Handler: handler{}},
+		{Name: "quota.writeoff", Handler: handler{}},
 		{Name: "test.recall", Handler: handler{}},
 	}
 }
