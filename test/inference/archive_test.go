@@ -122,6 +122,7 @@ func TestArchivedMonth(t *testing.T) {
 
 	t.Log("the archive gives the same answers")
 	m.store.Start(t)
+	m.store.downloads.Store(0)
 	m.same("history", wantHistory, m.outputs(history))
 	m.same("evidence", wantEvidence, m.evidence("after", period))
 	if m.store.downloads.Load() == 0 {
