@@ -312,6 +312,26 @@ groups:
           summary: "{{ $labels.cluster }}: leaves of class {{ $labels.class }} are past retention in {{ $value }} tenants and pruning is stalled"
           runbook_url: docs/runbooks/pruning-stuck.md
 
+      # Only the leader reports these two.
+      - alert: CretoArchiveFailing
+        expr: max by (cluster) (creto_archive_failing) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: the leader cannot write, verify or delete archive objects"
+          runbook_url: docs/runbooks/archive.md
+
+      # An event normally waits for up to an hour.
+      - alert: CretoArchiveBehind
+        expr: max by (cluster) (creto_archive_lag_seconds) > 3 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: an event has waited {{ $value | humanizeDuration }} for the archive"
+          runbook_url: docs/runbooks/archive.md
+
       # A hold is somebody's decision: after a year somebody should look whether it still is.
       - alert: CretoHoldOld
         expr: max by (cluster) (creto_legal_hold_age_seconds) > 365 * 86400

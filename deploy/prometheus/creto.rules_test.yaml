@@ -688,6 +688,37 @@ tests:
               runbook_url: docs/runbooks/vault-token.md
       - {alertname: CretoVaultTokenExpires, eval_time: 26m}
       - {alertname: CretoVaultTokenExpired, eval_time: 26m}
+  - name: the archive fails across a leader change and recovers; a short outage is quiet
+    interval: 1m
+    input_series:
+      - series: 'creto_archive_failing{job="creto", cluster="c", instance="n1"}'
+        values: '1x9 0x20'
+      - series: 'creto_archive_failing{job="creto", cluster="c", instance="n2"}'
+        values: '0x9 1x9 0x10'
+      - series: 'creto_archive_lag_seconds{job="creto", cluster="c", instance="n1"}'
+        values: '14400x9 0x20'
+      - series: 'creto_archive_lag_seconds{job="creto", cluster="c", instance="n2"}'
+        values: '0x9 14400x9 3600x10'
+      - series: 'creto_archive_failing{job="creto", cluster="d", instance="n3"}'
+        values: '0x9 1x9 0x10'
+    alert_rule_test:
+      - {alertname: CretoArchiveFailing, eval_time: 14m}
+      - alertname: CretoArchiveFailing
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: "c: the leader cannot write, verify or delete archive objects"
+              runbook_url: docs/runbooks/archive.md
+      - alertname: CretoArchiveBehind
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: "c: an event has waited 4h 0m 0s for the archive"
+              runbook_url: docs/runbooks/archive.md
+      - {alertname: CretoArchiveFailing, eval_time: 26m}
+      - {alertname: CretoArchiveBehind, eval_time: 26m}
   - name: a gateway has each fault
     interval: 1m
     input_series:

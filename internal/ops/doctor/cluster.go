@@ -35,6 +35,7 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 		r.checkRenewal(up)
 		r.checkReplacement()
 		r.checkSchedules(up)
+		r.checkArchive(up, view)
 	}
 	for _, n := range nodes {
 		switch {

@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// maxArchiveLag is the threshold of the alert CretoArchiveBehind.
+const maxArchiveLag = 3 * time.Hour
+
+// checkArchive checks that the nodes have the same archive settings, and that the leader keeps up.
+func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
+	c, addrs := r.check("archive", "archive", Node{}), map[string][]string{}
+	for _, n := range up {
+		settings := archiveSettings(n.Status.GetArchive())
+		addrs[settings] = append(addrs[settings], n.Addr)
+	}
+	if len(addrs) > 1 {
+		var parts []string
+		for _, settings := range slices.Sorted(maps.Keys(addrs)) {
+			parts = append(parts, settings+" on "+strings.Join(addrs[settings], ", "))
+		}
+		c.warn("set the same `archive` and `keep_local` in every node.yaml, and restart one node at a time", "settings differ: %s", strings.Join(parts, "; "))
+	}
+
+	const fixError = "fix the cause in the message; nodes keep the events, and the leader retries"
+	st := view.GetArchive()
+	switch lag := time.Duration(st.GetLagNs()); {
+	case st == nil:
+	case view.GetLeaderId() != view.GetNodeId():
+		c.ok("not checked: only the leader knows the archive's progress, and it did not respond")
+	case st.GetError() != "" && lag > day:
+		c.fail(fixError, "events have waited for %s: %s", span(lag), st.GetError())
+	case st.GetError() != "":
+		c.warn(fixError, "the last attempt failed: %s", st.GetError())
+	case lag > maxArchiveLag:
+		c.warn("wait if the lag is falling; otherwise check the leader's load and its connection to the bucket", "the oldest event that is not archived is %s old", span(lag))
+	case len(addrs) == 1:
+		c.ok("up to date: %s", archiveSettings(st))
+	}
+}
+
+func archiveSettings(st *cretov1.ArchiveStatus) string {
+	switch keep := time.Duration(st.GetKeepLocalNs()); {
+	case st == nil:
+		return "no archive"
+	case keep == 0:
+		return st.GetUrl() + " without keep_local"
+	default:
+		return fmt.Sprintf("%s with keep_local %dd", st.GetUrl(), (keep+day-1)/day) // eviction rounds up too
+	}
+}

@@ -1,0 +1,55 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+func TestArchive(t *testing.T) {
+	type settings = cretov1.ArchiveStatus
+	status := func(lag time.Duration, err string) *settings {
+		return &settings{Url: "s3://b", KeepLocalNs: int64(30 * day), LagNs: int64(lag), Error: err}
+	}
+	idle := status(0, "")
+	for _, c := range []struct {
+		follower, leader *settings
+		leaderDown       bool
+		want             []string
+	}{
+		{},
+		{follower: idle, leader: status(time.Hour, ""), want: []string{"ok: up to date: s3://b with keep_local 30d"}},
+		{follower: idle, leaderDown: true, want: []string{"ok: not checked"}},
+		{follower: idle, leader: status(5*time.Hour, ""), want: []string{"warning: the oldest event that is not archived is 5 hours old"}},
+		{follower: idle, leader: status(0, "access denied"), want: []string{"warning: the last attempt failed: access denied"}},
+		{follower: idle, leader: status(2*day, "access denied"), want: []string{"failure: events have waited for 2 days: access denied"}},
+		{follower: idle, want: []string{"warning: settings differ: no archive on n1; s3://b with keep_local 30d on n0"}},
+		{follower: &settings{Url: "s3://c", KeepLocalNs: idle.GetKeepLocalNs()}, leader: idle, want: []string{"warning: settings differ"}},
+		{follower: &settings{Url: "s3://b"}, leader: status(0, "timeout"), want: []string{"warning: settings differ", "warning: the last attempt failed"}},
+	} {
+		var nodes []Node
+		for i, st := range []*settings{c.follower, c.leader} {
+			if id := fmt.Sprint("n", i); i == 0 || !c.leaderDown {
+				nodes = append(nodes, Node{ID: id, Addr: id, Status: &cretov1.StatusResponse{NodeId: id, LeaderId: "n1", Archive: st}})
+			}
+		}
+		r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}
+		r.CheckCluster(nodes, nil)
+		var got []string
+		for _, f := range r.Findings {
+			if f.Check == "archive" {
+				got = append(got, string(f.Level)+": "+f.Message)
+			}
+		}
+		same := len(got) == len(c.want)
+		for i := 0; same && i < len(got); i++ {
+			same = strings.HasPrefix(got[i], c.want[i])
+		}
+		if !same {
+			t.Errorf("follower %v, leader %v: got %q, want %q", c.follower, c.leader, got, c.want)
+		}
+	}
+}
