@@ -32,6 +32,7 @@ func TestGuides(t *testing.T) {
 	lane.E2E(t)
 	path := binaryDir(t) + ":" + os.Getenv("PATH")
 	t.Run("README", func(t *testing.T) { runReadme(t, path) })
+	t.Run("archive", func(t *testing.T) { runPage(t, "docs/operations/archive.md", "sh", path) })
 	guides, err := filepath.Glob(filepath.Join(root, "docs/guides/*.md"))
 	if err != nil || len(guides) == 0 {
 		t.Fatalf("got guides %v, %v, want at least one", guides, err)

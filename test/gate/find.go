@@ -67,7 +67,7 @@ func walkGoFiles(tree fs.FS, visit func(name string) error) error {
 // without its extension. The gate selects and repeats those subtests one by one.
 var subtestFiles = map[string][]string{
 	"cmd/creto TestScripts": {"cmd/creto/testdata/*.txt"},
-	"test/docs TestGuides":  {"README.md", "docs/guides/*.md"},
+	"test/docs TestGuides":  {"README.md", "docs/guides/*.md", "docs/operations/archive.md"},
 }
 
 // subtests returns the subtests of a test in subtestFiles, and any other test as it is.
