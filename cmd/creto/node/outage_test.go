@@ -339,6 +339,9 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "RetentionService.ListErasures stale", as: token, req: &cretov1.ListErasuresRequest{Tenant: tenant, Consistency: stale}},
 		{row: "RetentionService.GetKeyEncryption", as: admin, req: &cretov1.GetKeyEncryptionRequest{}},
 
+		{row: "ArchiveService.WriteArchive", as: token, req: &cretov1.WriteArchiveRequest{Tenant: tenant}},
+		{row: "ArchiveService.ForwardArchive", as: voter, req: &cretov1.ForwardArchiveRequest{Request: &cretov1.WriteArchiveRequest{Tenant: tenant}}},
+
 		{row: "ClusterService.Status", as: admin, req: &cretov1.StatusRequest{}},
 		{row: "ClusterService.Join", as: nobody, req: &cretov1.JoinRequest{Token: joinToken, Role: "voter", NodeId: newNode[:], Csr: csr, PublicKey: newKey, Possession: newKey}},
 		{row: "ClusterService.Renew", as: voter, req: &cretov1.RenewRequest{Csr: csr}},
@@ -449,7 +452,7 @@ func testOutage(t *testing.T, checkLatency bool) {
 
 func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
 	// The page is about the timers of a default configuration.
-	c := startDev(t, DevConfig{Raft: datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}})
+	c := startDev(t, DevConfig{Raft: datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}, configure: archiveIn(t.TempDir())})
 	i := c.Leader()
 	eventually(t, "a leader", func() bool { i = c.Leader(); return i >= 0 })
 	if !led {

@@ -57,6 +57,9 @@ var notReads = map[string]bool{
 	cretov1.ToolService_PrepareApproval_FullMethodName:        true, // the first step of a write
 	cretov1.WatchService_Watch_FullMethodName:                 true, // tells what happens, each message with its index and time
 
+	cretov1.ArchiveService_WriteArchive_FullMethodName:   true,
+	cretov1.ArchiveService_ForwardArchive_FullMethodName: true,
+
 	cretov1.CertificateService_GetCAStatus_FullMethodName:   true,
 	cretov1.CertificateService_ChangeCA_FullMethodName:      true,
 	cretov1.CertificateService_ApplyCAChange_FullMethodName: true,

@@ -166,7 +166,7 @@ func TestStoppedCluster(t *testing.T) {
 		"retention terms --log-days 1 --backup-days 1", "delegation show " + link, "event get 1", "event list", "event submit --kind usage --body {}", "event tail",
 		"identity create --type agent --out new.key --plain", "identity erase 1", "identity list", "identity register human.key", "identity resume " + id,
 		"identity revoke " + id, "identity rotate " + id + " --out next.key --plain", "identity show " + id, "identity suspend " + id, "ledger checkpoint", "ledger audit",
-		"ledger consistency 1 2", "ledger export --from 1h --out e", "ledger proof 1 --out p", "ledger trust", "load --events 1", "meter define x --unit y", "meter list", "meter retire x", "meter show x", "meter query x",
+		"ledger archive", "ledger consistency 1 2", "ledger export --from 1h --out e", "ledger proof 1 --out p", "ledger trust", "load --events 1", "meter define x --unit y", "meter list", "meter retire x", "meter show x", "meter query x",
 		"customer create " + id + " --currency EUR", "customer update " + id, "customer list", "customer show " + id, "customer payer " + id, "customer unassigned",
 		"customer assign " + link + " " + id, "plan set x --currency EUR", "plan list", "plan show x", "subscription create " + id + " x", "subscription change " + id + " x",
 		"subscription list", "subscription pause " + id, "subscription resume " + id, "subscription cancel " + id, "policy show",

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func archiveIn(dir string) func(int, *datadir.Config) {
+	return func(_ int, c *datadir.Config) { c.Archive = "file://" + filepath.ToSlash(dir) }
+}
+
+func TestFailingArchiveIsReported(t *testing.T) {
+	lane.Integration(t)
+	dir := filepath.Join(t.TempDir(), "archive")
+	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file in place of the directory
+		t.Fatal(err)
+	}
+	c := startDev(t, DevConfig{Nodes: 1, configure: archiveIn(dir)})
+	s, metrics := c.Servers()[0], prometheus.NewRegistry()
+	metrics.MustRegister(archiveMetrics(s)...)
+	afterRound := func() (failing float64, lag time.Duration) {
+		_, _ = s.archiver.Round(t.Context()) // the metrics have the result
+		families, err := metrics.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		value := func(i int) float64 { return families[i].GetMetric()[0].GetGauge().GetValue() }
+		return value(0), time.Duration(value(1)) * time.Second
+	}
+
+	c.Clock.Advance(4 * time.Hour)
+	eventually(t, "both alerts' conditions", func() bool {
+		failing, lag := afterRound()
+		return failing == 1 && lag >= 4*time.Hour
+	})
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the archive to recover", func() bool {
+		failing, lag := afterRound()
+		return failing == 0 && lag < time.Hour
+	})
+}

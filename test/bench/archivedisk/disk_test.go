@@ -1,0 +1,161 @@
+package archivedisk
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/ops/archive"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	day       = 24 * time.Hour
+	keepLocal = 30 * day
+	twoMonths = 61 // days
+	tenMonths = 304
+)
+
+// tableGroups names the tables of ledger/internal/store/DESIGN.md that can grow.
+var tableGroups = []struct {
+	name   string
+	tables []ledger.Table
+}{
+	{"leaves", []ledger.Table{0x03}}, // with those of the system log and the spine
+	{"payloads", []ledger.Table{0x04}},
+	{"signatures", []ledger.Table{0x05, 0x1d}},
+	{"tiles", []ledger.Table{0x06}},
+	{"requests", []ledger.Table{0x07}},
+	{"heads", []ledger.Table{0x08, 0x09}},
+	{"postings", []ledger.Table{0x0f}},
+	{"addenda", []ledger.Table{0x10, 0x11}},
+	{"segments", []ledger.Table{0x1c}},
+	{"totals", []ledger.Table{0x33, 0x35}},
+	{"approvals", []ledger.Table{0x42, 0x43, 0x45, 0x47, 0x49}},
+}
+
+func BenchmarkTenMonths(b *testing.B) {
+	for _, l := range loads {
+		b.Run(l.name, func(b *testing.B) {
+			for b.Loop() {
+				measure(b, l)
+			}
+		})
+	}
+}
+
+func measure(b *testing.B, l load) {
+	w := newWorld(b, l)
+	w.runUntil(twoMonths)
+	early := w.sample()
+	w.runUntil(tenMonths)
+	late := w.sample()
+
+	calls := float64((tenMonths - twoMonths) * callsPerDay)
+	perCall := func(before, after int64) float64 { return float64(after-before) / calls }
+	stays := perCall(early.node, late.node)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(float64(early.node)/1e6, "MB-month-2")
+	b.ReportMetric(float64(late.node)/1e6, "MB-month-10")
+	b.ReportMetric(float64(late.node)/float64(early.node), "ratio")
+	b.ReportMetric(stays, "B/call-stay")
+	b.ReportMetric((float64(late.node)-stays*tenMonths*callsPerDay)/float64(keepLocal/day*callsPerDay), "B/call-leave")
+	b.ReportMetric(perCall(early.archive, late.archive), "B/call-archive")
+	b.ReportMetric(perCall(early.seals, late.seals), "seals/call")
+	b.ReportMetric(perCall(early.signatures, late.signatures), "signatures/call")
+	var byTable []string
+	for i, g := range tableGroups {
+		byTable = append(byTable, fmt.Sprintf("%s %.0f", g.name, perCall(early.tables[i], late.tables[i])))
+	}
+	b.Logf("bytes per call that stay, by table: %s", strings.Join(byTable, ", "))
+}
+
+// runUntil makes each day's calls at 09:00, and archives and evicts two hours later. It ends with
+// the compaction that follows an eviction on a node.
+func (w *world) runUntil(days int) {
+	for ; w.days < days; w.days++ {
+		w.Now = time.Unix(0, w.Now).Truncate(day).Add(day + 9*time.Hour).UnixNano()
+		w.Certify()
+		w.Tick()
+		w.burst()
+		w.Advance(2 * archive.MaxWait)
+		w.Certify()
+		a := archive.New(archive.Config{Log: w.Log, Cluster: leader{w}, Bucket: w.bucket, KeepLocal: keepLocal, Logger: slog.New(slog.DiscardHandler)})
+		for must(a.Round(w.T.Context())) {
+		}
+		check(w.Log.Sync()) // so that no blob file spans several days
+		w.Entries = nil
+	}
+	must(w.Log.Reclaim(w.T.Context()))
+}
+
+// leader implements archive.Cluster.
+type leader struct{ w *world }
+
+func (leader) Leading() bool { return true }
+func (l leader) Now() int64  { return l.w.Now }
+
+func (l leader) Propose(_ context.Context, c *ledger.Command) (any, error) { return l.w.TryApply(c) }
+
+func (l leader) Anchor(context.Context, nhi.ID, uint64) (ledger.Anchor, error) {
+	l.w.Seal()
+	return l.w.Anchor(), nil
+}
+
+type sample struct {
+	node, archive     int64   // bytes
+	tables            []int64 // bytes, as Pebble estimates them
+	seals, signatures int64
+}
+
+// sample restarts the node, because Pebble deletes obsolete files in the background.
+func (w *world) sample() sample {
+	s := sample{signatures: w.signatures, archive: fileBytes(w.bucketDir, ".zst", ".manifest")}
+	snap := w.Read()
+	s.seals = int64(snap.Epoch())
+	status := must(snap.ArchiveStatus(w.Slot))
+	check(snap.Close())
+	if status.Waiting != 0 || status.EvictedTo == 0 {
+		w.T.Fatalf("got archive status %+v, want all events archived and some evicted", status)
+	}
+	for _, g := range tableGroups {
+		var size uint64
+		for _, t := range g.tables {
+			size += must(w.Log.TableSize(t))
+		}
+		s.tables = append(s.tables, int64(size))
+	}
+	check(w.Log.Sync())
+	check(w.Log.Close())
+	s.node = fileBytes(w.Config.Dir, ".sst", ".blob")
+	w.Log = w.Open(w.Config)
+	return s
+}
+
+func fileBytes(dir string, extensions ...string) (total int64) {
+	check(filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && slices.Contains(extensions, filepath.Ext(path)) {
+			total += must(d.Info()).Size()
+		}
+		return err
+	}))
+	return total
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
