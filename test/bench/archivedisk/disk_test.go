@@ -2,6 +2,7 @@ package archivedisk
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -16,12 +17,12 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-const (
-	day       = 24 * time.Hour
-	keepLocal = 30 * day
-	twoMonths = 61 // days
-	tenMonths = 304
-)
+const day = 24 * time.Hour
+
+var monthDays = flag.Int("month", 30, "days of a month, and of keep_local; at least 2")
+
+// months returns the days of n months, of which a year has twelve.
+func months(n int) int { return (n**monthDays*365 + 180) / 360 }
 
 // tableGroups names the tables of ledger/internal/store/DESIGN.md that can grow.
 var tableGroups = []struct {
@@ -53,12 +54,12 @@ func BenchmarkTenMonths(b *testing.B) {
 
 func measure(b *testing.B, l load) {
 	w := newWorld(b, l)
-	w.runUntil(twoMonths)
+	w.runUntil(months(2))
 	early := w.sample()
-	w.runUntil(tenMonths)
+	w.runUntil(months(10))
 	late := w.sample()
 
-	calls := float64((tenMonths - twoMonths) * callsPerDay)
+	calls := float64((months(10) - months(2)) * callsPerDay)
 	perCall := func(before, after int64) float64 { return float64(after-before) / calls }
 	stays := perCall(early.node, late.node)
 	b.ReportMetric(0, "ns/op")
@@ -66,7 +67,7 @@ func measure(b *testing.B, l load) {
 	b.ReportMetric(float64(late.node)/1e6, "MB-month-10")
 	b.ReportMetric(float64(late.node)/float64(early.node), "ratio")
 	b.ReportMetric(stays, "B/call-stay")
-	b.ReportMetric((float64(late.node)-stays*tenMonths*callsPerDay)/float64(keepLocal/day*callsPerDay), "B/call-leave")
+	b.ReportMetric((float64(late.node)-stays*float64(months(10)*callsPerDay))/float64(*monthDays*callsPerDay), "B/call-leave")
 	b.ReportMetric(perCall(early.archive, late.archive), "B/call-archive")
 	b.ReportMetric(perCall(early.seals, late.seals), "seals/call")
 	b.ReportMetric(perCall(early.signatures, late.signatures), "signatures/call")
@@ -87,7 +88,7 @@ func (w *world) runUntil(days int) {
 		w.burst()
 		w.Advance(2 * archive.MaxWait)
 		w.Certify()
-		a := archive.New(archive.Config{Log: w.Log, Cluster: leader{w}, Bucket: w.bucket, KeepLocal: keepLocal, Logger: slog.New(slog.DiscardHandler)})
+		a := archive.New(archive.Config{Log: w.Log, Cluster: leader{w}, Bucket: w.bucket, KeepLocal: time.Duration(*monthDays) * day, Logger: slog.New(slog.DiscardHandler)})
 		for must(a.Round(w.T.Context())) {
 		}
 		check(w.Log.Sync()) // so that no blob file spans several days

@@ -92,7 +92,7 @@ func newWorld(b *testing.B, l load) *world {
 		admin(kind.Set, kind.QuotaBody{Account: a.account, Meter: kind.MoneyMeter("USD"), Period: kind.Day, Limit: 1 << 50, Mode: kind.Block})
 		admin(registry.KindTokenCreate, &registry.TokenCreateBody{
 			Token: a.token, Agent: a.ID, Link: a.link.ID, Account: a.account,
-			Actions: []string{kind.DataInternal.Action(), "inference.*"}, Expires: w.Now + int64((tenMonths+7)*day),
+			Actions: []string{kind.DataInternal.Action(), "inference.*"}, Expires: w.Now + int64(months(10)+7)*int64(day),
 		})
 		w.agents = append(w.agents, a)
 	}
