@@ -360,9 +360,10 @@ bench-details: build ## measure latency, write amplification, proofs, failover a
 bench-sandbox: build tools ## compare claims of warm sandboxes with cold runs of gVisor (needs root)
 	$(GO) run ./test/bench -only sandbox
 
+MONTHDAYS ?= 30
 .PHONY: bench-archive
 bench-archive: ## measure a node's disk and the archive over ten months on a test clock
-	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 0 ./test/bench/archivedisk
+	$(GO) test ./test/bench/archivedisk -run '^$$' -bench . -benchtime 1x -timeout 0 -month $(MONTHDAYS)
 
 .PHONY: bench-audit
 bench-audit: build ## measure the time and memory of creto audit on 50,000 and 500,000 events (Linux)
