@@ -20,7 +20,8 @@ import (
 
 // Archive is the bucket from which snapshots read the events that have left the nodes.
 type Archive interface {
-	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	// Read returns an object. It must not block for long.
+	Read(name string) ([]byte, error)
 	// LockDays returns the period of the bucket's Object Lock, or 0.
 	LockDays(ctx context.Context) (uint64, error)
 }
@@ -29,9 +30,7 @@ type Archive interface {
 var ErrArchive = errors.New("cannot read the archive")
 
 const (
-	archiveReadTimeout = 30 * time.Second
 	archiveLockTimeout = 5 * time.Second
-	maxPartLoads       = 4
 	partCacheBytes     = 96 << 20
 	decodedEventBytes  = 512 // memory of a decoded event beyond its bytes
 )
@@ -39,7 +38,6 @@ const (
 // partCache keeps the most recently used parts, decoded.
 type partCache struct {
 	loads singleflight.Group
-	slots chan struct{} // one for each running download
 
 	mu    sync.Mutex
 	parts []cachedPart // least recently used first
@@ -95,15 +93,7 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	}
 	name := segment.Object(t.ID, seg.PartName(p.Class))
 	events, err, _ := cache.loads.Do(name, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), archiveReadTimeout)
-		defer cancel()
-		select {
-		case cache.slots <- struct{}{}:
-			defer func() { <-cache.slots }()
-		case <-ctx.Done():
-			return nil, errors.New("other reads from the bucket are too slow")
-		}
-		object, err := s.log.cfg.Archive.Get(ctx, name, segment.MaxObjectBytes)
+		object, err := s.log.cfg.Archive.Read(name)
 		if err != nil {
 			return nil, err
 		}

@@ -136,13 +136,13 @@ func (e *eviction) take(leaf *verify.Leaf) error {
 }
 
 // stays reports whether Apply can still need a leaf and its body: to erase its addenda or their
-// copies, or to delete its handler's rows when retention prunes it.
+// copies, or because its handler keeps rows about it until retention prunes it.
 func (e *eviction) stays(leaf *verify.Leaf) bool {
 	if len(leaf.Addenda) > 0 && !AddendaErased(e.ts.view, leaf.Index) {
 		return true
 	}
 	k := e.kinds[leaf.Kind]
-	return k != nil && leaf.Outcome.Code.Accepted() && (k.Copies != nil || k.Pruned != nil)
+	return k != nil && leaf.Outcome.Code.Accepted() && (k.Copies != nil || k.Erased != nil || k.Pruned != nil)
 }
 
 // dropSignatureBytes keeps a signature's record without the signature, which only the archive then has.

@@ -190,7 +190,7 @@ func Open(cfg Config) (*Log, error) {
 	l := &Log{
 		cfg: cfg, tenants: make(map[uint32]*tenantState), open: make(map[uint64]int), watch: make(chan struct{}), erasures: make(chan struct{}, 1),
 		reclaim: make(map[uint32]bool), prunes: make(chan struct{}, 1), tiles: store.NewTileCache(),
-		failure: store.NewFailure(cfg.Failed), rowCache: new(store.RowCache), parts: partCache{slots: make(chan struct{}, maxPartLoads)},
+		failure: store.NewFailure(cfg.Failed), rowCache: new(store.RowCache),
 	}
 	l.auth = newAuthority()
 	var err error

@@ -94,7 +94,7 @@ func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
 		{"api", "header", over(s.addresses.API, "http/1.1"), request},
 		{"metrics", "TLS hello", plain("tcp", s.MetricsAddr()), hello},
 		{"metrics", "header", over(s.MetricsAddr(), "http/1.1"), request},
-		{"health", "header", plain("tcp", s.healthListener.Addr().String()), request},
+		{"health", "header", plain("tcp", s.probes.listener.Addr().String()), request},
 		{"admin", "HTTP/2 preface", plain("unix", s.admin.Addr().String()), preface},
 	}
 	covered := make(map[string]bool)

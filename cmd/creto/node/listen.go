@@ -34,7 +34,7 @@ func (s *Server) listen() error {
 		open(&s.listeners.Read, "read", s.cfg.Listen.Read),
 		open(&s.listeners.API, "api", s.cfg.Listen.API),
 		open(&s.listeners.Metrics, "metrics", s.cfg.Listen.Metrics),
-		open(&s.healthListener, "health", s.cfg.Listen.Health),
+		open(&s.probes.listener, "health", s.cfg.Listen.Health),
 	); err != nil {
 		return err
 	}

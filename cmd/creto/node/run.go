@@ -168,7 +168,7 @@ func (s *Server) stopServers() {
 	if s.api != nil {
 		s.api.close()
 	}
-	for _, h := range []*http.Server{s.read, s.metricsS, s.healthServer} {
+	for _, h := range []*http.Server{s.read, s.metricsS, s.probes.server} {
 		if h != nil {
 			_ = h.Close() // listeners that are closed already say so
 		}
@@ -220,7 +220,7 @@ func (s *Server) Close() error {
 			}
 			errs = append(errs, s.ledger.Close())
 		}
-		for _, l := range []net.Listener{s.listeners.Peer, s.listeners.GRPC, s.listeners.Read, s.listeners.API, s.listeners.Metrics, s.healthListener, s.admin} {
+		for _, l := range []net.Listener{s.listeners.Peer, s.listeners.GRPC, s.listeners.Read, s.listeners.API, s.listeners.Metrics, s.probes.listener, s.admin} {
 			if l != nil {
 				if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 					errs = append(errs, err)

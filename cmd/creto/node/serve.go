@@ -138,9 +138,9 @@ func (s *Server) register() error {
 		// One answer per connection: a scraper that asks on and does not read would have megabytes of answers made for its buffer.
 		s.metricsS.SetKeepAlivesEnabled(false)
 	}
-	if s.healthListener != nil {
-		s.healthServer = s.httpServer(s.healthHandler(s.metricsHandler()))
-		s.healthServer.SetKeepAlivesEnabled(false)
+	if s.probes.listener != nil {
+		s.probes.server = s.httpServer(s.healthHandler(s.metricsHandler()))
+		s.probes.server.SetKeepAlivesEnabled(false)
 	}
 	return nil
 }
@@ -236,8 +236,8 @@ func (s *Server) serve(task func(string, func(context.Context) error)) {
 		}
 		task("metrics listener", func(context.Context) error { return s.stopped(s.metricsS.Serve(l)) })
 	}
-	if s.healthServer != nil {
-		task("health listener", func(context.Context) error { return s.stopped(s.healthServer.Serve(limit(s.healthListener))) })
+	if s.probes.server != nil {
+		task("health listener", func(context.Context) error { return s.stopped(s.probes.server.Serve(limit(s.probes.listener))) })
 	}
 }
 

@@ -166,8 +166,10 @@ type Server struct {
 	metricsS  *http.Server
 	api       *api // nil without its listener
 
-	healthListener net.Listener // nil without listen.health
-	healthServer   *http.Server
+	probes struct { // empty without listen.health
+		listener net.Listener
+		server   *http.Server
+	}
 
 	ready    chan struct{}
 	stopping chan struct{} // closed when the server begins to end
@@ -285,7 +287,7 @@ func (s *Server) open() error {
 		if objects, err = bucket.Open(s.cfg.Archive); err != nil {
 			return err
 		}
-		cfg.Archive = archive.NewReader(objects)
+		cfg.Archive = archive.NewReader(context.Background(), objects)
 	}
 	if s.opt.editLedger != nil {
 		s.opt.editLedger(&cfg)

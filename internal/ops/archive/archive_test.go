@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/creto-systems/creto/ledger"
@@ -105,7 +104,7 @@ func (w *world) recordAnswers() func(when string) {
 func (w *world) wantReplayable() {
 	w.t.Helper()
 	config := w.Config
-	config.FS, config.Archive = vfs.NewMem(), nil // Apply never reads the bucket
+	config.Dir, config.Archive = w.t.Name()+" replica", nil // Apply never reads the bucket
 	replica := w.Open(config)
 	must(replica.Apply(w.Entries))
 	other := must(replica.Read())

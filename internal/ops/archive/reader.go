@@ -8,27 +8,44 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/segment"
 	"github.com/creto-systems/creto/ledger"
 )
 
-// hangPause is how long reads fail at once after one has timed out.
-const hangPause = 15 * time.Second
+const (
+	maxDownloads = 4 // at once, which limits their memory
+	readTimeout  = 30 * time.Second
+	// hangPause is how long reads fail at once after one has timed out. One query can need many
+	// objects, and holds a snapshot meanwhile, so it must not wait for each of them.
+	hangPause = 15 * time.Second
+)
 
-// reader is a circuit breaker. One query can need many objects, and holds a snapshot meanwhile, so
-// it must not wait for each of them when the bucket hangs.
 type reader struct {
 	bucket.Bucket
-	timedOut atomic.Pointer[time.Time]
+	ctx       context.Context
+	downloads chan struct{}
+	timedOut  atomic.Pointer[time.Time]
 }
 
-// NewReader returns the bucket as the ledger's source of evicted events.
-func NewReader(b bucket.Bucket) ledger.Archive { return &reader{Bucket: b} }
+// NewReader returns the bucket as the ledger's source of evicted events. Queries share downloads, so
+// those end with ctx and not with a query.
+func NewReader(ctx context.Context, b bucket.Bucket) ledger.Archive {
+	return &reader{Bucket: b, ctx: ctx, downloads: make(chan struct{}, maxDownloads)}
+}
 
-func (r *reader) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+func (r *reader) Read(name string) (object []byte, err error) {
 	if at := r.timedOut.Load(); at != nil && time.Since(*at) < hangPause {
 		return nil, fmt.Errorf("%s does not respond", r.Bucket)
 	}
-	object, err := r.Bucket.Get(ctx, name, maxBytes)
+	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
+	defer cancel()
+	select {
+	case r.downloads <- struct{}{}:
+		object, err = r.Get(ctx, name, segment.MaxObjectBytes)
+		<-r.downloads
+	case <-ctx.Done():
+		err = fmt.Errorf("%s is too slow", r.Bucket)
+	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		r.timedOut.Store(new(time.Now()))
 	}

@@ -78,17 +78,15 @@ func (b *hangingBucket) Get(ctx context.Context, _ string, _ int64) ([]byte, err
 func TestReadsFailAtOnceAfterATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &hangingBucket{hangs: true}
-		r := archive.NewReader(b)
+		r := archive.NewReader(t.Context(), b)
 		want := func(wait time.Duration, fails bool) {
 			t.Helper()
 			began := time.Now()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			if _, err := r.Get(ctx, "object", 1); time.Since(began) != wait || (err != nil) != fails {
+			if _, err := r.Read("object"); time.Since(began) != wait || (err != nil) != fails {
 				t.Errorf("got %v after %s, want failure %t after %s", err, time.Since(began), fails, wait)
 			}
 		}
-		want(time.Minute, true)
+		want(30*time.Second, true)
 		want(0, true)
 		b.hangs = false
 		time.Sleep(time.Minute)

@@ -138,7 +138,9 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(53, 1))}
 	w.bucket = &faults{Bucket: must(bucket.Open("file://" + w.dir))}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: kinds(), Level: level.Archive, Config: func(c *ledger.Config) { c.Archive = w.bucket }})
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: kinds(), Level: level.Archive, Config: func(c *ledger.Config) {
+		c.Archive = archive.NewReader(t.Context(), w.bucket)
+	}})
 	w.read(func(s *ledger.Snapshot) { w.tenant = must(s.Tenant(w.Tenant)) })
 	for i := range 2 {
 		person, agent := w.Register(fmt.Sprint("person", i), registry.Human), w.Register(fmt.Sprint("agent", i), registry.Agent)

@@ -75,7 +75,7 @@ func newWorld(b *testing.B, l load) *world {
 	w.bucket = must(bucket.Open("file://" + w.bucketDir))
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))
 	w.Fixture = ledgertest.NewWith(b, ledgertest.Options{Level: ledger.SupportedLevel, Config: func(c *ledger.Config) {
-		*c = ledger.Config{Dir: b.TempDir(), Kinds: domains.New().Kinds(), Tree: domains.Tree, Stopped: domains.Stopped, Archive: w.bucket}
+		*c = ledger.Config{Dir: b.TempDir(), Kinds: domains.New().Kinds(), Tree: domains.Tree, Stopped: domains.Stopped, Archive: archive.NewReader(b.Context(), w.bucket)}
 	}})
 	admin := func(name string, body any) { w.Accepted(w.Submit(w.Event(w.Authority, name, body))...) }
 	owner := w.Register("owner", registry.Human)
