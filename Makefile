@@ -27,13 +27,24 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 	sim fuzz soak drills screenshots clients bench
 
 # Collecting less garbage makes the compiler and the linters about a tenth faster.
-build wasm vet staticcheck generate-check: export GOGC := 400
+build fips wasm vet staticcheck generate-check: export GOGC := 400
 
 # Building
 
 build: ## build bin/creto and bin/creto-sandbox-init, static and reproducible (default)
 	$(GO) build -ldflags=-w -o bin/creto ./cmd/creto
 	$(GO) build -ldflags='-s -w' -o bin/creto-sandbox-init ./cmd/creto-sandbox-init
+
+# The module's certificate covers the iteration in Go 1.27.5 and later.
+FIPS_TOOLCHAIN ?= go1.27.5
+FIPS_MODULE    := v1.26.0
+fips_go = GOTOOLCHAIN=$(FIPS_TOOLCHAIN) GOFIPS140=$(FIPS_MODULE) $(GO)
+
+.PHONY: fips
+fips: ## build bin/fips/creto with the FIPS 140-3 Go Cryptographic Module; downloads Go 1.27
+	@[[ $$($(fips_go) env GOVERSION) != @(go1.27|go1.27rc*|go1.27.[0-4]) ]] || { echo "FIPS_TOOLCHAIN must be go1.27.5 or later" >&2; exit 1; }
+	$(fips_go) build -tags=fips -ldflags=-w -o bin/fips/creto ./cmd/creto
+	$(fips_go) build -tags=fips -ldflags='-s -w' -o bin/fips/creto-sandbox-init ./cmd/creto-sandbox-init
 
 # Later versions need helper programs that `go install` does not build. To use or test one, set
 # GVISOR to a directory that holds its runsc and gvisor-bin.
@@ -185,6 +196,7 @@ $(GATE_TARGETS): export CRETO_BINARY = $(CURDIR)/bin/creto
 $(GATE_TARGETS): export CRETO_BUF = buf
 $(GATE_TARGETS) clients: export CRETO_CODING_AGENTS = $(CURDIR)/bin/agents
 $(GATE_TARGETS): export CRETO_DIST = $(CURDIR)/dist
+$(GATE_TARGETS): export CRETO_FIPS_BIN = $(CURDIR)/bin/fips/creto
 $(GATE_TARGETS): export CRETO_HELM = $(HELM_DIR)/bin
 $(GATE_TARGETS): export CRETO_HOST_PACKAGES = $(HOST_PACKAGES_DIR)
 $(GATE_TARGETS): export CRETO_KEYCLOAK = $(KEYCLOAK_DIR)
@@ -220,6 +232,7 @@ system-tools: tools usage-clients model-clients message-peer python-frameworks b
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 
 long-deps: build tools model-clients coding-agents host-packages keycloak kubernetes llama vault vde vm-kernel
+	-$(MAKE) fips
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/scim cmd/creto/node/testdata/scim/requirements.txt
 	$(GO) run ./test/cluster/prebuild -all

@@ -129,10 +129,10 @@ func (l *Log) adminKinds() []Kind {
 	limits.Since, limits.Hold = level.TenantLimits, checkAtEdge(checkLimitsLevel)
 	order := kind(KindFinalize, true, bodyCheck[FinalizeBody])
 	order.command = CommandActivate
+	createTenant, addNode := kind(KindTenantCreate, true, checkTenantCreate), kind(KindNodeAdd, true, bodyCheck[NodeAddBody])
+	createTenant.Hold, addNode.Hold = checkSuites, checkSuites
 	return []Kind{
-		everywhere, act, limits, order, addToken, strict, delegate, member,
-		kind(KindTenantCreate, true, checkTenantCreate),
-		kind(KindNodeAdd, true, bodyCheck[NodeAddBody]),
+		everywhere, act, limits, order, addToken, strict, delegate, member, createTenant, addNode,
 		kind(KindNodeRemove, true, bodyCheck[NodeRemoveBody]),
 		kind(KindMember, true, bodyCheck[MemberBody]),
 		kind(KindJoinTokenAdd, true, bodyCheck[JoinTokenBody]),

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
@@ -125,6 +126,8 @@ func (a *apply) recovered(r any) error {
 	switch p := r.(type) {
 	case store.Panic:
 		f.Op, f.Err, f.Store = "read or write state store", p.Err, true
+	case fips.Stop:
+		f.Err = p.Err
 	case isolationPanic:
 		f.Err = p.err
 	default:

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/internal/store"
 )
 
@@ -30,6 +31,9 @@ func (e *FatalError) Unwrap() error { return e.Err }
 
 // Hint says what an operator can do.
 func (e *FatalError) Hint() string {
+	if errors.Is(e.Err, fips.ErrUnavailable) {
+		return "this node has stopped so that it cannot diverge; start it with the ordinary build, which uses the same data directory"
+	}
 	return "this node has stopped so that it cannot diverge; compare its binary's version with the other nodes', check its disk, then restart it: the command is tried again from the log; if it stops every node, see creto recover skip"
 }
 

@@ -134,9 +134,12 @@ func checkGuard(ev *nhi.Event) error {
 	return nil
 }
 
-// checkSuites refuses keys and signatures of a suite that the active feature level lacks.
+// checkSuites refuses keys and signatures of a suite that the active feature level or this build lacks.
 func checkSuites(_ context.Context, v View, ev *nhi.Event, _ *nhi.PublicKey) error {
-	return registry.CheckSuites(ev.Kind, ev.Body, v.Active())
+	if err := registry.CheckSuites(ev.Kind, ev.Body, v.Active()); err != nil {
+		return err
+	}
+	return checkSuiteAvailable(ev)
 }
 
 // ownKinds are the kinds that exist in every ledger: identities, delegation, administration.

@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -92,6 +93,9 @@ func (s *Snapshot) Rows() *store.Reader { return s.rows }
 // Guard calls fn and returns a store error that a View panicked with inside it. Whoever uses a View outside a handler wraps
 // the use in it.
 func Guard(fn func() error) (err error) {
+	if fips.Enabled {
+		defer fips.Recover(&err)
+	}
 	defer store.Recover(&err)
 	return fn()
 }

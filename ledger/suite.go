@@ -1,7 +1,9 @@
 package ledger
 
 import (
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -44,4 +46,37 @@ func (s *Snapshot) AuthoritySuite(t Tenant) (suite nhi.Suite, err error) {
 		return err
 	})
 	return suite, err
+}
+
+// checkSuiteAvailable refuses, in the FIPS build, an event that brings in or requires a suite which
+// the build lacks. Only the edge calls it: Apply stops the node instead (see nhi.KeyCache.Parse).
+func checkSuiteAvailable(ev *nhi.Event) error {
+	if !fips.Enabled {
+		return nil
+	}
+	var body any
+	var suite *nhi.Suite
+	switch ev.Kind {
+	case registry.KindRegister:
+		b := new(registry.RegisterBody)
+		body, suite = b, &b.Suite
+	case registry.KindRotate:
+		b := new(registry.RotateBody)
+		body, suite = b, &b.Suite
+	case registry.KindMinSuite:
+		b := new(registry.MinSuiteBody)
+		body, suite = b, &b.Suite
+	case KindTenantCreate:
+		b := new(TenantCreateBody)
+		body, suite = b, &b.Suite
+	case KindNodeAdd:
+		b := new(NodeAddBody)
+		body, suite = b, &b.Suite
+	default:
+		return nil
+	}
+	if err := canon.Unmarshal(ev.Body, body); err != nil {
+		return err
+	}
+	return suite.CheckAvailable()
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 // KeyCache holds unpacked public keys, because unpacking one costs two to three
@@ -73,12 +75,18 @@ func (c *KeyCache) Get(id KeyID) (*PublicKey, bool) {
 
 // Parse returns the public key with these bytes, from the cache if it is there.
 // It refuses what ParsePublicKey refuses and remembers no refusal.
+//
+// The ledger takes an error for a verdict on the key. So in the FIPS build, a key that only the
+// ordinary build can judge causes a panic, which stops the node or fails the request.
 func (c *KeyCache) Parse(s Suite, pk []byte) (*PublicKey, error) {
 	if !s.Valid() {
 		return nil, fmt.Errorf("parse public key of suite %d: %w", uint8(s), ErrUnknownSuite)
 	}
 	if len(pk) != s.PublicKeySize() {
 		return nil, fmt.Errorf("parse public key of %d bytes: %w", len(pk), ErrBadKey)
+	}
+	if err := s.CheckAvailable(); err != nil {
+		panic(fips.Stop{Err: err})
 	}
 	id := keyID(s, pk)
 	if k, ok := c.Get(id); ok {

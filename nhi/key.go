@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/sha3"
 	"crypto/sha512"
 	"fmt"
 	"io"
@@ -127,6 +128,10 @@ func (p *PublicKey) prehash(msg []byte) [prehashSize]byte {
 	return sha512.Sum512(msg)
 }
 
+func shake256(msg []byte) [prehashSize]byte {
+	return [prehashSize]byte(sha3.SumSHAKE256(msg, prehashSize))
+}
+
 // prehashEvent is prehash of a payload's PAE.
 func (p *PublicKey) prehashEvent(payload []byte) [prehashSize]byte {
 	if p.suite2 != nil {
@@ -213,14 +218,16 @@ func (s Suite) NewPrivateKey(seed []byte) (*PrivateKey, error) {
 	}
 	k := &PrivateKey{seed: bytes.Clone(seed)}
 	var pub []byte
+	var err error
 	if s == SuiteMLDSA87Ed448 {
-		pub, k.suite2 = newSuite2(k.seed)
+		if pub, k.suite2, err = newSuite2(k.seed); err != nil {
+			return nil, err
+		}
 	} else {
 		pub, k.mldsa = newMLDSA65((*[mldsaSeedSize]byte)(k.seed))
 		k.ed = newEd25519(k.seed[mldsaSeedSize:])
 		pub = append(pub, k.ed[ed25519SeedSize:]...)
 	}
-	var err error
 	if k.public, err = ParsePublicKey(s, pub); err != nil {
 		return nil, fmt.Errorf("derive key: %w", err)
 	}

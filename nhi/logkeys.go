@@ -90,7 +90,7 @@ func (k *MLDSA44PrivateKey) Seed() []byte { return bytes.Clone(k.seed[:]) }
 // Sign signs msg.
 func (k *MLDSA44PrivateKey) Sign(msg []byte) ([]byte, error) {
 	sig := make([]byte, mldsa44SignatureSize)
-	if err := k.key.sign(sig, msg); err != nil {
+	if err := k.key.sign(sig, msg, nil); err != nil {
 		return nil, fmt.Errorf("sign: %w", err)
 	}
 	return sig, nil
@@ -117,7 +117,7 @@ func ParseMLDSA44(pk []byte) (*MLDSA44PublicKey, error) {
 
 // Verify checks a signature over msg with the empty context.
 func (p *MLDSA44PublicKey) Verify(msg, sig []byte) error {
-	if !p.key.verify(msg, sig) {
+	if !p.key.verify(msg, nil, sig) {
 		return ErrBadSignature
 	}
 	return nil

@@ -3,6 +3,8 @@ package nhi
 import (
 	"errors"
 	"fmt"
+
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 // Suite is a signature suite. Suites are ordered by strength, so that a ledger's
@@ -25,6 +27,16 @@ const (
 	SeedSize      = mldsaSeedSize + ed25519SeedSize
 )
 
+// Sizes of SuiteMLDSA87Ed448 in bytes: the ML-DSA part and the Ed448 part.
+const (
+	suite2PublicKeySize = 2592 + 57
+	suite2SignatureSize = 4627 + 114
+	suite2SeedSize      = mldsaSeedSize + 57
+)
+
+// errSuite2 is nil in the ordinary build.
+var errSuite2 = fips.Refuse("signature suite mldsa87-ed448", "use mldsa65-ed25519 or the ordinary build")
+
 const suiteNameMLDSA65Ed25519 = "mldsa65-ed25519"
 
 // suiteInfo is a suite's name and its sizes in bytes.
@@ -43,6 +55,14 @@ func Suites() []Suite { return []Suite{SuiteMLDSA65Ed25519, SuiteMLDSA87Ed448} }
 
 // Valid reports whether s is a suite that this package implements.
 func (s Suite) Valid() bool { return s != 0 && int(s) < len(suiteInfos) }
+
+// CheckAvailable returns an error if this is the FIPS build and its module lacks the suite.
+func (s Suite) CheckAvailable() error {
+	if s == SuiteMLDSA87Ed448 {
+		return errSuite2
+	}
+	return nil
+}
 
 func (s Suite) info() *suiteInfo {
 	if !s.Valid() {

@@ -1,8 +1,9 @@
+//go:build !fips
+
 package nhi
 
 import (
 	"bytes"
-	"crypto/sha3"
 	"fmt"
 	"slices"
 
@@ -11,13 +12,7 @@ import (
 	"github.com/cloudflare/circl/sign/mldsa/mldsa87"
 )
 
-// Parameters of SuiteMLDSA87Ed448.
-const (
-	suite2Label         = "COMPSIG-MLDSA87-Ed448-SHAKE256"
-	suite2PublicKeySize = mldsa87.PublicKeySize + ed448.PublicKeySize
-	suite2SignatureSize = mldsa87.SignatureSize + ed448.SignatureSize
-	suite2SeedSize      = mldsa87.SeedSize + ed448.SeedSize
-)
+const suite2Label = "COMPSIG-MLDSA87-Ed448-SHAKE256"
 
 // ed448Neutral is the canonical encoding of the neutral element, (0, 1).
 var ed448Neutral = [ed448.PublicKeySize]byte{1}
@@ -80,10 +75,10 @@ type suite2Private struct {
 }
 
 // newSuite2 derives the key of a seed of suite2SeedSize bytes and returns its public key too.
-func newSuite2(seed []byte) (public []byte, k *suite2Private) {
+func newSuite2(seed []byte) (public []byte, k *suite2Private, _ error) {
 	pk, sk := mldsa87.NewKeyFromSeed((*[mldsa87.SeedSize]byte)(seed))
 	k = &suite2Private{sk, ed448.NewKeyFromSeed(seed[mldsa87.SeedSize:])}
-	return append(pk.Bytes(), k.ed[ed448.SeedSize:]...), k
+	return append(pk.Bytes(), k.ed[ed448.SeedSize:]...), k, nil
 }
 
 func (k *suite2Private) sign(ctx string, msg []byte) ([]byte, error) {
@@ -99,8 +94,4 @@ func (k *suite2Private) sign(ctx string, msg []byte) ([]byte, error) {
 // suite2Message returns M', which both components sign.
 func suite2Message(ctx string, digest *[prehashSize]byte) []byte {
 	return slices.Concat([]byte(compositePrefix+suite2Label), []byte{byte(len(ctx))}, []byte(ctx), digest[:])
-}
-
-func shake256(msg []byte) [prehashSize]byte {
-	return [prehashSize]byte(sha3.SumSHAKE256(msg, prehashSize))
 }

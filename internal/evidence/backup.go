@@ -10,6 +10,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -30,7 +31,8 @@ func verifyBackup(in io.Reader, t *verify.Trust, o verify.Options) (*verify.Repo
 	fail := func(step string, class verify.FailureClass, code int, advice string, err error) (*verify.Report, error) {
 		f := &verify.Failure{Step: step, Class: class, ExitCode: code, Detail: err.Error(), Advice: advice, Err: err}
 		// Rows are decoded before the checksum is known, so their other errors are more likely damage.
-		if errors.Is(err, canon.UnknownField) || errors.Is(err, nhi.ErrVersion) || errors.Is(err, nhi.ErrUnknownSuite) {
+		if errors.Is(err, canon.UnknownField) || errors.Is(err, nhi.ErrVersion) || errors.Is(err, nhi.ErrUnknownSuite) ||
+			errors.Is(err, fips.ErrUnavailable) {
 			f.MarkNewer()
 		}
 		r.Steps = append(r.Steps, verify.Step{Name: step, Detail: f.Detail})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -319,6 +320,8 @@ func (a *Auditor) chunk(st *state, slot uint32, lo, hi uint64, last *checked, ga
 		st.Leaves++
 		if err := a.verify(v, t.ID, e, last); err == nil {
 			continue
+		} else if errors.Is(err, fips.ErrUnavailable) {
+			return err // the signature is neither confirmed nor disputed
 		}
 		bad := verify.AuditedBad{Tenant: t.ID, Index: i}
 		st.Bad = append(st.Bad, bad)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/nhi"
@@ -122,6 +123,9 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 	pk, err := e.cfg.State.PublicKey(v, env.KeyID)
 	if errors.Is(err, ledger.ErrUnknownKey) {
 		return nil, ErrUnauthenticated
+	}
+	if errors.Is(err, fips.ErrUnavailable) {
+		return nil, &InvalidError{-1, err}
 	}
 	if err != nil {
 		return nil, err

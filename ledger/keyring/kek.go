@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 // KEK is a key-encryption key: it wraps the record keys of addenda. The key lies in a file, a token or a service; whoever has it
@@ -163,7 +164,12 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make cipher: %w", err)
 	}
-	aead, err := cipher.NewGCM(block)
+	newAEAD := cipher.NewGCM
+	if fips.Enabled {
+		// The module must draw the nonce. It puts it where sealGCM does, and has a NonceSize of 0.
+		newAEAD = cipher.NewGCMWithRandomNonce
+	}
+	aead, err := newAEAD(block)
 	if err != nil {
 		return nil, fmt.Errorf("make cipher: %w", err)
 	}

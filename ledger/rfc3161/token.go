@@ -19,6 +19,8 @@ import (
 
 	"github.com/digitorus/pkcs7"
 	"github.com/digitorus/timestamp"
+
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 var (
@@ -29,6 +31,9 @@ var (
 	oidRSAPSS               = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 10}
 	oidMGF1                 = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 8}
 )
+
+// errSHA1 is nil in the ordinary build.
+var errSHA1 = fips.Refuse("SHA-1 in a time-stamp token", "use an authority that follows RFC 5816 with SHA-2")
 
 // tokenOf returns the token of a TimeStampResp (RFC 3161, section 2.4.2). A token that is granted
 // with modifications passes the same checks as any other.
@@ -104,6 +109,9 @@ func openToken(raw []byte, roots *x509.CertPool) (*tstInfo, error) {
 	if rest, err := asn1.Unmarshal(p7.Content, &info); err != nil || len(rest) > 0 || info.Version != 1 || info.Time.IsZero() {
 		return nil, errors.New("its content is not a TSTInfo of version 1")
 	}
+	if p7.Signers[0].DigestAlgorithm.Algorithm.Equal(pkcs7.OIDDigestAlgorithmSHA1) && errSHA1 != nil {
+		return nil, errSHA1
+	}
 	if p7.Signers[0].DigestEncryptionAlgorithm.Algorithm.Equal(oidRSAPSS) {
 		err = verifyPSS(p7, signer)
 	} else {
@@ -160,6 +168,9 @@ func checkSigningCertificate(p7 *pkcs7.PKCS7, c *x509.Certificate) error {
 		if hash, err = hashOf(first.Algorithm); err != nil {
 			return err
 		}
+	}
+	if hash == crypto.SHA1 && errSHA1 != nil {
+		return errSHA1
 	}
 	if !bytes.Equal(first.Digest, sum(hash, c.Raw)) {
 		return fmt.Errorf("its signing certificate attribute does not match certificate %q", c.Subject)

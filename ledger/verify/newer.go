@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -21,10 +22,12 @@ var ErrNewerVersion = errors.New("needs a newer version of Creto")
 const newerAdvice = "this file needs a newer version of Creto; upgrade and verify it again. " +
 	"If the latest version also rejects it, the file is damaged or invalid"
 
+const fipsAdvice = "the FIPS build cannot check this file; verify it with the ordinary build"
+
 // IsNewerFormat reports whether a decoder failed on a version, field or signature suite that this
-// release does not know.
+// release does not know, or that the FIPS build refuses.
 func IsNewerFormat(err error) bool {
-	return slices.ContainsFunc([]error{ErrNewerVersion, canon.UnknownField, nhi.ErrVersion, nhi.ErrUnknownSuite, errUnknownKey, errRange},
+	return slices.ContainsFunc([]error{ErrNewerVersion, canon.UnknownField, nhi.ErrVersion, nhi.ErrUnknownSuite, errUnknownKey, errRange, fips.ErrUnavailable},
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
@@ -36,6 +39,9 @@ func (r *Report) FromNewerCluster() bool { return r.FeatureLevel > MaxFeatureLev
 // and ExitMalformed, and matches ErrNewerVersion.
 func (f *Failure) MarkNewer() {
 	f.Class, f.ExitCode, f.Advice = ClassMalformed, ExitMalformed, newerAdvice
+	if errors.Is(f.Err, fips.ErrUnavailable) {
+		f.Advice = fipsAdvice
+	}
 	f.Err = newerError{cmp.Or(f.Err, ErrNewerVersion)}
 }
 

@@ -1,9 +1,11 @@
 package verify
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -211,7 +213,7 @@ func (r *run) fail(step string, class FailureClass, code int, err error) error {
 		class = ClassDamaged
 	}
 	f := &Failure{Step: step, Class: class, ExitCode: code, Detail: err.Error(), Advice: hints[class], Err: err}
-	if class == ClassMalformed && !r.damaged && IsNewerFormat(err) {
+	if !r.damaged && (class == ClassMalformed && IsNewerFormat(err) || errors.Is(err, fips.ErrUnavailable)) {
 		f.MarkNewer()
 	}
 	r.rep.Steps = append(r.rep.Steps, Step{Name: step, Detail: f.Detail})

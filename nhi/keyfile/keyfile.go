@@ -13,10 +13,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"filippo.io/age"
-	"filippo.io/age/armor"
-
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
+	encryption "github.com/creto-systems/creto/internal/passphrase"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -29,17 +28,12 @@ const (
 	maxFileBytes = 16 << 10
 	maxKeyBytes  = 1 << 10
 	maxRoleBytes = 64
-
-	// workFactor is log2 of scrypt's N: 2^18 takes about a second and 256 MiB,
-	// for who knows the passphrase once, for who guesses each time.
-	workFactor    = 18
-	maxWorkFactor = 20 // of a file that somebody else wrote
 )
 
 // Errors that a caller can act on.
 var (
-	ErrPassphrase  = errors.New("wrong passphrase")                           // ask again
-	ErrNoPass      = errors.New("passphrase is empty")                        // ask for one
+	ErrPassphrase  = encryption.ErrWrong                                      // ask again
+	ErrNoPass      = encryption.ErrEmpty                                      // ask for one
 	ErrFormat      = errors.New("not a creto key file")                       // other file
 	ErrPermissions = errors.New("unencrypted key file is readable by others") // chmod 600
 )
@@ -95,7 +89,9 @@ func decode(b []byte) (Key, error) {
 	}
 	k := Key{c.Role, c.Tenant, c.ID, c.Suite, c.Seed}
 	p, err := k.Private()
-	if err != nil {
+	if errors.Is(err, fips.ErrUnavailable) {
+		return Key{}, err
+	} else if err != nil {
 		return Key{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	if p.Public().ID() != c.KeyID {
@@ -104,12 +100,12 @@ func decode(b []byte) (Key, error) {
 	return k, nil
 }
 
-// Write creates path with k under a passphrase (age, scrypt, armored), mode
-// 0600. It fails with fs.ErrExist if path exists. After a crash there is the
+// Write creates path with k under a passphrase, mode 0600: an armored age file, or a PBKDF2
+// file in the FIPS build. It fails with fs.ErrExist if path exists. After a crash there is the
 // whole file or none, and at most a stray ".creto-key-*" beside it that is
 // encrypted as well.
 func Write(path, passphrase string, k Key) error {
-	return writeEncrypted(path, passphrase, k, workFactor)
+	return writeEncrypted(path, passphrase, k, encryption.WorkFactor)
 }
 
 func writeEncrypted(path, passphrase string, k Key, logN int) error {
@@ -121,24 +117,11 @@ func writeEncrypted(path, passphrase string, k Key, logN int) error {
 		return fmt.Errorf("write key file: %w", err)
 	}
 	defer clear(plain)
-	r, err := age.NewScryptRecipient(passphrase)
-	if err != nil {
-		return fmt.Errorf("write key file: %w", err)
-	}
-	r.SetWorkFactor(logN)
-	var buf bytes.Buffer
-	a := armor.NewWriter(&buf)
-	w, err := age.Encrypt(a, r)
+	file, err := encryption.Encrypt(plain, passphrase, logN)
 	if err != nil {
 		return fmt.Errorf("encrypt key: %w", err)
 	}
-	if _, err := w.Write(plain); err != nil {
-		return fmt.Errorf("encrypt key: %w", err)
-	}
-	if err := errors.Join(w.Close(), a.Close()); err != nil {
-		return fmt.Errorf("encrypt key: %w", err)
-	}
-	return create(path, buf.Bytes())
+	return create(path, file)
 }
 
 // WritePlain creates path with k in the open, mode 0600. It is for development
@@ -202,34 +185,14 @@ func decodePlain(text string) (Key, error) {
 }
 
 func decrypt(b []byte, passphrase func() (string, error)) (Key, error) {
-	if !bytes.HasPrefix(b, []byte(armor.Header)) {
+	plain, err := encryption.Decrypt(b, passphrase)
+	switch {
+	case errors.Is(err, encryption.ErrNotEncrypted):
 		return Key{}, ErrFormat
-	}
-	if passphrase == nil {
-		return Key{}, ErrNoPass
-	}
-	pass, err := passphrase()
-	if err != nil {
-		return Key{}, fmt.Errorf("ask passphrase: %w", err)
-	}
-	if pass == "" {
-		return Key{}, ErrNoPass
-	}
-	id, err := age.NewScryptIdentity(pass)
-	if err != nil {
+	case errors.Is(err, encryption.ErrDamaged):
+		return Key{}, fmt.Errorf("%w: %w", ErrFormat, err)
+	case err != nil:
 		return Key{}, err
-	}
-	id.SetMaxWorkFactor(maxWorkFactor)
-	r, err := age.Decrypt(armor.NewReader(bytes.NewReader(b)), id)
-	if err != nil {
-		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok || errors.Is(err, age.ErrIncorrectIdentity) {
-			return Key{}, ErrPassphrase
-		}
-		return Key{}, fmt.Errorf("%w: %w", ErrFormat, err)
-	}
-	plain, err := io.ReadAll(io.LimitReader(r, maxKeyBytes+1))
-	if err != nil {
-		return Key{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	defer clear(plain)
 	return decode(plain)

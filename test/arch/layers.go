@@ -14,7 +14,7 @@ var layers = []struct {
 	rule string
 }{
 	{
-		[]string{"agents", "authn", "cgroups", "change", "ctxtime", "durable", "eventbody", "grpcweb", "gzipbytes", "logquery", "membudget", "names", "paging", "pricebook", "publicaddr", "readyfile", "refusal", "rpcarg", "suites", "table", "tartree", "textfile", "yamlfile"},
+		[]string{"agents", "authn", "cgroups", "change", "ctxtime", "durable", "eventbody", "fips", "grpcweb", "gzipbytes", "logquery", "membudget", "names", "paging", "passphrase", "pricebook", "publicaddr", "readyfile", "refusal", "rpcarg", "suites", "table", "tartree", "textfile", "yamlfile"},
 		"a shared package may import only other shared packages within internal",
 	},
 	{

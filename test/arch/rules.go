@@ -43,6 +43,8 @@ var Rooms = []Room{
 	{Path: "internal/cgroups", Own: []string{}, External: []string{}},
 	{Path: "internal/textfile", Own: []string{}, External: []string{}},
 	{Path: "internal/durable", Own: []string{}, External: []string{}},
+	{Path: "internal/fips", Own: []string{}, External: []string{}},
+	{Path: "internal/passphrase", Own: []string{"internal/fips"}, External: []string{"filippo.io/age"}},
 	{Path: "internal/paging", Own: []string{"proto"}, AnyProto: true},
 	{Path: "internal/logquery", Own: []string{"ledger"}},
 	{Path: "internal/eventbody", Own: []string{"nhi"}},
@@ -50,27 +52,27 @@ var Rooms = []Room{
 	{Path: "internal/ctxtime", Own: []string{}, External: []string{}},
 	{Path: "internal/grpcweb", Own: []string{"internal/ctxtime"}},
 
-	{Path: "nhi", Own: []string{}, External: identity},
+	{Path: "nhi", Own: []string{"internal/fips"}, External: identity},
 	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
 	{Path: "nhi/authz", Own: []string{"nhi"}, External: with(identity, "github.com/cedar-policy/cedar-go")},
 	{Path: "nhi/spiffe", Own: []string{"internal/durable", "nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
-	{Path: "nhi/keyfile", Own: []string{"internal/durable", "internal/textfile", "nhi"}, External: with(identity, "filippo.io/age")},
+	{Path: "nhi/keyfile", Own: []string{"internal/durable", "internal/fips", "internal/passphrase", "internal/textfile", "nhi"}, External: identity},
 
 	{
-		Path: "ledger/verify", Own: []string{"nhi"},
+		Path: "ledger/verify", Own: []string{"internal/fips", "nhi"},
 		External: []string{"golang.org/x/mod", "github.com/transparency-dev/merkle", "github.com/fxamacker/cbor/v2"},
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"internal/ctxtime", "internal/durable", "internal/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"internal/ctxtime", "internal/durable", "internal/fips", "internal/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
-	{Path: "ledger/keyring", Own: []string{"internal/durable", "nhi"}},
+	{Path: "ledger/keyring", Own: []string{"internal/durable", "internal/fips", "nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
 	{Path: "ledger/tiles", Own: []string{"nhi/...", "ledger", "ledger/verify", "proto"}},
 
 	{Path: "consensus", Own: []string{"internal/durable"}},
 
-	{Path: "meter", Own: []string{"internal/durable", "internal/eventbody", "internal/logquery", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
+	{Path: "meter", Own: []string{"internal/durable", "internal/eventbody", "internal/fips", "internal/logquery", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.
@@ -107,9 +109,9 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"internal/cgroups", "internal/durable", "internal/eventbody", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/durable", "internal/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/durable", "internal/fips", "internal/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/fips", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

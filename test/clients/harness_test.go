@@ -172,7 +172,7 @@ func newGateway(t *testing.T, prices []byte) *gateway {
 
 func (g *gateway) startCluster(t *testing.T, flags ...string) {
 	t.Helper()
-	g.config = devtest.Config{Bin: g.bin, Dir: g.dir, Args: append([]string{
+	g.config = devtest.Config{Bin: g.bin, Dir: g.dir, Env: g.config.Env, Args: append([]string{
 		"--dir", filepath.Join(g.dir, "data"), "--prices", filepath.Join(g.dir, "prices.json"),
 	}, flags...)}
 	g.dev = devtest.Run(t, g.config)

@@ -7,6 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
+
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 const pieceSize = 4 << 10
@@ -20,7 +22,7 @@ const pieceSize = 4 << 10
 type digest struct {
 	*index
 	hash  hash.Hash
-	gmac  cipher.AEAD // nil in FIPS 140-only mode, where the pieces themselves are hashed
+	gmac  cipher.AEAD // nil in the FIPS build and in FIPS 140-only mode, where the pieces themselves are hashed
 	piece []byte
 	// skipped counts the bytes that were left out, because a template could print them.
 	skipped uint64
@@ -29,8 +31,11 @@ type digest struct {
 }
 
 func newDigest(x *index, secret Key) *digest {
-	block, _ := aes.NewCipher(secret[:]) // the size is valid
-	gmac, _ := cipher.NewGCM(block)
+	var gmac cipher.AEAD
+	if !fips.Enabled { // GCM with a fixed nonce is not approved
+		block, _ := aes.NewCipher(secret[:]) // the size is valid
+		gmac, _ = cipher.NewGCM(block)
+	}
 	return &digest{index: x, hash: sha256.New(), gmac: gmac, piece: make([]byte, 0, pieceSize+binary.MaxVarintLen64)}
 }
 

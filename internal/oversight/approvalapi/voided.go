@@ -83,9 +83,12 @@ func (p plaintext) KeyedDigest(data []byte) (nhi.Digest, error) {
 		return nhi.Digest{}, errUnreadable
 	}
 	secret, err := p.s.cfg.OpenAddendum(p.s.LedgerID(), p.s.Tenant().ID, *sealed)
+	if err != nil {
+		return nhi.Digest{}, err
+	}
 	mac := hmac.New(sha256.New, secret.Data)
 	mac.Write(data)
-	return nhi.Digest(mac.Sum(nil)), err
+	return nhi.Digest(mac.Sum(nil)), nil
 }
 
 // checkVoided refuses an approval that the agent could not use. A denial still closes the request.

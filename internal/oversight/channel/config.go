@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -228,6 +229,8 @@ func (c *Config) Check(channelType string) error {
 			return errors.New("an app-level token is used only in Socket Mode")
 		case !socket && (s.BotToken == "" || s.SigningSecret == ""):
 			return errors.New("a Slack channel needs the app's bot token and signing secret")
+		case !socket:
+			return fips.CheckHMACKey("a Slack signing secret", s.SigningSecret)
 		}
 	case Teams:
 		return checkURL("the Teams workflow's webhook URL", s.WebhookURL)

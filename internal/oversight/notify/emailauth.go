@@ -12,6 +12,7 @@ import (
 
 	"github.com/wneessen/go-mail/smtp"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/outbox"
 )
 
@@ -39,6 +40,8 @@ func (c *smtpSession) authenticate(e *endpoint) error {
 		auth = &longAuth{Auth: smtp.XOAuth2Auth(e.Settings.Username, c.token)}
 	case auth == nil && hasOAuth:
 		return errors.New("the SMTP server offers XOAUTH2 and takes no password; add the channel with --oauth-token-url, --oauth-client-id and a client secret")
+	case auth == nil && fips.Enabled:
+		return fips.Refuse("SMTP authentication with SCRAM-SHA-1, NTLM or CRAM-MD5", "enable AUTH PLAIN, LOGIN or SCRAM-SHA-256 on the server")
 	case auth == nil:
 		return errors.New("the SMTP server offers no supported way to send a password; enable AUTH PLAIN or LOGIN on it")
 	}
@@ -92,6 +95,8 @@ func (c *smtpSession) passwordAuth(e *endpoint, offered []string) smtp.Auth {
 		return smtp.ScramSHA256PlusAuth(user, password, &state)
 	case has("SCRAM-SHA-256"):
 		return smtp.ScramSHA256Auth(user, password)
+	case fips.Enabled: // the others use SHA-1, MD4 or MD5
+		return nil
 	case has("SCRAM-SHA-1-PLUS") && encrypted:
 		return smtp.ScramSHA1PlusAuth(user, password, &state)
 	case has("SCRAM-SHA-1"):

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slack-go/slack"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger"
@@ -85,11 +86,14 @@ func slackEndpoint(state *approvalapi.State, name string) *endpoint {
 // verifySlack refuses everything for a channel without a signing secret, since anyone can sign
 // with an empty key.
 func verifySlack(secret string, header http.Header, body []byte) bool {
+	if secret == "" || fips.CheckHMACKey("a Slack signing secret", secret) != nil {
+		return false
+	}
 	verifier, err := slack.NewSecretsVerifier(header, secret)
 	if err == nil {
 		_, err = verifier.Write(body)
 	}
-	return secret != "" && err == nil && verifier.Ensure() == nil
+	return err == nil && verifier.Ensure() == nil
 }
 
 func parseClickForm(body []byte) (*click, error) {

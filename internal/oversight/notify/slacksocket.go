@@ -2,12 +2,14 @@ package notify
 
 import (
 	"context"
+	"crypto/fips140"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
+	"net/http"
 	"net/url"
 	"time"
 
@@ -117,7 +119,10 @@ func (s *Service) dialSocket(ctx context.Context, cred credential) (*websocket.C
 		limit = &io.LimitedReader{R: raw, N: maxResponse}
 		return limitedConn{raw, limit}, nil
 	}}
-	conn, resp, err := dialer.DialContext(ctx, address, nil)
+	var conn *websocket.Conn
+	var resp *http.Response
+	// The handshake hashes a public nonce with SHA-1, which protects nothing (RFC 6455, section 10.8).
+	fips140.WithoutEnforcement(func() { conn, resp, err = dialer.DialContext(ctx, address, nil) })
 	if errors.Is(err, websocket.ErrBadHandshake) && resp != nil {
 		return nil, fmt.Errorf("the WebSocket handshake got the status %d; check that the network allows WebSockets", resp.StatusCode)
 	} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -63,7 +65,12 @@ func Verify(secrets []string, header string, body []byte, now time.Time) error {
 		return ErrSignature
 	}
 	holds := false
+	var refused error
 	for _, secret := range secrets {
+		if err := fips.CheckHMACKey("a Stripe webhook secret", secret); err != nil {
+			refused = err
+			continue
+		}
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write([]byte(stamp + "."))
 		mac.Write(body)
@@ -71,6 +78,9 @@ func Verify(secrets []string, header string, body []byte, now time.Time) error {
 		for _, s := range signed {
 			holds = secret != "" && hmac.Equal(s, want) || holds
 		}
+	}
+	if !holds && refused != nil {
+		return fmt.Errorf("%w: %w", ErrSignature, refused)
 	}
 	if !holds {
 		return ErrSignature
@@ -104,7 +114,10 @@ func (h *Hook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "try again later", http.StatusServiceUnavailable)
 		return
 	}
-	if Verify(secrets, r.Header.Get("Stripe-Signature"), body, h.Now()) != nil {
+	if err := Verify(secrets, r.Header.Get("Stripe-Signature"), body, h.Now()); err != nil {
+		if errors.Is(err, fips.ErrUnavailable) {
+			h.Logger.ErrorContext(r.Context(), "cannot verify a Stripe webhook", "err", err)
+		}
 		http.Error(w, ErrSignature.Error(), http.StatusBadRequest)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -58,6 +59,9 @@ type Mailbox struct {
 
 // Open returns a mailbox. It does not contact the cluster.
 func Open(c Config) (*Mailbox, error) {
+	if err := fips.RefuseMessaging(); err != nil {
+		return nil, err
+	}
 	switch {
 	case c.Agent == nil || c.Client == nil || c.Trust == nil || c.Dir == "":
 		return nil, errors.New("open mailbox: Agent, Client, Trust and Dir are required")

@@ -53,7 +53,7 @@ class Key:
     """The composite private key in the text of a key file."""
 
     def __init__(self, text: str, path: object) -> None:
-        if text.startswith("-----BEGIN AGE"):
+        if text.startswith(("-----BEGIN AGE", "-----BEGIN CRETO ENCRYPTED")):
             raise ConfigurationError(
                 f"key file {path} has a passphrase; use a key from `creto agent create`"
             )

@@ -9,7 +9,7 @@ import { Fields } from "./fields.js";
 
 const PREFIX = Buffer.from("CompositeAlgorithmSignatures2025");
 const PLAIN_HEADER = "CRETO PRIVATE KEY, NOT ENCRYPTED";
-const ENCRYPTED_HEADER = "-----BEGIN AGE ENCRYPTED FILE-----";
+const ENCRYPTED_HEADER = /^-----BEGIN (AGE|CRETO) ENCRYPTED FILE-----$/;
 
 interface Suite {
   name: string;
@@ -70,7 +70,7 @@ export class SigningKey {
 /** Parses the text of an unencrypted key file. Errors never quote the text. */
 export function parseKeyFile(text: string, path: string): SigningKey {
   const [header, encoded = "", ...rest] = text.trim().split(/\r?\n/);
-  if (header === ENCRYPTED_HEADER) {
+  if (ENCRYPTED_HEADER.test(header ?? "")) {
     throw new ConfigurationError(`key file ${path} is encrypted`, {
       hint: "use a key from creto agent create, which has no passphrase",
     });

@@ -81,6 +81,7 @@ test("bad options are refused without quoting secrets", (t) => {
 
 test("bad credential files are refused", (t) => {
   assertRefused(credentials(t, { key: "-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n" }), /bot\.key is encrypted/);
+  assertRefused(credentials(t, { key: "-----BEGIN CRETO ENCRYPTED FILE-----\nAQ==\n" }), /bot\.key is encrypted/);
   assertRefused(credentials(t, { key: vectors.key_file.slice(0, -9) }), /bot\.key is damaged/);
   assertRefused(credentials(t, { json: token }), /bot\.json is damaged/);
   const other = JSON.stringify({ id: vectors.account, account: vectors.account, link_id: vectors.link_id });

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,23 +9,17 @@ import (
 	"path/filepath"
 	"strings"
 
-	"filippo.io/age"
-	"filippo.io/age/armor"
-
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/durable"
+	encryption "github.com/creto-systems/creto/internal/passphrase"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
-const (
-	recoveryVersion  = 1
-	maxRecoveryBytes = 1 << 20
-	maxWorkFactor    = 20
-)
+const recoveryVersion = 1
 
 // workFactor is scrypt's cost, the same as for key files. Tests lower it.
-var workFactor = 18
+var workFactor = encryption.WorkFactor
 
 // Recovery is the content of the recovery file: every secret that exists outside the nodes.
 type Recovery struct {
@@ -65,21 +58,14 @@ func RecoveryPath(description string) string {
 	return strings.TrimSuffix(description, filepath.Ext(description)) + ".recovery"
 }
 
-// Encrypt returns the recovery file: JSON in an armored age file with a passphrase, like a key file.
+// Encrypt returns the recovery file: JSON under a passphrase, encrypted like a key file.
 func (r *Recovery) Encrypt(passphrase string) ([]byte, error) {
-	recipient, err := age.NewScryptRecipient(passphrase)
-	if err != nil {
-		return nil, keyfile.ErrNoPass
-	}
-	recipient.SetWorkFactor(workFactor)
-	var out bytes.Buffer
-	armored := armor.NewWriter(&out)
-	w, err := age.Encrypt(armored, recipient)
+	plain, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(json.NewEncoder(w).Encode(r), w.Close(), armored.Close())
-	return out.Bytes(), err
+	defer clear(plain)
+	return encryption.Encrypt(plain, passphrase, workFactor)
 }
 
 // Create writes a new recovery file, whole or not at all. It never replaces one.
@@ -100,22 +86,18 @@ func (r *Recovery) Create(path, passphrase string) error {
 
 // ReadRecovery decrypts a recovery file.
 func ReadRecovery(path, passphrase string) (*Recovery, error) {
-	data, err := datadir.ReadFile(path, maxRecoveryBytes)
+	data, err := datadir.ReadFile(path, encryption.MaxFileBytes)
 	if err != nil {
 		return nil, err
 	}
-	id, err := age.NewScryptIdentity(passphrase)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, keyfile.ErrNoPass)
+	plain, err := encryption.Decrypt(data, func() (string, error) { return passphrase, nil })
+	if err != nil && !errors.Is(err, encryption.ErrDamaged) && !errors.Is(err, encryption.ErrNotEncrypted) {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	id.SetMaxWorkFactor(maxWorkFactor)
-	plain, err := age.Decrypt(armor.NewReader(bytes.NewReader(data)), id)
-	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong || errors.Is(err, age.ErrIncorrectIdentity) {
-		return nil, fmt.Errorf("%s: %w", path, keyfile.ErrPassphrase)
-	}
+	defer clear(plain)
 	r := new(Recovery)
 	if err == nil {
-		err = json.NewDecoder(plain).Decode(r)
+		err = json.Unmarshal(plain, r)
 	}
 	switch {
 	case r.Version > recoveryVersion:

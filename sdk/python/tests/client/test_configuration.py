@@ -103,6 +103,7 @@ def test_unusable_key_files(agent, tmp_path):
         (path.read_text(), 0o644, "chmod 600"),
         (VECTORS["key_file"], 0o600, "not the key of agent"),
         ("-----BEGIN AGE ENCRYPTED FILE-----\n", 0o600, "passphrase"),
+        ("-----BEGIN CRETO ENCRYPTED FILE-----\n", 0o600, "passphrase"),
         ("x" * 20_000, 0o600, "larger than"),
         ("", 0o600, "damaged"),
     ]:

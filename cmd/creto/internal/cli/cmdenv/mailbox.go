@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
@@ -15,6 +16,9 @@ import (
 // OpenMailbox opens the mailbox of the identity that --agent or --as selects, and creates its files on
 // first use. It sends no request.
 func OpenMailbox(env *Env, w *Actor) (*mailbox.Mailbox, error) {
+	if err := fips.RefuseMessaging(); err != nil { // before any file is created
+		return nil, LocalError(err)
+	}
 	trust, err := env.ReadTrust(nil)
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ func ParseSuite(name string) (nhi.Suite, error) {
 	if err != nil {
 		return 0, fmt.Errorf("unknown signature suite %q: use %s", name, strings.Join(SuiteNames(), " or "))
 	}
-	return s, nil
+	return s, s.CheckAvailable()
 }
 
 // SuiteFlag adds --suite. The suite stays zero unless the flag is given.

@@ -1,11 +1,13 @@
 package cmdenv
 
 import (
+	"crypto/fips140"
 	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger"
 )
 
@@ -18,6 +20,9 @@ type versionInfo struct {
 	Go        string `json:"go"`
 	Platform  string `json:"platform"`
 	LeafLevel uint32 `json:"feature_level"`
+
+	FIPSModule string `json:"fips_module"`         // version of the Go Cryptographic Module, or "none"
+	FIPSMode   string `json:"fips_mode,omitempty"` // in the FIPS build: on, only or off
 }
 
 func (v versionInfo) QuietID() string { return v.Version }
@@ -43,6 +48,7 @@ var Packaged Build
 
 func BuildVersion() versionInfo {
 	v := versionInfo{Version: "devel", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, LeafLevel: FeatureLevel()}
+	v.FIPSModule, v.FIPSMode = fipsStatus()
 	if p := Packaged; p.Version != "" {
 		v.Version, v.Revision, v.Time, v.Modified = p.Version, p.Commit, p.Time, strings.HasSuffix(p.Version, "+dirty")
 		return v
@@ -65,4 +71,27 @@ func BuildVersion() versionInfo {
 		}
 	}
 	return v
+}
+
+// fipsStatus returns the FIPS build's module and the mode that GODEBUG selects.
+func fipsStatus() (module, mode string) {
+	if !fips.Enabled {
+		return "none", ""
+	}
+	module = fips140.Version()
+	// The build setting also names the module's iteration, which the certificate depends on.
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "GOFIPS140" {
+				module = s.Value
+			}
+		}
+	}
+	switch {
+	case fips140.Enforced():
+		return module, "only"
+	case fips140.Enabled():
+		return module, "on"
+	}
+	return module, "off"
 }

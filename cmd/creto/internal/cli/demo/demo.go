@@ -57,6 +57,7 @@ func NewDemoCmd() *cobra.Command {
   4. Calls a model through the inference gateway. The provider is a stand-in on loopback.
   5. Runs a command in a sandbox. This step needs bubblewrap or runc and is skipped without them.
   6. Sends encrypted messages between two agents, and searches the nodes' files for the plaintext.
+     The FIPS build skips this step.
   7. Erases a person's name.
   8. Stops the cluster, verifies the exported log offline, and detects a tampered copy.
   9. Prints each delegation chain's cost of inference, sandboxes, messages and other usage, as
@@ -190,10 +191,10 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 			{"run a sandboxed command", d.runSandbox},
 		}},
 		{"Encrypted messages", []demoStep{
-			{"publish messaging keys", d.openMailboxes},
-			{"exchange messages", d.exchangeMessages},
-			{"read a message as the operator", d.readAsOperator},
-			{"disclose a message", d.disclose},
+			{"publish messaging keys", messaging(d.openMailboxes)},
+			{"exchange messages", messaging(d.exchangeMessages)},
+			{"read a message as the operator", messaging(d.readAsOperator)},
+			{"disclose a message", messaging(d.disclose)},
 		}},
 		{"Personal data", []demoStep{
 			{"erase a name", d.eraseName},
@@ -209,8 +210,8 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 			{"recompute the totals", d.recount},
 			{"detect corruption", d.flipByte},
 			{"detect tampering", d.forge},
-			{"search for plaintext", d.searchPlaintext},
-			{"verify the disclosure", d.verifyDisclosure},
+			{"search for plaintext", messaging(d.searchPlaintext)},
+			{"verify the disclosure", messaging(d.verifyDisclosure)},
 			{"verify the cost", d.verifyCost},
 		}},
 	}

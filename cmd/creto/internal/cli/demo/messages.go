@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
@@ -23,6 +24,16 @@ type demoMessages struct {
 	coder, buyer *mailbox.Mailbox
 	secret       string // random text that both messages contain
 	request      *mailbox.Message
+}
+
+// messaging skips a step in the FIPS build.
+func messaging(run func(context.Context) (string, error)) func(context.Context) (string, error) {
+	if !fips.Enabled {
+		return run
+	}
+	return func(context.Context) (string, error) {
+		return leftOut + "encrypted messaging needs X25519, which the FIPS build lacks", nil
+	}
 }
 
 // openMailboxes creates the key stores of the coder and the buyer, and publishes their keys.

@@ -76,7 +76,7 @@ before you rotate the next one. Restart a sandbox node yourself.`,
 	}
 	cmdenv.SuiteFlag(c, &suite)
 	c.Flags().DurationVar(&overlap, "overlap", time.Hour, "how long the old key stays valid")
-	return cmdenv.Group("key", "Rotate signing keys", "", c)
+	return cmdenv.Group("key", "Rotate signing keys and convert key files", "", c, newConvertCmd(env))
 }
 
 // openKeys reads every key file before any is changed.

@@ -39,6 +39,8 @@ func printSuites(ctx context.Context, env *cmdenv.Env, client *creto.Client, ten
 	return cmdenv.PrintList(env, cmdenv.Map(nhi.Suites(), func(s nhi.Suite) suiteView {
 		status := "accepted"
 		switch {
+		case s.CheckAvailable() != nil:
+			status = "unavailable"
 		case s < p.MinSignature:
 			status = "retired"
 		case s < p.MinKey:
@@ -56,7 +58,7 @@ func newListCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the signature suites and their status",
 		Long: `List the signature suites, weakest first. The status is default, accepted, no_new_keys, retired,
-or unavailable until the cluster's upgrade is finalized.`,
+or unavailable: in the FIPS build, or until the cluster's upgrade is finalized.`,
 		Example: "  creto suite list",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

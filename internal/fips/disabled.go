@@ -1,0 +1,6 @@
+//go:build !fips
+
+package fips
+
+// Enabled reports whether this is the FIPS build.
+const Enabled = false
