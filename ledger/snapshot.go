@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -95,6 +96,9 @@ func (s *Snapshot) Rows() *store.Reader { return s.rows }
 // Guard calls fn and returns a store error that a View panicked with inside it. Whoever uses a View outside a handler wraps
 // the use in it.
 func Guard(fn func() error) (err error) {
+	if fips.Enabled {
+		defer fips.Recover(&err)
+	}
 	defer store.Recover(&err)
 	return fn()
 }
