@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
