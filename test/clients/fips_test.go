@@ -123,29 +123,33 @@ func TestFIPSEvidence(t *testing.T) {
 	}
 }
 
-func TestFIPSKeyFilesAndRefusals(t *testing.T) {
+func TestFIPSKeyFiles(t *testing.T) {
 	lane.Long(t)
 	m, fips, ordinary := startFIPSTeam(t)
 	g := m.gateway
-	create := func(name string, flags ...string) []string {
-		return append([]string{"identity", "create", "--type", "human", "--name", name, "--out", name + ".key", "--passphrase-file", "secret"}, flags...)
+	rotate := func(file string) []string {
+		return []string{"key", "rotate", file, "--passphrase-file", "secret", "--timeout", "5m"} // includes scrypt
 	}
-	rotate := func(file string) []string { return []string{"key", "rotate", file, "--passphrase-file", "secret"} }
-
-	output(t, fips.command(g, create("grace")...))
+	output(t, fips.command(g, "identity", "create", "--type", "human", "--name", "grace", "--out", "grace.key", "--passphrase-file", "secret"))
 	output(t, ordinary.command(g, rotate("grace.key")...)) // reads PBKDF2 and writes age
 	fips.fails(t, g, 1, "age encryption is not available in the FIPS build; convert the file", rotate("grace.key")...)
 	convert := []string{"key", "convert", "grace.key", "new.key", "--passphrase-file", "secret"}
 	output(t, ordinary.command(g, convert...))
 	ordinary.fails(t, g, 1, "new.key already exists", convert...)
 	output(t, fips.command(g, rotate("new.key")...))
+}
 
+func TestFIPSRefusals(t *testing.T) {
+	lane.Long(t)
+	m, fips, ordinary := startFIPSTeam(t)
+	g := m.gateway
 	const suite, refusal = "mldsa87-ed448", "signature suite mldsa87-ed448 is not available in the FIPS build"
 	output(t, fips.command(g, "agent", "create", "bot"))
 	fips.fails(t, g, 1, "encrypted messaging (X25519) is not available in the FIPS build", "message", "init", "--agent", "bot")
-	fips.fails(t, g, 1, refusal, create("linus", "--suite", suite)...)
+	create := []string{"identity", "create", "--out", "strong.key", "--plain", "--suite", suite}
+	fips.fails(t, g, 1, refusal, create...)
 	// The nodes refuse what an ordinary client asks for.
-	ordinary.fails(t, g, 1, refusal, create("linus", "--suite", suite)...)
+	ordinary.fails(t, g, 1, refusal, create...)
 	ordinary.fails(t, g, 1, refusal, "key", "rotate", "bot", "--suite", suite)
 	ordinary.fails(t, g, 1, refusal, "tenant", "create", "--dir", "other", "--plain", "--suite", suite)
 	ordinary.fails(t, g, 1, refusal, "suite", "retire", "mldsa65-ed25519", "--new-keys-only")
