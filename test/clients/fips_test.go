@@ -149,10 +149,10 @@ func TestFIPSRefusals(t *testing.T) {
 	create := []string{"identity", "create", "--out", "strong.key", "--plain", "--suite", suite}
 	fips.fails(t, g, 1, refusal, create...)
 	// The nodes refuse what an ordinary client asks for.
-	ordinary.fails(t, g, 1, refusal, create...)
-	ordinary.fails(t, g, 1, refusal, "key", "rotate", "bot", "--suite", suite)
-	ordinary.fails(t, g, 1, refusal, "tenant", "create", "--dir", "other", "--plain", "--suite", suite)
-	ordinary.fails(t, g, 1, refusal, "suite", "retire", "mldsa65-ed25519", "--new-keys-only")
+	ordinary.fails(t, g, 2, refusal, create...)
+	ordinary.fails(t, g, 2, refusal, "key", "rotate", "bot", "--suite", suite)
+	ordinary.fails(t, g, 2, refusal, "tenant", "create", "--dir", "other", "--plain", "--suite", suite)
+	ordinary.fails(t, g, 2, refusal, "suite", "retire", "mldsa65-ed25519", "--new-keys-only")
 
 	// An ordinary cluster's evidence under that suite is neither accepted nor called forged.
 	m.switchTo(t, ordinary)
@@ -166,6 +166,6 @@ func TestFIPSRefusals(t *testing.T) {
 
 	// FIPS nodes that inherit such a key refuse its events, and keep running.
 	m.switchTo(t, fips)
-	ordinary.fails(t, g, 1, refusal, use...)
+	ordinary.fails(t, g, 2, refusal, use...)
 	output(t, fips.command(g, "usage", "add", "tokens=1", "--agent", "bot"))
 }
