@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -97,6 +98,9 @@ func verifyBackup(in io.Reader, t *verify.Trust, o verify.Options) (*verify.Repo
 	r.Statement = append([]string{fmt.Sprintf("This is the state of the ledger on node %s at Raft index %d (state hash %x).", b.Node, b.Index, b.StateHash[:8])}, r.Statement...)
 	if b.Pruned > 0 {
 		r.NotProved = append(r.NotProved, fmt.Sprintf("The roots of %d pruned tenant logs. Only the node's signature covers them.", b.Pruned))
+		if b.Active >= level.Archive {
+			r.NotProved = append(r.NotProved, "That the archive is intact. A log also counts as pruned once events have left the nodes, and only the archive has those.")
+		}
 	}
 	r.NotProved = append(r.NotProved, "That the remaining state follows from the leaves. Restore the backup or compare another replica's state hash to check that.",
 		"That nothing was committed after the backup.")

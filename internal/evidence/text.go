@@ -110,6 +110,9 @@ func (v Verified) Summary() (subject string, lines []string) {
 // ClassExtraFile is the failure of an audit directory that is valid except for an added file.
 const ClassExtraFile verify.FailureClass = "extra-file"
 
+// ClassMissingObject is the failure of an archive that lacks an object.
+const ClassMissingObject verify.FailureClass = "missing-object"
+
 func periodLines(p *verify.Period) []string {
 	out := []string{fmt.Sprintf("leaves   %d in [%s, %s)", p.Leaves, p.From, p.To)}
 	for _, m := range []struct {
@@ -140,6 +143,8 @@ func ClassText(c verify.FailureClass) string {
 	switch c {
 	case ClassExtraFile:
 		return "the directory's own files are intact, but it also has a file that is not evidence"
+	case ClassMissingObject:
+		return "this copy of the archive is incomplete"
 	case verify.ClassDamaged:
 		return "the file is damaged: it changed after it was written"
 	case verify.ClassMalformed:

@@ -153,7 +153,7 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 		}
 		if kind.Hold != nil {
 			if err := kind.Hold(ctx, v, ev, pk); err != nil {
-				return nil, &InvalidError{i, err}
+				return nil, invalidEvent(i, err)
 			}
 		}
 		it.kinds[i] = kind
@@ -180,6 +180,14 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 	return it, nil
 }
 
+// invalidEvent blames an event for a failed check, unless the check could not read the archive.
+func invalidEvent(i int, err error) error {
+	if errors.Is(err, ledger.ErrArchive) {
+		return err
+	}
+	return &InvalidError{i, err}
+}
+
 // decide resolves who stands behind every event and asks policy about those whose kind wants a verdict. A batch mostly
 // repeats one question; the Authorizer may know that, the edge does not. refused counts the events that Apply will refuse.
 func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) (verdicts []ledger.Verdict, refused int, err error) {
@@ -204,7 +212,7 @@ func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) 
 		var quotes string
 		if quote != nil {
 			if quotes, err = quote(ev, authority.Chain); err != nil {
-				return nil, 0, &InvalidError{i, err}
+				return nil, 0, invalidEvent(i, err)
 			}
 		}
 		if quotes != "" {

@@ -235,7 +235,7 @@ func (e *Edge) failed(sub *Submission, err error) []Result {
 	switch {
 	case errors.Is(err, ErrUnauthenticated):
 		r.State, r.Outcome, r.Reason = ledger.Invalid, verify.OutcomeInvalid, ErrUnauthenticated.Error()
-	case errors.Is(err, ErrPushback):
+	case errors.Is(err, ErrPushback), errors.Is(err, ledger.ErrArchive):
 		r.Reason = err.Error()
 	case errors.Is(err, ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 	default:

@@ -93,7 +93,7 @@ var methods = map[string]rule{
 	cretov1.RetentionService_ListErasures_FullMethodName:     of(roles.LedgerRead),
 	cretov1.RetentionService_GetKeyEncryption_FullMethodName: accessOperator,
 
-	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // it only does sooner what the leader does anyway
+	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // and event.submit; see more
 	cretov1.ArchiveService_ForwardArchive_FullMethodName: accessNode,
 
 	cretov1.MeterService_GetQuota_FullMethodName:         of(roles.MeterRead),
@@ -284,6 +284,9 @@ func more(req any) []roles.Action {
 	}
 	if r, ok := req.(interface{ GetWithAddenda() bool }); ok && r.GetWithAddenda() {
 		out = append(out, roles.EventAddenda)
+	}
+	if _, ok := req.(*cretov1.WriteArchiveRequest); ok {
+		out = append(out, roles.EventSubmit)
 	}
 	if _, ok := req.(*cretov1.GetCostProofRequest); ok {
 		out = append(out, roles.EventPayload)

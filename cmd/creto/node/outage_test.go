@@ -339,7 +339,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "RetentionService.ListErasures stale", as: token, req: &cretov1.ListErasuresRequest{Tenant: tenant, Consistency: stale}},
 		{row: "RetentionService.GetKeyEncryption", as: admin, req: &cretov1.GetKeyEncryptionRequest{}},
 
-		{row: "ArchiveService.WriteArchive", as: token, req: &cretov1.WriteArchiveRequest{Tenant: tenant}},
+		{row: "ArchiveService.WriteArchive", as: admin, req: &cretov1.WriteArchiveRequest{Tenant: tenant}},
 		{row: "ArchiveService.ForwardArchive", as: voter, req: &cretov1.ForwardArchiveRequest{Request: &cretov1.WriteArchiveRequest{Tenant: tenant}}},
 
 		{row: "ClusterService.Status", as: admin, req: &cretov1.StatusRequest{}},

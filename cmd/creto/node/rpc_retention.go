@@ -45,7 +45,7 @@ func (r *retentionService) GetRetention(ctx context.Context, req *cretov1.GetRet
 		}
 		if archived, err := tenantArchive(snap, t); err != nil {
 			return err
-		} else if archived.GetToIndex() > 0 {
+		} else if archived.GetToIndex() > 0 || r.s.archiver != nil {
 			resp.Archive = archived
 		}
 		terms, err := snap.Terms()

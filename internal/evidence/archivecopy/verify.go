@@ -7,10 +7,13 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -21,6 +24,24 @@ const (
 
 // Is reports whether a directory has objects of an archive.
 func Is(dir string) bool { return len(findSegments(os.DirFS(dir))) > 0 }
+
+// Enclosing returns the tenant's directory if a path is an object or a day of an archive, or else "".
+func Enclosing(name string) string {
+	name, err := filepath.Abs(name)
+	if err != nil {
+		return ""
+	}
+	if base, _, _ := strings.Cut(filepath.Base(name), "."); segment.NamePattern.MatchString(filepath.Base(filepath.Dir(name)) + "/" + base) {
+		return filepath.Dir(filepath.Dir(name))
+	}
+	entries, _ := os.ReadDir(name)
+	for _, e := range entries {
+		if base, _, _ := strings.Cut(e.Name(), "."); segment.NamePattern.MatchString(filepath.Base(name) + "/" + base) {
+			return filepath.Dir(name)
+		}
+	}
+	return ""
+}
 
 // Verify checks every object in a copy of an archive. If one is missing or changed, the error is a
 // *verify.Failure and the result's report names them.
@@ -122,6 +143,9 @@ func listProblems(r *verify.Report, problems []problem) *verify.Failure {
 	f := &verify.Failure{
 		Class: verify.ClassDamaged, ExitCode: verify.ExitMalformed,
 		Advice: "copy the objects again; if the bucket lacks them too, tell the operator, who can restore them from a replica or an earlier version",
+	}
+	if errors.Is(first.err, errMissing) {
+		f.Class = evidence.ClassMissingObject
 	}
 	if proof, ok := errors.AsType[*verify.Failure](first.err); ok {
 		*f = *proof

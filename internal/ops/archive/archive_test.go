@@ -15,6 +15,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/creto-systems/creto/internal/evidence/archivecopy"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -266,6 +267,10 @@ func TestVerifyNamesEveryMissingOrChangedObject(t *testing.T) {
 	w.work(3)
 	w.mustSettle()
 	for _, path := range w.objects("") {
+		tenantDir := filepath.Join(w.dir, w.Tenant.String())
+		if archivecopy.Enclosing(path) != tenantDir || archivecopy.Enclosing(filepath.Dir(path)) != tenantDir || archivecopy.Enclosing(tenantDir) != "" {
+			t.Errorf("%s: want the tenant's directory for the object and its day", path)
+		}
 		original := must(os.ReadFile(path))
 		changes := map[string][]byte{"missing": nil, "empty": {}, "longer": append(bytes.Clone(original), 0)}
 		for i := range 8 {
@@ -393,6 +398,9 @@ func TestLockLongerThanRetentionIsRefused(t *testing.T) {
 	w := newWorld(t)
 	w.keep(ledger.RetainUsage, 100)
 	w.bucket.lock = 101
+	if err := w.settle(); !errors.Is(err, ledger.ErrLockTooLong) {
+		t.Errorf("got %v before a segment is due", err)
+	}
 	w.pass(2 * time.Hour)
 	if err := w.settle(); !errors.Is(err, ledger.ErrLockTooLong) || len(w.objects("")) > 0 {
 		t.Errorf("got %v and %d objects", err, len(w.objects("")))

@@ -4,6 +4,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,9 +24,10 @@ const (
 	// MaxWait is how long an event waits for others to fill its segment.
 	MaxWait = time.Hour
 
-	pollInterval = 5 * time.Second
-	warnInterval = time.Minute
-	day          = 24 * time.Hour
+	pollInterval  = 5 * time.Second
+	warnInterval  = time.Minute
+	probeInterval = 30 * time.Second
+	day           = 24 * time.Hour
 )
 
 // ErrLevel means that the cluster's feature level has no archive.
@@ -64,6 +66,7 @@ type Archiver struct {
 
 	mu     sync.Mutex
 	status Status
+	probed time.Time // when the bucket last passed probe
 }
 
 // New returns an Archiver.
@@ -110,6 +113,11 @@ func (a *Archiver) Run(ctx context.Context) error {
 // Round takes each tenant one step further, and reports whether there may be more to do.
 func (a *Archiver) Round(ctx context.Context) (worked bool, failed error) {
 	tenants, failed := a.survey()
+	if failed == nil {
+		if failed = a.probe(ctx, tenants); failed != nil {
+			a.update(func(s *Status) { s.Err = failed })
+		}
+	}
 	for _, t := range tenants {
 		did, err := a.locked(ctx, func() (bool, error) { return a.maintain(ctx, t) })
 		worked = worked || did
@@ -145,6 +153,44 @@ func (a *Archiver) survey() (tenants []ledger.Tenant, err error) {
 		return nil, nil
 	}
 	return tenants, err
+}
+
+// probe checks the bucket and its Object Lock, so that a fault is reported before a segment is due.
+func (a *Archiver) probe(ctx context.Context, tenants []ledger.Tenant) error {
+	a.mu.Lock()
+	recent := time.Since(a.probed) < probeInterval
+	a.mu.Unlock()
+	if recent || len(tenants) == 0 {
+		return nil
+	}
+	lock, err := a.Bucket.LockDays(ctx)
+	if err != nil {
+		return err
+	}
+	err = a.read(func(snap *ledger.Snapshot) error {
+		for _, t := range tenants {
+			if err := checkLock(snap, t, lock); err != nil {
+				return fmt.Errorf("tenant %s: %w", t.ID, err)
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		a.update(func(*Status) { a.probed = time.Now() })
+	}
+	return err
+}
+
+// checkLock fails if a lock of some days would outlast one of the tenant's retention periods.
+func checkLock(snap *ledger.Snapshot, t ledger.Tenant, lockDays uint64) error {
+	if lockDays == 0 {
+		return nil
+	}
+	classes, err := snap.Retention(t)
+	for _, c := range classes {
+		err = cmp.Or(err, ledger.CheckArchiveLock(lockDays, ledger.ClassDays{Class: c.Class, Days: c.Days}))
+	}
+	return err
 }
 
 // Flush writes at most one segment of a tenant's events before an index. It reports whether they are

@@ -75,14 +75,8 @@ func (a *Archiver) due(st *ledger.ArchiveStatus, flushTo uint64) bool {
 // draft collects a segment. It fails if a lock of that many days would outlast the tenant's retention.
 func (a *Archiver) draft(t ledger.Tenant, from, to, lockDays uint64) (d *ledger.SegmentDraft, err error) {
 	err = a.read(func(snap *ledger.Snapshot) error {
-		classes, err := snap.Retention(t)
-		if err != nil {
+		if err := checkLock(snap, t, lockDays); err != nil {
 			return err
-		}
-		for _, c := range classes {
-			if err := ledger.CheckArchiveLock(lockDays, ledger.ClassDays{Class: c.Class, Days: c.Days}); err != nil {
-				return err
-			}
 		}
 		d, err = snap.DraftSegment(t.Slot, from, to)
 		return err

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,7 @@ type archiveView struct {
 	To        cmdenv.Count   `json:"archived_to_index"`
 	Bytes     cmdenv.Count   `json:"bytes"`
 	Waiting   cmdenv.Instant `json:"oldest_waiting"`
-	EvictedTo cmdenv.Count   `json:"local_from_index"`
+	EvictedTo cmdenv.Count   `json:"all_local_from_index"`
 	Evicted   cmdenv.Count   `json:"removed_from_nodes"`
 }
 
@@ -26,9 +25,9 @@ func (v archiveView) String() string {
 	return "events before index " + v.To.String() + " are archived; " + v.Evicted.String() + " have left the nodes"
 }
 
-// archiveViewOf returns nil for a tenant that has no archived events.
+// archiveViewOf returns nil for a tenant without an archive.
 func archiveViewOf(a *cretov1.TenantArchive) *archiveView {
-	if a.GetToIndex() == 0 {
+	if a == nil {
 		return nil
 	}
 	return &archiveView{
@@ -56,7 +55,7 @@ creto verify DIR.`,
 					return err
 				}
 			}
-			return env.PrintObject(cmp.Or(archiveViewOf(r.GetArchive()), &archiveView{}))
+			return env.PrintObject(archiveViewOf(r.GetArchive()))
 		},
 	}
 }

@@ -208,6 +208,9 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 		return cmdenv.UsageError(fmt.Errorf("--report %q is neither .html nor .json", report))
 	}
 	for _, name := range files {
+		if dir := archivecopy.Enclosing(name); dir != "" {
+			return cmdenv.UsageError(fmt.Errorf("%s is part of an archive, which is verified as a whole", name), verifyHint(dir))
+		}
 		if inside := audit.Inside(name); len(inside) > 0 && !audit.IsDirectory(name) {
 			return cmdenv.LocalError(fmt.Errorf("%s is not an audit directory, but contains one", name), verifyHint(inside...))
 		}
