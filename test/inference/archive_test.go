@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -129,7 +130,14 @@ func TestArchivedMonth(t *testing.T) {
 		t.Error("the answers did not come from the bucket")
 	}
 	m.creto("token create --role auditor --out auditor.token")
-	m.creto("audit pack --token-file auditor.token --out pack" + period)
+	auditor := *m.tenant
+	auditor.env = append(slices.DeleteFunc(slices.Clone(m.env), func(v string) bool {
+		return strings.HasPrefix(v, "CRETO_AUTHORITY=") || strings.HasPrefix(v, "CRETO_CERT=") || strings.HasPrefix(v, "CRETO_KEY=")
+	}), "CRETO_TOKEN_FILE=auditor.token")
+	auditor.run(t, strings.Fields("audit pack --out pack"+period)...)
+	if _, err := auditor.try(t.Context(), "ledger", "archive"); !strings.Contains(fmt.Sprint(err), "event.submit") {
+		t.Errorf("got %v, want an auditor to be refused", err)
+	}
 	t.Log(m.verifyOffline("pack"))
 
 	t.Log("a correction of the month is adjusted on the next invoice")
