@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

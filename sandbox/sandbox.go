@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/eventbody"
+	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"

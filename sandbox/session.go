@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/eventbody"
+	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

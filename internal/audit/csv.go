@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	csvtable "github.com/creto-systems/creto/internal/table"
+	csvtable "github.com/creto-systems/creto/internal/lib/table"
 )
 
 // rowsPerFile keeps a file within the 1,048,576 rows of a spreadsheet.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 func (r *request) wantsCSV() bool { return r.Form.Get("format") == "csv" }

@@ -10,7 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/billing/modelprice"
 	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"

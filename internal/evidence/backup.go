@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

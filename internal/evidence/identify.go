@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/evidence/message"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // Document is a type of file that users mistake for a proof. Its value is an English noun phrase.

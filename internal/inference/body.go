@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/guardrail"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // The circuit breaker opens after this many failures in a row, for this long after the last one.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
-	"github.com/creto-systems/creto/internal/textfile"
 )
 
 // LoadModelLimits adds the limits from the file that model_limits names, if it names one.

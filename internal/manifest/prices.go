@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/pricebook"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -2,7 +2,7 @@
 package pricebook
 
 import (
-	"github.com/creto-systems/creto/internal/gzipbytes"
+	"github.com/creto-systems/creto/internal/lib/gzipbytes"
 	"github.com/creto-systems/creto/meter/price"
 )
 

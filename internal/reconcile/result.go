@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // MaxListed is the most entries in each list of a Result. The CSV file has all of them.

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/sandboxd/attest"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 

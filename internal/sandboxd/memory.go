@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 )
 
 // hostMemory returns the bytes that sandboxes may use in total, or 0 if that is unknown. A tenth of

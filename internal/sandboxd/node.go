@@ -13,7 +13,7 @@ import (
 	"github.com/gofrs/flock"
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/sandboxd/attest"
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"

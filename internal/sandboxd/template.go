@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/sandboxd/attest"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	"github.com/creto-systems/creto/nhi"

@@ -11,8 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/internal/durable"
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/fips"
 )
 
 // KEK is a key-encryption key: it wraps the record keys of addenda. The key lies in a file, a token or a service; whoever has it

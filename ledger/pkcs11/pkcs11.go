@@ -13,7 +13,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
 

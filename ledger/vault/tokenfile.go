@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 const maxToken = 4 << 10 // bytes

@@ -3,7 +3,7 @@ package customer
 import (
 	"slices"
 
-	"github.com/creto-systems/creto/internal/eventbody"
+	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

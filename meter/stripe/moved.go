@@ -3,7 +3,7 @@ package stripe
 import (
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/logquery"
+	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/customer"

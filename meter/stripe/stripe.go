@@ -1,7 +1,7 @@
 package stripe
 
 import (
-	"github.com/creto-systems/creto/internal/eventbody"
+	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
 const (

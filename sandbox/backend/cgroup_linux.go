@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )

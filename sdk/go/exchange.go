@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/grpcweb"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/grpcweb"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

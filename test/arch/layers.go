@@ -14,8 +14,12 @@ var layers = []struct {
 	rule string
 }{
 	{
-		[]string{"agents", "authn", "bucket", "cgroups", "change", "cloudcreds", "ctxtime", "durable", "eventbody", "fips", "grpcweb", "gzipbytes", "logquery", "membudget", "names", "paging", "passphrase", "pricebook", "publicaddr", "readyfile", "refusal", "rpcarg", "segment", "suites", "table", "tartree", "textfile", "yamlfile"},
-		"a shared package may import only other shared packages within internal",
+		[]string{"lib"},
+		"a library may import only other libraries within internal, because lower layers import it",
+	},
+	{
+		[]string{"agents", "authn", "change", "names", "pricebook", "readyfile", "refusal", "suites"},
+		"a shared package may import only other shared packages and libraries within internal",
 	},
 	{
 		[]string{"access", "billing", "inference", "messaging", "metering", "oversight", "sandbox", "sandboxd"},
@@ -32,7 +36,7 @@ var layers = []struct {
 }
 
 // sharedLayer is the only layer whose directories may import each other.
-const sharedLayer = 0
+const sharedLayer = 1
 
 // productImports lists the imports that are allowed between products, as importer and imported.
 var productImports = [][2]string{
@@ -75,7 +79,7 @@ func (c *checker) checkLayerImport(file, imported string) {
 	toDir, to := layerOf(imported)
 	switch {
 	case from < 0 || to < 0: // outside internal, or reported by checkHasLayer
-	case fromDir == toDir, to < from, to == sharedLayer:
+	case fromDir == toDir, to < from, from == sharedLayer && to == sharedLayer:
 	case slices.Contains(productImports, [2]string{importer, imported}):
 	default:
 		c.add(file, "must not import %s: %s", imported, layers[from].rule)

@@ -39,41 +39,41 @@ var Rooms = []Room{
 	{Path: "proto", Own: []string{}},
 	{Path: "ledger/level", Own: []string{}, External: []string{}},
 	// Key, PIN and certificate files are read below the application layer.
-	{Path: "internal/tartree", Own: []string{}, External: []string{}},
-	{Path: "internal/cgroups", Own: []string{}, External: []string{}},
-	{Path: "internal/textfile", Own: []string{}, External: []string{}},
-	{Path: "internal/durable", Own: []string{}, External: []string{}},
-	{Path: "internal/fips", Own: []string{}, External: []string{}},
-	{Path: "internal/passphrase", Own: []string{"internal/fips"}, External: []string{"filippo.io/age"}},
-	{Path: "internal/paging", Own: []string{"proto"}, AnyProto: true},
-	{Path: "internal/logquery", Own: []string{"ledger"}},
-	{Path: "internal/segment", Own: []string{"nhi", "ledger/verify"}},
-	{Path: "internal/eventbody", Own: []string{"nhi"}},
-	{Path: "internal/rpcarg", Own: []string{"nhi"}},
-	{Path: "internal/ctxtime", Own: []string{}, External: []string{}},
-	{Path: "internal/grpcweb", Own: []string{"internal/ctxtime"}},
+	{Path: "internal/lib/tartree", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/cgroups", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/textfile", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/durable", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/fips", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/passphrase", Own: []string{"internal/lib/fips"}, External: []string{"filippo.io/age"}},
+	{Path: "internal/lib/paging", Own: []string{"proto"}, AnyProto: true},
+	{Path: "internal/lib/logquery", Own: []string{"ledger"}},
+	{Path: "internal/lib/segment", Own: []string{"nhi", "ledger/verify"}},
+	{Path: "internal/lib/eventbody", Own: []string{"nhi"}},
+	{Path: "internal/lib/rpcarg", Own: []string{"nhi"}},
+	{Path: "internal/lib/ctxtime", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/grpcweb", Own: []string{"internal/lib/ctxtime"}},
 
-	{Path: "nhi", Own: []string{"internal/fips"}, External: identity},
+	{Path: "nhi", Own: []string{"internal/lib/fips"}, External: identity},
 	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
 	{Path: "nhi/authz", Own: []string{"nhi"}, External: with(identity, "github.com/cedar-policy/cedar-go")},
-	{Path: "nhi/spiffe", Own: []string{"internal/durable", "nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
-	{Path: "nhi/keyfile", Own: []string{"internal/durable", "internal/fips", "internal/passphrase", "internal/textfile", "nhi"}, External: identity},
+	{Path: "nhi/spiffe", Own: []string{"internal/lib/durable", "nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
+	{Path: "nhi/keyfile", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/passphrase", "internal/lib/textfile", "nhi"}, External: identity},
 
 	{
-		Path: "ledger/verify", Own: []string{"internal/fips", "nhi"},
+		Path: "ledger/verify", Own: []string{"internal/lib/fips", "nhi"},
 		External: []string{"golang.org/x/mod", "github.com/transparency-dev/merkle", "github.com/fxamacker/cbor/v2"},
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"internal/ctxtime", "internal/durable", "internal/fips", "internal/segment", "internal/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"internal/lib/ctxtime", "internal/lib/durable", "internal/lib/fips", "internal/lib/segment", "internal/lib/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
-	{Path: "ledger/keyring", Own: []string{"internal/durable", "internal/fips", "nhi"}},
+	{Path: "ledger/keyring", Own: []string{"internal/lib/durable", "internal/lib/fips", "nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
 	{Path: "ledger/tiles", Own: []string{"nhi/...", "ledger", "ledger/verify", "proto"}},
 
-	{Path: "consensus", Own: []string{"internal/durable"}},
+	{Path: "consensus", Own: []string{"internal/lib/durable"}},
 
-	{Path: "meter", Own: []string{"internal/durable", "internal/eventbody", "internal/fips", "internal/logquery", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
+	{Path: "meter", Own: []string{"internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.
@@ -102,17 +102,17 @@ var Rooms = []Room{
 	// What was spent is priced by the code that verifies invoices. A room of its own, so that Apply's handlers cannot call a price.
 	{
 		Path: "meter/cost",
-		Own:  []string{"internal/rpcarg", "nhi/...", "ledger", "ledger/level", "ledger/verify", "meter", "meter/kind", "meter/aggregate", "meter/money", "meter/price", "meter/invoice", "proto"},
+		Own:  []string{"internal/lib/rpcarg", "nhi/...", "ledger", "ledger/level", "ledger/verify", "meter", "meter/kind", "meter/aggregate", "meter/money", "meter/price", "meter/invoice", "proto"},
 	},
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},
-	{Path: "oversight", Own: []string{"internal/eventbody", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
-	{Path: "sandbox", Own: []string{"internal/cgroups", "internal/durable", "internal/eventbody", "internal/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
+	{Path: "oversight", Own: []string{"internal/lib/eventbody", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
+	{Path: "sandbox", Own: []string{"internal/lib/cgroups", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/durable", "internal/fips", "internal/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/paging", "internal/tartree", "internal/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/paging", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/cgroups", "internal/ctxtime", "internal/durable", "internal/eventbody", "internal/fips", "internal/logquery", "internal/messaging/disclosure", "internal/paging", "internal/rpcarg", "internal/segment", "internal/tartree", "internal/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/rpcarg", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

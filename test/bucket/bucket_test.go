@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 

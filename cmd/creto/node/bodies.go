@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/access/oauth"
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/grpcweb"
+	"github.com/creto-systems/creto/internal/lib/grpcweb"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	accesskind "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/scim"
-	"github.com/creto-systems/creto/internal/logquery"
+	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"

@@ -26,7 +26,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/workloadapi"
 	"github.com/creto-systems/creto/internal/authn"
-	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/internal/names/nameapi"
 	"github.com/creto-systems/creto/internal/ops/archive"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/creto-systems/creto/internal/logquery"
+	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/registry"

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/sandboxd"
-	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"

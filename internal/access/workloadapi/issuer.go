@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

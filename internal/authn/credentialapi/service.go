@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/authn"
-	"github.com/creto-systems/creto/internal/logquery"
+	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"

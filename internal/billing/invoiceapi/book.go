@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/price"

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/internal/logquery"
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/logquery"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/billing"

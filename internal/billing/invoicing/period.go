@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

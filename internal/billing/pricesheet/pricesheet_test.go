@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // summary lists each charge as ID=price of one unit, then the unit.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

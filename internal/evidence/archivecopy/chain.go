@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/segment"
 )
 
 // history is a tenant's chain of segments, from the newest back to the log's first leaf.

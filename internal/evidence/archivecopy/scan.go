@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/creto-systems/creto/internal/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/cloudcreds"
 )
 
 // NewAWS returns a source that signs requests with SigV4 and the SDK's default credential chain.

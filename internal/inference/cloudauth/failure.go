@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/creto-systems/creto/internal/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/cloudcreds"
 )
 
 const causeTimeout = "the token service did not answer in time"

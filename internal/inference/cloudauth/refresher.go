@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/cloudcreds"
 )
 
 const (

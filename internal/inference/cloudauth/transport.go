@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/cloudcreds"
 )
 
 // recorder is the transport of one attempt. It keeps the result of the last request, which the

@@ -8,7 +8,7 @@ import (
 	"encoding/binary"
 	"hash"
 
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 )
 
 const pieceSize = 4 << 10

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 const (

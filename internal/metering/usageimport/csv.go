@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/textfile"
 )
 
 // maxEventSize is the size limit of one JSON event. It is enforced to within one read.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
 )

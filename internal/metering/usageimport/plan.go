@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
 )
 
 // file is a source of events.

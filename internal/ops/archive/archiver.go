@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/bucket"
-	"github.com/creto-systems/creto/internal/ctxtime"
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/audit"

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/evidence/archivecopy"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/segment"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/ledger/backup"
 )
 

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -11,7 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 

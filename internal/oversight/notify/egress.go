@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/publicaddr"
+	"github.com/creto-systems/creto/internal/lib/publicaddr"
 )
 
 // maxResponse bounds what is read from a provider, whose address a tenant has chosen.

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/publicaddr"
+	"github.com/creto-systems/creto/internal/lib/publicaddr"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight/kind"
 )

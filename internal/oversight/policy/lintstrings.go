@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 // cedarString matches a comment, or a string literal with the annotation that it belongs to.

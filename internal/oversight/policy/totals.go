@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // The Claude Console's CSV files and the Admin API's reports have different fields and units.

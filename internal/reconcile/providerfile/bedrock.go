@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // callKey is the key of the gateway's call ID in request metadata and labels.

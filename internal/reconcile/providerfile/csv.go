@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // csvLayouts is the order in which markers are tried.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 var (

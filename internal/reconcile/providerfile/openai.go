@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // OpenAI's dashboard exports the fields of its Admin API as columns.

@@ -1,6 +1,6 @@
 package providerfile
 
-import "github.com/creto-systems/creto/internal/table"
+import "github.com/creto-systems/creto/internal/lib/table"
 
 // plainCSV is the format to which the records of any provider can be converted.
 var plainCSV = layout{

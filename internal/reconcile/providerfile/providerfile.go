@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // A Record is one call, or a total of calls, as the provider reports it.

@@ -10,7 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // A count is a number of tokens in a response.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // cells are the values of a CSV row or a JSON object.

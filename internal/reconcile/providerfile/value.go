@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // countBits limits a number of tokens, so that sums do not overflow.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/gowebpki/jcs"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 

@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 )
 
 // bundleRoot is short, because runsc creates a Unix socket in each bundle.

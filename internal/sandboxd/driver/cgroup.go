@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 

@@ -24,7 +24,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/publicaddr"
+	"github.com/creto-systems/creto/internal/lib/publicaddr"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
 )

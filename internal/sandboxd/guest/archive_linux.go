@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/tartree"
+	"github.com/creto-systems/creto/internal/lib/tartree"
 )
 
 // maxTransfers bounds the directory transfers that the guest remembers. Each can hold a chunk.

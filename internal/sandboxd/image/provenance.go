@@ -21,7 +21,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/secure-systems-lab/go-securesystemslib/dsse"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // Reasons for which the provenance of an image is refused.

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	ledgervault "github.com/creto-systems/creto/ledger/vault"
 )
 

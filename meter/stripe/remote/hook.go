@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

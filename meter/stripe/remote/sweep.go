@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/logquery"
+	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/stripe"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
-	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"

@@ -20,7 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 	"github.com/creto-systems/creto/internal/sandboxd/driver/drivertest"
 	"github.com/creto-systems/creto/sandbox/backend"
 	"github.com/creto-systems/creto/sandbox/kind"

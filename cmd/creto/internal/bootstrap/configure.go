@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/durable"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 // originalConfig keeps the node.yaml that a directory was created with.

@@ -19,7 +19,7 @@ import (
 	"path/filepath"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
 // archiveKey is the key of the archive in a seed.

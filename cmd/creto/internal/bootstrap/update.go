@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
 // Update copies an archive of settings from `creto setup` over a node's directory. Its node.yaml

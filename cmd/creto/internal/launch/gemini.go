@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 const maxGeminiSettings = 16 << 20

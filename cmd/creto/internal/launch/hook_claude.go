@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/hook"
-	"github.com/creto-systems/creto/internal/textfile"
 )
 
 const maxClaudeSettings = 16 << 20

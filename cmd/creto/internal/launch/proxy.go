@@ -20,7 +20,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 )
 
 // maxReplay is the largest request that the proxy keeps for a second attempt. It is the gateway's

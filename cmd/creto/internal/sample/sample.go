@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
-	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

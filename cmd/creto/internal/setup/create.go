@@ -14,8 +14,8 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
-	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"

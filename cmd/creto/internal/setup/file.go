@@ -16,8 +16,8 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/money"
 )
 

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
 const maxSecret = 1 << 20 // Kubernetes' limit

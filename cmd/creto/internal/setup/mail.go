@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/internal/oversight/channel"
-	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/durable"
-	encryption "github.com/creto-systems/creto/internal/passphrase"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	encryption "github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 )

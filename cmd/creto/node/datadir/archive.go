@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 )
 
 // MinKeepLocal is the shortest keep_local.

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 func (c *ChannelsConfig) check() (errs []error) {

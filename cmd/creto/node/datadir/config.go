@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/stripe/remote"
 	"github.com/creto-systems/creto/nhi"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // WriteSecret creates a file that only its owner can read and that must not exist, synced.

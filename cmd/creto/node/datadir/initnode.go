@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"

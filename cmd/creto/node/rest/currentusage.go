@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/metering/ingest"
-	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/internal/lib/cgroups"
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/sandbox/kind"

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/pricebook"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"

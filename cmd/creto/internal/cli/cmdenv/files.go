@@ -7,8 +7,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 // InputName returns what messages call a file argument.

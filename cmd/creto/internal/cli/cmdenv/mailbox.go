@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/creto-systems/creto/internal/agents"
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/internal/lib/table"
 )
 
 // DecimalMarkFlag adds --decimal-mark to a command that reads a table.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 	"github.com/creto-systems/creto/ledger"
 )
 

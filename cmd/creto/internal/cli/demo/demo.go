@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/metering/trace"
-	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/ledger/verify"
 	creto "github.com/creto-systems/creto/sdk/go"
 )

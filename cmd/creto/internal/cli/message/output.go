@@ -15,8 +15,8 @@ import (
 	"github.com/google/renameio/v2/maybe"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/durable"
 	evidence "github.com/creto-systems/creto/internal/evidence/message"
+	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/sdk/go/mailbox"

@@ -19,7 +19,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/membudget"
+	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/internal/messaging/messagesidecar"
 	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/chaincost"
+	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/table"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

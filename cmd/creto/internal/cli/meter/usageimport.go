@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/metering/ingest"
 	"github.com/creto-systems/creto/internal/metering/usageimport"
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

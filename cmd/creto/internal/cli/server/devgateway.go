@@ -18,8 +18,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/inference"
-	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 // devGatewayPort is the gateway's offset from the first port of a development cluster.

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/durable"
-	"github.com/creto-systems/creto/internal/passphrase"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 func newConvertCmd(env *cmdenv.Env) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // A Row is one data row. Its methods take a Column's Name or a header from Reader.Others. Their

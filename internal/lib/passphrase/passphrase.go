@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/lib/fips"
 )
 
 // Errors that a caller can act on.

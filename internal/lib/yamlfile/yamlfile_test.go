@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 func TestRoundTripKeepsDigitsAndStrings(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/internal/table"
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 const numberAdvice = "write numbers with a decimal point and without thousands separators, like 1250.75"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // The header must be within this many lines and bytes of the start.

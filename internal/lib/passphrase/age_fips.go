@@ -2,7 +2,7 @@
 
 package passphrase
 
-import "github.com/creto-systems/creto/internal/fips"
+import "github.com/creto-systems/creto/internal/lib/fips"
 
 var errAge = fips.Refuse("age encryption", "convert the file with `creto key convert` of the ordinary build")
 

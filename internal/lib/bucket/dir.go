@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
 // uploadPrefix starts the names of temporary files, which no object can have.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // DateOrder says how to read a date such as 01/02/2026.

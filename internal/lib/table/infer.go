@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // inference tracks which of two conventions the unambiguous values of a file follow.

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 
-	"github.com/creto-systems/creto/internal/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/cloudcreds"
 )
 
 // connect returns a client that has credentials.

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 // A Document is a parsed YAML or JSON file. A path names one of its values, as in
