@@ -12,10 +12,11 @@ const (
 	V2 = 2 // released
 	V3 = 3 // released
 	V4 = 4 // released
-	V5 = 5 // unreleased
+	V5 = 5 // released
+	V6 = 6 // unreleased
 
 	// Supported is the highest level that this binary can apply. New clusters start at it.
-	Supported = V5
+	Supported = V6
 )
 
 // Features of level 2.

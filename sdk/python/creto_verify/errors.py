@@ -19,7 +19,7 @@ NOT_ASKED = "not-what-was-asked"
 TAMPERING = "tampering"
 
 # The highest feature level whose content this verifier can interpret.
-MAX_FEATURE_LEVEL = 5
+MAX_FEATURE_LEVEL = 6
 
 
 class CretoError(Exception):
