@@ -32,14 +32,14 @@ const (
 // CRETO_FAULT_SEED chooses.
 func TestMixedFaults(t *testing.T) {
 	lane.System(t)
-	hosts.Isolate(t, func(t *testing.T) { runFaults(t, faultSeed(t, 1), "") })
+	hosts.Isolate(t, func(t *testing.T) { startFaults(t, faultSeed(t, 1), "").run(commonFaults) })
 }
 
 // TestMixedFaultsResumeInTime is TestMixedFaults with a new seed and a limit on each outage.
 func TestMixedFaultsResumeInTime(t *testing.T) {
 	lane.Long(t)
 	hosts.Isolate(t, func(t *testing.T) {
-		for _, o := range runFaults(t, faultSeed(t, rand.Uint64()), "") {
+		for _, o := range startFaults(t, faultSeed(t, rand.Uint64()), "").run(commonFaults) {
 			if o.took > resumeLimit {
 				t.Errorf("%s: writes resumed after %v, want at most %v", o.cause, o.took, resumeLimit)
 			}
@@ -50,7 +50,49 @@ func TestMixedFaultsResumeInTime(t *testing.T) {
 // TestMixedFaultsWithSpares uses `admission: ahead`, and adds a lost spool, stops and a period's end.
 func TestMixedFaultsWithSpares(t *testing.T) {
 	lane.Long(t)
-	hosts.Isolate(t, func(t *testing.T) { runFaults(t, faultSeed(t, rand.Uint64()), "ahead") })
+	hosts.Isolate(t, func(t *testing.T) {
+		f := startFaults(t, faultSeed(t, rand.Uint64()), "ahead")
+		f.last = f.endPeriodInPartition // moving the clock would end the load's approvals
+		f.run(slices.Concat(commonFaults, spareFaults))
+	})
+}
+
+// TestMixedFaultsWithSparesShort is the gate's part of TestMixedFaultsWithSpares. It leaves out the
+// faults that take long or assert a delay.
+func TestMixedFaultsWithSparesShort(t *testing.T) {
+	lane.System(t)
+	hosts.Isolate(t, func(t *testing.T) {
+		startFaults(t, faultSeed(t, 1), "ahead").run([]fault{
+			{"gateway kill", (*faults).killGateway},
+			{"partition", (*faults).isolateLeader},
+			{"provider errors", (*faults).failProvider},
+		})
+	})
+}
+
+type fault struct {
+	name   string
+	inject func(*faults)
+}
+
+var commonFaults = []fault{
+	{"leader kill", (*faults).killLeader},
+	{"gateway kill", (*faults).killGateway},
+	{"partition", (*faults).isolateLeader},
+	{"disks below the reserve", (*faults).fillEachDisk},
+	{"disk without space", (*faults).exhaustDisk},
+	{"provider errors", (*faults).failProvider},
+	{"provider hang", (*faults).hangProvider},
+	{"channel errors", (*faults).failSlack},
+	{"channel rate limits", (*faults).limitChannels},
+	{"channel hang", (*faults).hangChannels},
+}
+
+var spareFaults = []fault{
+	{"lost spool", (*faults).loseSpool},
+	{"revocation", (*faults).revokeToken},
+	{"lowered budget", (*faults).lowerBudget},
+	{"revocation in a partition", (*faults).revokeTokenInPartition},
 }
 
 func faultSeed(t *testing.T, seed uint64) uint64 {
@@ -76,8 +118,8 @@ type faults struct {
 	outages []outage
 }
 
-func runFaults(t *testing.T, seed uint64, admission string) []outage {
-	start := time.Now()
+// startFaults starts a cluster, a gateway for each node, and the load.
+func startFaults(t *testing.T, seed uint64, admission string) *faults {
 	n := startTenantWith(t, cluster.Options{Proxies: true, DiskBytes: diskBytes, Edit: func(c *datadir.Config) {
 		// On a tmpfs, the space that these files reserve is memory.
 		c.RaftLog.FileBytes, c.Disk.BallastBytes = 2<<20, 2<<20
@@ -90,32 +132,19 @@ func runFaults(t *testing.T, seed uint64, admission string) []outage {
 		f.addWorker(f.newGateway(config), addrs)
 	}
 	f.start()
+	return f
+}
 
-	type fault struct {
-		name   string
-		inject func()
-	}
-	list := []fault{
-		{"leader kill", f.killLeader},
-		{"gateway kill", f.killGateway},
-		{"partition", f.isolateLeader},
-		{"disks below the reserve", f.fillEachDisk},
-		{"disk without space", f.exhaustDisk},
-		{"provider errors", f.failProvider},
-		{"provider hang", f.hangProvider},
-		{"channel errors", f.failSlack},
-		{"channel rate limits", f.limitChannels},
-		{"channel hang", f.hangChannels},
-	}
-	if admission == "ahead" {
-		list = append(list, fault{"lost spool", f.loseSpool}, fault{"revocation", f.revokeToken},
-			fault{"lowered budget", f.lowerBudget}, fault{"revocation in a partition", f.revokeTokenInPartition})
-	}
+// run injects the faults in the seed's order, kills the leader while the budget runs out, and
+// audits the load.
+func (f *faults) run(list []fault) []outage {
+	t, start := f.t, time.Now()
+	list = slices.Clone(list)
 	f.random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	f.progress()
 	for _, fault := range list {
 		t.Logf("%4.1f s: %s", time.Since(start).Seconds(), fault.name)
-		fault.inject()
+		fault.inject(f)
 		must(t, f.cluster.WaitReady(t.Context()))
 		f.progress()
 	}
@@ -130,9 +159,6 @@ func runFaults(t *testing.T, seed uint64, admission string) []outage {
 	must(t, f.cluster.WaitReady(t.Context()))
 
 	t.Logf("%4.1f s: final check", time.Since(start).Seconds())
-	if admission == "ahead" {
-		f.last = f.endPeriodInPartition // moving the clock would end the load's approvals
-	}
 	if sum := f.check(); sum.unresolvedBilledCalls < 2 {
 		t.Errorf("got %+v, want billed unresolved calls from the gateway kill and the provider's errors", sum)
 	}

@@ -60,6 +60,7 @@ var parallelCases = []testCase{
 	{"CodexIsMatchedByThread", codexIsMatchedByThread, 0},
 
 	{"RoutesFitEveryClient", routesFitEveryClient, 0},
+	{"FallbackKeepsResidency", fallbackKeepsResidency, 0},
 	{"RefusalStopsEachClient", refusalStopsEachClient, 0},
 	{"StalledUploadsStarveNobody", stalledUploadsStarveNobody, 0},
 	{"ReloadKeepsRunningCalls", reloadKeepsRunningCalls, 0},
@@ -73,7 +74,6 @@ var moreCases = []testCase{
 	{"FallbackFollowsOrder", fallbackFollowsOrder, 0},
 	{"PaidFallbackReservesAgain", paidFallbackReservesAgain, 0},
 	{"NoFallbackAfterFirstByte", noFallbackAfterFirstByte, 1},
-	{"FallbackKeepsResidency", fallbackKeepsResidency, 0},
 	{"HeaderOnlyTightensDataClass", headerOnlyTightensDataClass, 0},
 
 	{"SubagentsRunTogether", subagentsRunTogether, 0},
