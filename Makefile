@@ -147,16 +147,19 @@ vuln: ## check dependencies for known vulnerabilities (queries vuln.go.dev)
 #                 and "all" every unit test too; both need a C compiler
 #   JOBS          test processes to run at once
 #   KEEP_GOING=1  run the tests even if a static check or the compiler fails
+#   SHARD=K/8     add one part of the tests in test/gate/slow.txt; `make test-long` runs only that part
 #   BASE          the commit that `make check` compares with; the default is the upstream branch
 
 JOBS :=
 BASE :=
+SHARD :=
 RACE := 0
 LANES         := unit,integration,volume,cli
 STATIC_CHECKS := fmt generate-check vet staticcheck wasm
 LANE_TARGETS  := test-unit test-integration test-volume test-cli test-e2e test-system test-long
 GATE_TARGETS  := check test test-failed $(LANE_TARGETS)
-gate = $(GO) run ./test/gate -race $(RACE) $(if $(JOBS),-j $(JOBS)) $(if $(filter 1,$(KEEP_GOING)),-keep-going) -run '$(value RUN)'
+gate = $(GO) run ./test/gate -race $(RACE) $(if $(JOBS),-j $(JOBS)) $(if $(filter 1,$(KEEP_GOING)),-keep-going) \
+	$(if $(SHARD),-shard $(SHARD)) -run '$(value RUN)'
 
 .PHONY: $(GATE_TARGETS)
 check: ## static checks, and the tests that uncommitted and unpushed changes can affect
@@ -175,7 +178,7 @@ test-volume: ## the simulator and other CPU-heavy tests
 test-cli: ## the CLI scripts
 test-e2e: ## the built binary: clusters, upgrades, guides, Python
 test-system: ## tests that need root or system packages
-test-long: ## the tests in test/gate/slow.txt, then the long lane; run it as root before a release
+test-long: ## the tests in test/gate/slow.txt, then the long lane, less what passed at this commit; needs root
 $(LANE_TARGETS):
 	@$(gate) $(@:test-%=%) $(DIRS)
 

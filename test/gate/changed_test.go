@@ -79,7 +79,7 @@ func TestTablesMatchTheTree(t *testing.T) {
 		patterns = slices.Concat(patterns, r.files, r.tests)
 	}
 	for name := range slowTests {
-		if !slices.ContainsFunc(tests, func(t test) bool { return t.dir+" "+t.fullName() == name && t.lane != "long" }) {
+		if !slices.ContainsFunc(tests, func(t test) bool { return t.key() == name && t.lane != "long" }) {
 			t.Errorf("slow.txt lists %s, which is no test or is in the long lane", name)
 		}
 	}

@@ -31,6 +31,9 @@ type test struct {
 
 func (t test) fullName() string { return path.Join(t.name, t.subtest) }
 
+// key identifies the test in slow.txt and in the records of earlier runs.
+func (t test) key() string { return t.dir + " " + t.fullName() }
+
 var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 
 // findTests returns the tests of every module in the tree, each with one lane and one build.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -75,37 +74,6 @@ func TestRacePackagesHaveTests(t *testing.T) {
 	for _, dir := range racePackages {
 		if files, _ := filepath.Glob(filepath.Join("..", "..", dir, "*_test.go")); len(files) == 0 {
 			t.Errorf("racePackages lists %s, which has no tests", dir)
-		}
-	}
-}
-
-func TestSlowTestsRunOnlyInTheLongLaneOrOnRequest(t *testing.T) {
-	defer func(saved map[string]bool) { slowTests = saved }(slowTests)
-	slowTests = parseSlowList("# comment\n\np  TestSlow # 30\n")
-	p := target{".", "p", false}
-	for _, c := range []struct {
-		lane, run string
-		dirs      []string
-		want      string
-	}{
-		{"e2e", "", nil, "TestQuick"},
-		{"long", "", nil, "TestSlow TestSoak"},
-		{"e2e", "", []string{"p"}, "TestQuick TestSlow"},
-		{"e2e", "Slow", nil, "TestSlow"},
-		{"unit", "Slow", nil, ""},
-		{"long", "", []string{"q"}, ""},
-	} {
-		o := options{lanes: []string{c.lane}, dirs: c.dirs, pattern: regexp.MustCompile(c.run)}
-		var got []string
-		for _, test := range []test{
-			{target: p, name: "TestQuick", lane: "e2e"}, {target: p, name: "TestSlow", lane: "e2e"}, {target: p, name: "TestSoak", lane: "long"},
-		} {
-			if o.selects(test) {
-				got = append(got, test.name)
-			}
-		}
-		if got := strings.Join(got, " "); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

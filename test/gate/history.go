@@ -27,7 +27,7 @@ func readDurations(cache string) durations {
 }
 
 func (d durations) of(t test) float64 {
-	return cmp.Or(d[t.dir+" "+t.fullName()], lanes[t.lane].typical)
+	return cmp.Or(d[t.key()], lanes[t.lane].typical)
 }
 
 func (d durations) save(cache string, results []result) error {
@@ -62,19 +62,19 @@ func (f *failures) add(tests []test, results []result) {
 	before := len(f.Tests)
 	for _, t := range tests {
 		if slices.ContainsFunc(results, func(res result) bool { return res.failed() && res.name == t.fullName() }) {
-			f.Tests = append(f.Tests, t.dir+" "+t.fullName())
+			f.Tests = append(f.Tests, t.key())
 		}
 	}
 	if len(f.Tests) == before && slices.ContainsFunc(results, result.failed) {
 		for _, t := range tests {
-			f.Tests = append(f.Tests, t.dir+" "+t.fullName())
+			f.Tests = append(f.Tests, t.key())
 		}
 	}
 }
 
 // among returns the tests that failed and still exist.
 func (f failures) among(tests []test) []test {
-	return slices.DeleteFunc(tests, func(t test) bool { return !slices.Contains(f.Tests, t.dir+" "+t.fullName()) })
+	return slices.DeleteFunc(tests, func(t test) bool { return !slices.Contains(f.Tests, t.key()) })
 }
 
 func readJSON(name string, v any) error {

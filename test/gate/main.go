@@ -49,6 +49,7 @@ type options struct {
 	lanes, dirs, checks              []string
 	pattern                          *regexp.Regexp
 	race                             raceMode
+	shard                            shard
 	jobs                             int
 	base                             string
 	list, changed, failed, keepGoing bool
@@ -77,6 +78,7 @@ func parseFlags() (options, error) {
 	race := flag.String("race", "0", "`tests` under the race detector: 0 for none, 1 for the concurrent ones, or all")
 	checks := flag.String("checks", "", "make `targets` to run before the tests, separated by spaces")
 	pattern := flag.String("run", "", "select only tests that match this `regexp`")
+	flag.Var(&o.shard, "shard", "also select part `K/N` of the slow tests; with the long lane, select only that part")
 	flag.Parse()
 
 	o.checks, o.lanes = strings.Fields(*checks), laneOrder
@@ -143,11 +145,19 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout, prepare: prerequisites(tests)}
+	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout}
+	selected := len(tests)
+	if o.resumes() {
+		if tests, err = r.resume(tests); err != nil {
+			return err
+		}
+	}
+	r.prepare = prerequisites(tests)
 	rep, err := r.run(tests)
 	if err != nil {
 		return err
 	}
+	rep.passedEarlier = selected - len(tests)
 	fmt.Print(rep.costs.summary(), rep.summary())
 	if err := os.WriteFile(filepath.Join(out, "costs.txt"), []byte(rep.costs.table()), 0o644); err != nil {
 		return err

@@ -103,6 +103,7 @@ type report struct {
 	results                        []result
 	costs                          costs
 	stopped                        bool // before the tests, by a failed check or compilation
+	passedEarlier                  int  // tests left out because they passed at this commit
 }
 
 // totals counts the results of a lane, or of all lanes if lane is empty.
@@ -140,6 +141,9 @@ func (r *report) summary() string {
 	if !r.stopped {
 		fmt.Fprintf(&b, "  checks and tools took %.0f s, compiling %.0f s, tests %.0f s\n",
 			r.makeTime.Seconds(), r.compileTime.Seconds(), r.runTime.Seconds())
+	}
+	if r.passedEarlier > 0 {
+		fmt.Fprintf(&b, "  %d more tests passed in earlier runs at this commit, and did not run again\n", r.passedEarlier)
 	}
 	text, _ := r.totals("")
 	fmt.Fprintf(&b, "total: %s\n", text)

@@ -28,6 +28,7 @@ type runner struct {
 
 	goEnv    map[string]string // the go command's directories
 	failures failures
+	passes   *passes // nil unless the run can be resumed
 }
 
 // batch is the tests that one process runs. They have the same binary and lane.
@@ -144,7 +145,7 @@ func (r *runner) runQueue(rep *report, batches []batch, jobs int, test2json stri
 	}
 	r.jobs = jobs
 	fmt.Fprintf(r.log, "== run %d test processes, %d at a time\n", len(batches), r.jobs)
-	var mu sync.Mutex // guards rep, r.failures and r.log
+	var mu sync.Mutex // guards rep, r.failures, r.passes and r.log
 	var running sync.WaitGroup
 	slots := make(chan struct{}, r.jobs)
 	for _, b := range batches {
@@ -164,6 +165,12 @@ func (r *runner) runQueue(rep *report, batches []batch, jobs int, test2json stri
 			if slices.ContainsFunc(results, result.failed) {
 				r.failures.add(b, results)
 				_ = r.saveFailures() // in case of an interrupt; the last save reports errors
+			}
+			if r.passes == nil {
+				return
+			}
+			if err := r.passes.add(b, results); err != nil {
+				fmt.Fprintln(r.log, "record passed tests:", err)
 			}
 		})
 	}
