@@ -21,7 +21,7 @@ import (
 	"github.com/creto-systems/creto/meter/price"
 )
 
-// Config is a gateway's configuration file. docs/reference/inference.md describes the settings.
+// Config is a gateway's configuration file. docs/reference/inference-config.md describes the settings.
 type Config struct {
 	Listen          string             `yaml:"listen"`
 	MetricsListen   string             `yaml:"metrics_listen"`

@@ -19,6 +19,7 @@ import (
 const (
 	deployGuide = "docs/guides/deploy.md"
 	setupPage   = "docs/reference/setup.md"
+	manualPage  = "docs/operations/manual-deployment.md"
 )
 
 // TestDeployGuide runs the guide on a workstation next to three empty hosts, with a real OpenID Connect
@@ -44,7 +45,7 @@ func TestDeployGuide(t *testing.T) {
 		commands(t, setupPage, "sh keys")+read(t, "testdata/check-setup.sh"), file, tools)
 }
 
-// TestManualDeployment runs the reference's "sh workstation" fences on a workstation next to three
+// TestManualDeployment runs the manual page's "sh workstation" fences on a workstation next to three
 // empty hosts, and its "sh auditor" fences on a fifth host that has no network. Scripts in testdata
 // then check the results.
 func TestManualDeployment(t *testing.T) {
@@ -52,8 +53,8 @@ func TestManualDeployment(t *testing.T) {
 	s := newSite(t)
 	install, _, _ := strings.Cut(commands(t, deployGuide, "sh workstation"), "creto setup")
 	s.startServers()
-	result := s.follow(s.workstation(), install+commands(t, setupPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
-	s.follow(hosts.Config{Name: "auditor"}, commands(t, setupPage, "sh auditor")+read(t, "testdata/check-pack.sh"),
+	result := s.follow(s.workstation(), install+commands(t, manualPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
+	s.follow(hosts.Config{Name: "auditor"}, commands(t, manualPage, "sh auditor")+read(t, "testdata/check-pack.sh"),
 		filepath.Join(result, "evidence"), filepath.Join(result, "trust.txt"))
 }
 

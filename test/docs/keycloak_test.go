@@ -53,7 +53,7 @@ func TestKeycloak(t *testing.T) {
 		}
 
 		const registration = "| tee redirect-uri.txt\n"
-		guide, _, cut := strings.Cut(read(t, setupPage)+read(t, signInGuide), "\n## Let a service account in\n")
+		guide, _, cut := strings.Cut(read(t, manualPage)+read(t, signInGuide), "\n## Let a service account in\n")
 		before, after, registers := strings.Cut(FencedScript(guide, "sh"), registration)
 		if !cut || !registers {
 			t.Fatalf("the guide lacks the section on service accounts, or %q", registration)

@@ -19,7 +19,7 @@ import (
 
 const (
 	signInGuide = "docs/guides/sign-in.md"
-	setupPage   = "docs/reference/setup.md" // its sh fences prepare the guide's cluster
+	manualPage  = "docs/operations/manual-deployment.md" // its sh fences prepare the guide's cluster
 )
 
 // claudeStandIn makes one call with the settings that Claude Code reads. test/clients runs the real one.
@@ -72,7 +72,7 @@ func TestSignInGuide(t *testing.T) {
 	}
 
 	// The test does what the guide leaves to the provider's administrator, and adds the Python verifier.
-	script := FencedScript(read(t, setupPage)+read(t, signInGuide), "sh")
+	script := FencedScript(read(t, manualPage)+read(t, signInGuide), "sh")
 	script = strings.Replace(script, "scopes: [profile, email]", "scopes: [profile, email, groups]", 1) // as for Okta
 	for after, command := range map[string]string{
 		"| tee redirect-uri.txt\n": `"$BROWSER" redirect "$(cat redirect-uri.txt)"`,

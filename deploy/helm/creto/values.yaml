@@ -116,7 +116,7 @@ gateway:
   # A kubernetes.io/tls Secret. Required unless plaintext is true, as it can be in a service mesh.
   tlsSecret: ""
   plaintext: false
-  # Settings of gateway.yaml (docs/reference/inference.md), such as deployments and aliases:
+  # Settings of gateway.yaml (docs/reference/inference-config.md), such as deployments and aliases:
   #   deployments:
   #     - name: anthropic
   #       defaults: recommended
