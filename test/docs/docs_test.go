@@ -1,9 +1,11 @@
 package docs
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"net/url"
 	"os"
@@ -25,7 +27,8 @@ var (
 	makeTarget = regexp.MustCompile(`(?m)^([a-z-]+):`)
 )
 
-// TestClaims checks that every documented guarantee has evidence and that the evidence exists.
+// TestClaims checks that every documented guarantee cites evidence that exists, including a test
+// of the gate or its rotation.
 func TestClaims(t *testing.T) {
 	const page = "docs/reference/guarantees.md"
 	text := read(t, page)
@@ -42,73 +45,112 @@ func TestClaims(t *testing.T) {
 		t.Errorf("%s: got %d guarantees and %d evidence rows, want equal nonzero counts",
 			page, len(guarantees), len(evidence))
 	}
-	names := make(map[string]map[string]bool)
-	targets := makefile(t)
+	checker := evidenceChecker{targets: makefile(t), tests: make(map[string]map[string]bool)}
 	for _, g := range guarantees {
-		spans := codeSpan.FindAllStringSubmatch(evidence[g[1]], -1)
-		if len(spans) == 0 {
-			t.Errorf("%s: %s has no evidence", page, g[1])
-		}
-		for _, span := range spans {
-			if problem := missing(t, span[1], names, targets); problem != "" {
-				t.Errorf("%s: %s: `%s`: %s", page, g[1], span[1], problem)
+		gated := false
+		for _, span := range codeSpan.FindAllStringSubmatch(evidence[g[1]], -1) {
+			inGate, err := checker.check(span[1])
+			if err != nil {
+				t.Errorf("%s: %s: `%s`: %v", page, g[1], span[1], err)
 			}
+			gated = gated || inGate
+		}
+		if !gated {
+			t.Errorf("%s: %s cites no test of the gate or its rotation; cite one that does not call lane.Long", page, g[1])
 		}
 	}
 }
 
-// missing says what is wrong with one piece of evidence, or "".
-func missing(t *testing.T, evidence string, names map[string]map[string]bool, targets map[string]bool) string {
-	t.Helper()
-	if target, ok := strings.CutPrefix(evidence, "make "); ok {
-		if !targets[target] {
-			return "no such target in the Makefile"
+func TestEvidenceChecker(t *testing.T) {
+	checker := evidenceChecker{targets: makefile(t), tests: make(map[string]map[string]bool)}
+	for evidence, want := range map[string]struct{ gated, invalid bool }{
+		"test/docs: TestClaims":      {gated: true},
+		"test/docs: TestSignInGuide": {gated: true},
+		"test/docs: TestKeycloak":    {},
+		"test/docs: TestKeycloak*":   {},
+		"test/docs: Test*":           {gated: true},
+		"make fuzz":                  {},
+		"README.md":                  {},
+		"test/docs: TestClaim":       {invalid: true},
+		"make nothing":               {invalid: true},
+		"nothing.md":                 {invalid: true},
+	} {
+		if gated, err := checker.check(evidence); gated != want.gated || (err != nil) != want.invalid {
+			t.Errorf("%s: got gated %t and error %v, want %+v", evidence, gated, err, want)
 		}
-		return ""
 	}
-	pkg, name, ok := strings.Cut(evidence, ": ")
-	if !ok {
-		if _, err := os.Stat(filepath.Join(root, filepath.FromSlash(evidence))); err != nil {
-			return "no such file"
+}
+
+// evidenceChecker looks up the tests, files and make targets that guarantees cite.
+type evidenceChecker struct {
+	targets map[string]bool
+	tests   map[string]map[string]bool // results of testsIn, by directory
+}
+
+// check fails if the evidence does not exist, and reports whether it is a test of the gate or its rotation.
+func (c evidenceChecker) check(evidence string) (gated bool, err error) {
+	if target, ok := strings.CutPrefix(evidence, "make "); ok {
+		if !c.targets[target] {
+			return false, errors.New("no such target in the Makefile")
 		}
-		return ""
+		return false, nil
+	}
+	dir, name, ok := strings.Cut(evidence, ": ")
+	if !ok {
+		_, err := os.Stat(filepath.Join(root, filepath.FromSlash(evidence)))
+		return false, err
 	}
 	m := goName.FindStringSubmatch(name)
 	if m == nil {
-		return "not the name of a test, fuzz target or benchmark"
+		return false, errors.New("not the name of a test, fuzz target or benchmark")
 	}
-	if names[pkg] == nil {
-		names[pkg] = testNames(t, pkg)
-	}
-	for have := range names[pkg] {
-		if have == m[1] || m[2] == "*" && strings.HasPrefix(have, m[1]) {
-			return ""
+	if c.tests[dir] == nil {
+		if c.tests[dir], err = testsIn(dir); err != nil {
+			return false, err
 		}
 	}
-	return "no such function in the test files of that folder"
+	found := false
+	for test, inGate := range c.tests[dir] {
+		if test == m[1] || m[2] == "*" && strings.HasPrefix(test, m[1]) {
+			found, gated = true, gated || inGate
+		}
+	}
+	if !found {
+		return false, errors.New("no such function in the test files of that folder")
+	}
+	return gated, nil
 }
 
-// testNames returns the test functions of one folder's package, whatever the build constraints of their files.
-func testNames(t *testing.T, dir string) map[string]bool {
-	t.Helper()
+// testsIn returns a directory's test functions, whatever the build constraints of their files, and
+// whether the gate or its rotation runs each.
+func testsIn(dir string) (map[string]bool, error) {
 	files, err := filepath.Glob(filepath.Join(root, filepath.FromSlash(dir), "*_test.go"))
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	names := make(map[string]bool)
+	tests := make(map[string]bool)
 	set := token.NewFileSet()
 	for _, file := range files {
 		f, err := parser.ParseFile(set, file, nil, parser.SkipObjectResolution)
 		if err != nil {
-			t.Fatalf("parse %s: %v", file, err)
+			return nil, err
 		}
 		for _, d := range f.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && goName.MatchString(fn.Name.Name) {
-				names[fn.Name.Name] = true
+				tests[fn.Name.Name] = !strings.HasPrefix(fn.Name.Name, "Benchmark") && !declaresLong(fn)
 			}
 		}
 	}
-	return names
+	return tests, nil
+}
+
+// declaresLong reports whether a test's first statement, which declares its lane, calls lane.Long.
+func declaresLong(fn *ast.FuncDecl) bool {
+	if len(fn.Body.List) == 0 {
+		return false
+	}
+	first, ok := fn.Body.List[0].(*ast.ExprStmt)
+	return ok && strings.HasPrefix(types.ExprString(first.X), "lane.Long(")
 }
 
 func TestLinks(t *testing.T) {
