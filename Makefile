@@ -335,6 +335,24 @@ vm-kernel:
 llama:
 	-test/clients/testdata/llama/install.sh '$(CRETO_LLAMA)'
 
+# The documentation site and the GitHub workflow. test/docs checks both in the system lane.
+
+ACTIONLINT_DIR ?= $(CACHE)/actionlint
+
+.PHONY: site site-env actionlint
+system-tools: site-env actionlint
+
+site: ## build the documentation with search in bin/site (needs Python 3.11)
+	@tools/pinned.sh venv bin/clients/site tools/site/requirements.txt
+	bin/clients/site/bin/python tools/site/build.py
+
+site-env:
+	-@tools/pinned.sh venv bin/clients/site tools/site/requirements.txt
+
+actionlint:
+	-@deploy/packages/install-tools.sh '$(ACTIONLINT_DIR)' actionlint=1.7.12 && \
+		mkdir -p bin/tools && cp '$(ACTIONLINT_DIR)/bin/actionlint' bin/tools
+
 # Long runs, for an idle machine. They gate nothing.
 
 sim: ## run the simulator on SEEDS (1..40) and print its statistics

@@ -133,7 +133,7 @@ var Confined = map[string][]string{
 // Folders are the only ones at the top of the tree that may hold anything of ours.
 var Folders = []string{
 	"proto", "nhi", "ledger", "consensus", "meter", "oversight", "sandbox", "messaging", "internal", "cmd", "test",
-	"docs", "deploy", "sdk", "tools", ".ci",
+	"docs", "deploy", "sdk", "tools", ".ci", ".github",
 }
 
 // unowned are folders that git ignores or owns.
