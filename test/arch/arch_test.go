@@ -148,6 +148,7 @@ func TestCheckFinds(t *testing.T) {
 		}, []string{"ledger/tiles: package has no comment"}},
 		{"folders", map[string]string{
 			".github/ci.yaml":     "",
+			".vscode/tasks.json":  "",
 			"pkg/a.go":            "package pkg\n",
 			"meter/util/a.go":     "// Package util is commented.\npackage util\n",
 			"bin/creto":           "",
@@ -156,7 +157,7 @@ func TestCheckFinds(t *testing.T) {
 			"tools/a.go":          "package tools\n",
 			"meter/testdata/a.go": "package broken (\n",
 		}, []string{
-			".github: is not one of the top-level folders",
+			".vscode: is not one of the top-level folders",
 			"deploy/a.go: is Go outside every room",
 			"meter/util: is named for no subject",
 			"pkg: is not one of the top-level folders",
