@@ -24,7 +24,8 @@ const (
 	keycloakScripts = "test/docs/testdata/keycloak/"
 )
 
-// TestKeycloak runs the sign-in guide's sections for people with a real Keycloak, and then steps.sh.
+// TestKeycloak runs the manual steps and the sign-in guide's sections for people with a real Keycloak,
+// and then steps.sh.
 func TestKeycloak(t *testing.T) {
 	lane.Long(t)
 	home := keycloakHome(t)
@@ -53,7 +54,7 @@ func TestKeycloak(t *testing.T) {
 		}
 
 		const registration = "| tee redirect-uri.txt\n"
-		guide, _, cut := strings.Cut(read(t, manualPage)+read(t, signInGuide), "\n## Let a service account in\n")
+		guide, _, cut := strings.Cut(manualSignIn(t), "\n## Let a service account in\n")
 		before, after, registers := strings.Cut(FencedScript(guide, "sh"), registration)
 		if !cut || !registers {
 			t.Fatalf("the guide lacks the section on service accounts, or %q", registration)

@@ -19,7 +19,7 @@ import (
 
 const (
 	signInGuide = "docs/guides/sign-in.md"
-	manualPage  = "docs/operations/manual-deployment.md" // its sh fences prepare the guide's cluster
+	manualPage  = "docs/operations/manual-deployment.md" // its sh fences build the guide's cluster without setup
 )
 
 // claudeStandIn makes one call with the settings that Claude Code reads. test/clients runs the real one.
@@ -33,9 +33,45 @@ const signInPrices = `echo '{"small": {"litellm_provider": "anthropic", "mode": 
   "input_cost_per_token": 1e-06, "output_cost_per_token": 5e-06}}' >prices.json
 `
 
-// TestSignInGuide runs the guide with a real OpenID Connect provider and a real kube-apiserver.
+// manualSignIn returns the manual page, followed by the guide from where that page continues it.
+func manualSignIn(t *testing.T) string {
+	t.Helper()
+	_, guide, ok := strings.Cut(read(t, signInGuide), "\n## Sign in\n")
+	if !ok {
+		t.Fatalf("%s lacks the section \"Sign in\"", signInGuide)
+	}
+	return read(t, manualPage) + strings.NewReplacer("as_admin creto inference", "use admin creto inference", "as_admin", "use helpdesk").Replace(guide)
+}
+
+// insertAfter adds a command after the line of a script that ends with suffix.
+func insertAfter(t *testing.T, script, suffix, command string) string {
+	t.Helper()
+	before, after, ok := strings.Cut(script, suffix+"\n")
+	if !ok {
+		t.Fatalf("the guide lacks %q", suffix)
+	}
+	return before + suffix + "\n" + command + "\n" + after
+}
+
+// TestSignInGuide runs the guide with a real OpenID Connect provider and a real kube-apiserver, on a
+// cluster from setup and on one from the manual steps.
 func TestSignInGuide(t *testing.T) {
 	lane.System(t)
+	t.Run("setup", func(t *testing.T) {
+		script := "(umask 077 && echo correct horse battery staple >passphrase)\nexport CRETO_PASSPHRASE_FILE=$PWD/passphrase\n" +
+			FencedScript(read(t, signInGuide), "sh")
+		script = insertAfter(t, script, "| tee setup.txt", `"$BROWSER" redirect "$(grep -o 'http://.*/callback' setup.txt)"`)
+		runSignIn(t, script, "as_admin")
+	})
+	t.Run("manual", func(t *testing.T) {
+		script := insertAfter(t, FencedScript(manualSignIn(t), "sh"), "| tee redirect-uri.txt", `"$BROWSER" redirect "$(cat redirect-uri.txt)"`)
+		runSignIn(t, script+`test -z "$(find . "$HOME" -name 'authority*')"`+"\n", "use admin")
+	})
+}
+
+// runSignIn runs a script that ends with the guide, and verifies the engineer's call with both
+// verifiers. admin is the script's prefix for a command of a tenant admin.
+func runSignIn(t *testing.T, script, admin string) {
 	for _, program := range []string{"curl", "jq"} {
 		lane.Program(t, program)
 	}
@@ -71,20 +107,9 @@ func TestSignInGuide(t *testing.T) {
 		fmt.Fprintf(&settings, "export %q\n", variable)
 	}
 
-	// The test does what the guide leaves to the provider's administrator, and adds the Python verifier.
-	script := FencedScript(read(t, manualPage)+read(t, signInGuide), "sh")
 	script = strings.Replace(script, "scopes: [profile, email]", "scopes: [profile, email, groups]", 1) // as for Okta
-	for after, command := range map[string]string{
-		"| tee redirect-uri.txt\n": `"$BROWSER" redirect "$(cat redirect-uri.txt)"`,
-		"--out call.creto-call\n":  `use admin creto ledger proof "$CALL" --out call.creto-proof`,
-	} {
-		if !strings.Contains(script, after) {
-			t.Fatalf("the guide lacks %q", after)
-		}
-		script = strings.Replace(script, after, after+command+"\n", 1)
-	}
-	script += `test -z "$(find . "$HOME" -name 'authority*')"
-for verifier in "creto verify" "$PYTHON -m creto_verify"; do
+	script = insertAfter(t, script, "--out call.creto-call", admin+` creto ledger proof "$CALL" --out call.creto-proof`)
+	script += `for verifier in "creto verify" "$PYTHON -m creto_verify"; do
   $verifier call.creto-proof --trust trust.txt | grep 'root of the chain'
 done
 `
