@@ -16,7 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/guardrail"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
 
 // The circuit breaker opens after this many failures in a row, for this long after the last one.
@@ -80,11 +80,11 @@ func readKey(what, file, variable string) (string, error) {
 	var key, source string
 	switch {
 	case file != "":
-		text, err := textfile.Read(file, 16<<10)
+		text, err := secretfile.Read(file, secretfile.Options{Limit: 16 << 10})
 		if err != nil {
 			return "", fmt.Errorf("read %s: %w", what, err)
 		}
-		key, source = string(text), "the file "+file
+		key, source = text, "the file "+file
 	case variable != "":
 		key, source = os.Getenv(variable), "the environment variable"
 		if variablePattern.MatchString(variable) { // anything else could be a pasted key

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -124,11 +124,11 @@ func (c *Config) token() (*gatewayToken, error) {
 }
 
 func readToken(path string) (*gatewayToken, error) {
-	text, err := textfile.Read(path, 4<<10)
+	text, err := secretfile.Read(path, secretfile.Options{Limit: 4 << 10})
 	if err != nil {
 		return nil, fmt.Errorf("read cluster.token_file: %w", err)
 	}
-	t := &gatewayToken{text: strings.TrimSpace(string(text))}
+	t := &gatewayToken{text: text}
 	var ok bool
 	if t.tenant, t.id, ok = registry.ParseToken(t.text); !ok {
 		return nil, fmt.Errorf("%s does not contain a gateway token; create one with `creto inference register`", path)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
 
 // KEK is a key-encryption key: it wraps the record keys of addenda. The key lies in a file, a token or a service; whoever has it
@@ -121,19 +122,12 @@ func CreateFile(path string, random io.Reader) error {
 
 // LoadFile reads a key written by CreateFile. A file that others may read is refused where the system has modes.
 func LoadFile(path string, random io.Reader) (*FileKEK, error) {
-	info, err := os.Stat(path)
+	key, err := secretfile.ReadPrefix(path, kekSize+1, secretfile.Owner)
 	if err != nil {
 		return nil, fmt.Errorf("load key-encryption key: %w", err)
 	}
-	if info.Mode().Perm()&0o077 != 0 && os.PathSeparator == '/' {
-		return nil, fmt.Errorf("load key-encryption key %s: mode %#o lets others read it", path, info.Mode().Perm())
-	}
-	if info.Size() != kekSize {
-		return nil, fmt.Errorf("load key-encryption key %s: %d bytes are not %d", path, info.Size(), kekSize)
-	}
-	key, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("load key-encryption key: %w", err)
+	if len(key) != kekSize {
+		return nil, fmt.Errorf("load key-encryption key %s: not %d bytes", path, kekSize)
 	}
 	return NewFileKEK(key, random)
 }

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"sync"
 
 	"github.com/miekg/pkcs11"
 
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
@@ -255,19 +255,7 @@ func (k *KEK) Close() error {
 
 // readPIN reads the PIN, which others must not be able to read.
 func readPIN(path string) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", fmt.Errorf("read pin: %w", err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return "", fmt.Errorf("read pin: %w", err)
-	}
-	if info.Mode().Perm()&0o077 != 0 && os.PathSeparator == '/' {
-		return "", fmt.Errorf("read pin %s: mode %#o lets others read it", path, info.Mode().Perm())
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxPIN+1))
+	b, err := secretfile.ReadPrefix(path, maxPIN+1, secretfile.Owner)
 	if err != nil {
 		return "", fmt.Errorf("read pin: %w", err)
 	}

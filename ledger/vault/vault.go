@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
@@ -248,4 +249,16 @@ func (k *KEK) send(req *http.Request, out any) error {
 func foreign(said string) bool {
 	return strings.Contains(said, "message authentication failed") ||
 		strings.Contains(said, "invalid ciphertext") && !strings.Contains(said, "version")
+}
+
+// readToken reads the token, which others must not be able to read.
+func readToken(path string) (string, error) {
+	token, err := secretfile.Read(path, secretfile.Options{Limit: 4 << 10, Access: secretfile.OwnerOrRootGroup, AnyEncoding: true})
+	if err != nil {
+		return "", fmt.Errorf("read vault token: %w", err)
+	}
+	if strings.ContainsAny(token, "\r\n\x00") {
+		return "", fmt.Errorf("read vault token: %s must contain one token", path)
+	}
+	return token, nil
 }

@@ -42,6 +42,7 @@ var Rooms = []Room{
 	{Path: "internal/lib/tartree", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/cgroups", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/textfile", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/secretfile", Own: []string{"internal/lib/textfile"}, External: []string{}},
 	{Path: "internal/lib/durable", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/fips", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/passphrase", Own: []string{"internal/lib/fips"}, External: []string{"filippo.io/age"}},
@@ -65,9 +66,9 @@ var Rooms = []Room{
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"internal/lib/ctxtime", "internal/lib/durable", "internal/lib/fips", "internal/lib/segment", "internal/lib/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"internal/lib/ctxtime", "internal/lib/durable", "internal/lib/fips", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
-	{Path: "ledger/keyring", Own: []string{"internal/lib/durable", "internal/lib/fips", "nhi"}},
+	{Path: "ledger/keyring", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/secretfile", "nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
 	{Path: "ledger/tiles", Own: []string{"nhi/...", "ledger", "ledger/verify", "proto"}},
 
@@ -112,7 +113,7 @@ var Rooms = []Room{
 
 	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/paging", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/rpcarg", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

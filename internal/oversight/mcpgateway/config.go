@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/creto-systems/creto/internal/access/connection"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
@@ -326,10 +326,5 @@ func (s *ServerConfig) environment() ([]string, error) {
 }
 
 func (s *ServerConfig) readSecret(file string) (string, error) {
-	text, err := textfile.Read(resolve(s.dir, file), maxSecret)
-	secret := strings.TrimSpace(string(text))
-	if err == nil && secret == "" {
-		err = fmt.Errorf("%s is empty", file)
-	}
-	return secret, err
+	return secretfile.Read(resolve(s.dir, file), secretfile.Options{Limit: maxSecret})
 }

@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
 
 // MaxValue is the size limit of a value in bytes.
@@ -129,12 +130,7 @@ func fileSource(name string) source {
 		if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 			return nil, fmt.Errorf("%s is not a regular file", name)
 		}
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		value, err := io.ReadAll(io.LimitReader(f, int64(MaxValue+len("\r\n")+1)))
+		value, err := secretfile.ReadPrefix(name, MaxValue+len("\r\n")+1, secretfile.Anyone)
 		if line, ok := bytes.CutSuffix(value, []byte("\n")); ok {
 			value = bytes.TrimSuffix(line, []byte("\r"))
 		}

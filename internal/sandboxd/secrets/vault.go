@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	ledgervault "github.com/creto-systems/creto/ledger/vault"
 )
@@ -127,14 +128,14 @@ func (s *Store) RenewToken(ctx context.Context, log *slog.Logger) {
 }
 
 func (v *vault) readToken() (string, error) {
-	token, err := textfile.Read(v.tokenFile, 16<<10)
+	token, err := secretfile.Read(v.tokenFile, secretfile.Options{Limit: 16 << 10})
 	if err != nil {
 		return "", fmt.Errorf("token_file: %w", err)
 	}
-	if token = bytes.TrimSpace(token); len(token) == 0 || bytes.ContainsFunc(token, isControl) {
+	if strings.ContainsFunc(token, isControl) {
 		return "", fmt.Errorf("token_file %s must contain one token", v.tokenFile)
 	}
-	return string(token), nil
+	return token, nil
 }
 
 func (v *vault) get(ctx context.Context, path string) ([]byte, error) {

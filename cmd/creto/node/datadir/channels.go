@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
-
-	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 func (c *ChannelsConfig) check() (errs []error) {
@@ -35,12 +33,11 @@ func (c *ChannelsConfig) check() (errs []error) {
 
 // ReadProxyCredentials returns the "USER:PASSWORD" in a file that others cannot read.
 func ReadProxyCredentials(path string) (string, error) {
-	b, err := readSecret(path, maxText)
+	line, err := readText(path, true)
 	if err != nil {
 		return "", err
 	}
-	line := strings.TrimRight(string(textfile.DecodeOrKeep(b)), "\r\n")
-	if len(b) > maxText || !strings.Contains(line, ":") || strings.ContainsAny(line, "\r\n") {
+	if !strings.Contains(line, ":") || strings.ContainsAny(line, "\r\n") {
 		return "", fmt.Errorf("load secret %s: it must be one line, USER:PASSWORD", path)
 	}
 	return line, nil

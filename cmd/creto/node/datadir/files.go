@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
 
 // WriteSecret creates a file that only its owner can read and that must not exist, synced.
@@ -21,8 +22,7 @@ func CreateFile(path string, data []byte, mode os.FileMode) error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", filepath.Base(path), err)
 	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := durable.WriteAndClose(f, data); err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
 	return nil
@@ -30,59 +30,35 @@ func CreateFile(path string, data []byte, mode os.FileMode) error {
 
 // ReadSecret reads a file of exactly size bytes that others cannot read, where the system has modes.
 func ReadSecret(path string, size int) ([]byte, error) {
-	b, err := readSecret(path, size)
-	if err == nil && len(b) != size {
+	b, err := secretfile.ReadPrefix(path, size+1, secretfile.Owner)
+	if err != nil {
+		return nil, fmt.Errorf("load secret: %w", err)
+	}
+	if len(b) != size {
 		return nil, fmt.Errorf("load secret %s: not %d bytes", path, size)
-	}
-	return b, err
-}
-
-// maxText bounds a secret that is text.
-const maxText = 4096
-
-// ReadWords is ReadSecret for secrets that are text, one a line.
-func ReadWords(path string) ([]string, error) {
-	b, err := readSecret(path, maxText)
-	words := strings.Fields(string(textfile.DecodeOrKeep(b)))
-	if err == nil && (len(words) == 0 || len(b) > maxText) {
-		return nil, fmt.Errorf("load secret %s: it is empty, or larger than %d bytes", path, maxText)
-	}
-	return words, err
-}
-
-// readSecret reads a file that others cannot read, and at most one byte more than most.
-func readSecret(path string, most int) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("load secret: %w", err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, fmt.Errorf("load secret: %w", err)
-	}
-	if info.Mode().Perm()&0o077 != 0 && os.PathSeparator == '/' {
-		return nil, fmt.Errorf("load secret %s: mode %#o lets others read it", path, info.Mode().Perm())
-	}
-	b, err := io.ReadAll(io.LimitReader(f, int64(most)+1))
-	if err != nil {
-		return nil, fmt.Errorf("load secret %s: %w", path, err)
 	}
 	return b, nil
 }
 
+// ReadWords is ReadSecret for secrets that are text, one a line.
+func ReadWords(path string) ([]string, error) {
+	text, err := readText(path, false)
+	return strings.Fields(text), err
+}
+
+// readText reads a secret that is text, from a file that others cannot read.
+func readText(path string, keepSpaces bool) (string, error) {
+	text, err := secretfile.Read(path, secretfile.Options{Limit: 4096, Access: secretfile.Owner, AnyEncoding: true, KeepSpaces: keepSpaces})
+	if err != nil {
+		return "", fmt.Errorf("load secret: %w", err)
+	}
+	return text, nil
+}
+
 // ReplaceFile writes a file whole or not at all.
 func ReplaceFile(path string, data []byte, mode os.FileMode) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
-	if err != nil {
-		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
-	}
-	_, err = tmp.Write(data)
-	if err := errors.Join(err, tmp.Chmod(mode), tmp.Sync(), tmp.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, errors.Join(err, os.Remove(tmp.Name())))
-	}
-	if err := os.Rename(tmp.Name(), path); err != nil {
-		return fmt.Errorf("write %s: %w", path, errors.Join(err, os.Remove(tmp.Name())))
+	if err := durable.Replace(path, data, mode); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }

@@ -1,8 +1,8 @@
 //go:build !unix
 
-package vault
+package secretfile
 
 import "io/fs"
 
 // exposed is false where a file's mode does not describe its permissions.
-func exposed(fs.FileInfo) bool { return false }
+func exposed(fs.FileInfo, Access) bool { return false }
