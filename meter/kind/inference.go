@@ -84,6 +84,24 @@ const (
 	SpareRoom = 10
 )
 
+// CallState is what a reader knows about an accepted reservation.
+type CallState struct {
+	Spare      bool
+	RequestID  string          // the provider's, which the gateway reports while the call runs
+	Unresolved bool            // the gateway has reported that, or has stopped renewing the call
+	End        *CallSettleBody // a settlement or resolution, or nil
+}
+
+// IsCall reports whether the reservation counts as a model call. A spare does not until it shows a
+// sign of use, and never if its gateway returned it. An unresolved one counts, because it may have
+// been used.
+func (s CallState) IsCall() bool {
+	if s.End != nil {
+		return !s.End.Unused
+	}
+	return !s.Spare || s.Unresolved || s.RequestID != ""
+}
+
 // CallGrant is the detail of an accepted `inference.reserve`. It is omitted if it is zero.
 type CallGrant struct {
 	// Counted means that a quota counts the tokens of a call that costs nothing.
