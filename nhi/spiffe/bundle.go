@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 )
 
 const (
@@ -77,7 +79,7 @@ func ParseBundle(trustDomain string, text []byte) (*Bundle, error) {
 
 // LoadBundle reads a bundle file. Its first root names the trust domain.
 func LoadBundle(path string) (*Bundle, error) {
-	text, err := readBounded(path, maxBundleBytes)
+	text, err := boundedfile.Read(path, maxBundleBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read trust bundle: %w", err)
 	}

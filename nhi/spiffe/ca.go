@@ -19,6 +19,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 )
 
 // Life of certificates.
@@ -90,17 +92,17 @@ func NewCA(random io.Reader, trustDomain string, now time.Time) (*CA, error) {
 
 // LoadCA reads a CA that Save or Replace wrote. random is what it signs with.
 func LoadCA(dir string, random io.Reader) (*CA, error) {
-	certPEM, err := readBounded(filepath.Join(dir, caCertFile), maxBundleBytes)
+	certPEM, err := boundedfile.Read(filepath.Join(dir, caCertFile), maxBundleBytes)
 	if err != nil {
 		return nil, fmt.Errorf("load CA: %w", err)
 	}
 	// An interrupted Replace leaves the certificate's key under this name.
-	if next, err := readBounded(filepath.Join(dir, caNextKeyFile), maxKeyBytes); err == nil {
+	if next, err := boundedfile.Read(filepath.Join(dir, caNextKeyFile), maxKeyBytes); err == nil {
 		if ca, err := ParseCA(certPEM, next, random); err == nil {
 			return ca, nil
 		}
 	}
-	keyPEM, err := readBounded(filepath.Join(dir, caKeyFile), maxKeyBytes)
+	keyPEM, err := boundedfile.Read(filepath.Join(dir, caKeyFile), maxKeyBytes)
 	if err != nil {
 		return nil, fmt.Errorf("load CA: %w", err)
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 )
 
 // Source holds the SVID and the trust bundle of a process and hands them to
@@ -104,7 +106,7 @@ func (s *Source) Reload() (changed bool, err error) {
 	if s.files == (Files{}) {
 		return false, errors.New("reload SVID: source was not opened from files")
 	}
-	roots, err := readBounded(s.files.Bundle, maxBundleBytes)
+	roots, err := boundedfile.Read(s.files.Bundle, maxBundleBytes)
 	if err != nil {
 		return false, fmt.Errorf("reload SVID: %w", err)
 	}

@@ -10,11 +10,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 )
 
@@ -161,11 +161,11 @@ func (s *SVID) RenewalDue(now time.Time) bool { return !s.halfLife().After(now) 
 
 // LoadSVID reads the SVID at the paths of f, also where Save was cut short.
 func LoadSVID(f Files) (*SVID, error) {
-	cert, err := readBounded(f.Cert, maxBundleBytes)
+	cert, err := boundedfile.Read(f.Cert, maxBundleBytes)
 	if err != nil {
 		return nil, fmt.Errorf("load SVID: %w", err)
 	}
-	key, err := readBounded(f.Key, maxKeyBytes)
+	key, err := boundedfile.Read(f.Key, maxKeyBytes)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("load SVID: %w", err)
 	}
@@ -173,7 +173,7 @@ func LoadSVID(f Files) (*SVID, error) {
 	if perr == nil && err == nil {
 		return svid, nil
 	}
-	next, nerr := readBounded(f.nextKey(), maxKeyBytes)
+	next, nerr := boundedfile.Read(f.nextKey(), maxKeyBytes)
 	if nerr == nil {
 		if svid, nerr = ParseSVID(cert, next); nerr == nil {
 			return svid, nil
@@ -352,23 +352,6 @@ func marshalKey(key crypto.Signer) ([]byte, error) {
 		return nil, fmt.Errorf("marshal key: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: pemPrivateKey, Bytes: der}), nil
-}
-
-// readBounded reads a file of at most max bytes.
-func readBounded(path string, max int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, max+1))
-	if err != nil {
-		return nil, err
-	}
-	if int64(len(b)) > max {
-		return nil, fmt.Errorf("%s: more than %d bytes", path, max)
-	}
-	return b, nil
 }
 
 // writeFile replaces a file atomically and durably: a crash leaves the old

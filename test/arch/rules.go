@@ -42,6 +42,7 @@ var Rooms = []Room{
 	{Path: "internal/lib/tartree", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/cgroups", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/textfile", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/boundedfile", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/secretfile", Own: []string{"internal/lib/textfile"}, External: []string{}},
 	{Path: "internal/lib/durable", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/fips", Own: []string{}, External: []string{}},
@@ -57,7 +58,7 @@ var Rooms = []Room{
 	{Path: "nhi", Own: []string{"internal/lib/fips"}, External: identity},
 	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
 	{Path: "nhi/authz", Own: []string{"nhi"}, External: with(identity, "github.com/cedar-policy/cedar-go")},
-	{Path: "nhi/spiffe", Own: []string{"internal/lib/durable", "nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
+	{Path: "nhi/spiffe", Own: []string{"internal/lib/boundedfile", "internal/lib/durable", "nhi"}, External: with(identity, "github.com/spiffe/go-spiffe/v2")},
 	{Path: "nhi/keyfile", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/passphrase", "internal/lib/textfile", "nhi"}, External: identity},
 
 	{
@@ -113,7 +114,7 @@ var Rooms = []Room{
 
 	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/paging", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/lib/boundedfile", "internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

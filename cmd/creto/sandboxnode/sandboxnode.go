@@ -7,10 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/sandboxd"
 	"github.com/creto-systems/creto/ledger"
@@ -53,7 +52,7 @@ type Member struct {
 // Open reads a node's directory. Without addrs, it uses the servers that the node learned of when it
 // joined.
 func Open(ctx context.Context, dir string, addrs []string) (*Member, error) {
-	genesis, err := readGenesis(filepath.Join(dir, "genesis.cbor"))
+	genesis, err := boundedfile.Read(filepath.Join(dir, "genesis.cbor"), maxFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoDirectory, err)
 	}
@@ -146,19 +145,6 @@ func (m *Member) Serve(ctx context.Context, log *slog.Logger, run func(context.C
 		return nil
 	}
 	return err
-}
-
-func readGenesis(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	genesis, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if len(genesis) > maxFile {
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, maxFile)
-	}
-	return genesis, err
 }
 
 // openSource opens an SVID and its bundle, whose certificate names the trust domain.

@@ -8,12 +8,12 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
 
@@ -97,7 +97,7 @@ func watchFiles(ctx context.Context, changed func(), paths ...string) error {
 		}
 		h := sha256.New()
 		for _, path := range paths {
-			data, err := readFile(path)
+			data, err := boundedfile.Read(path, maxFileSize)
 			fmt.Fprintf(h, "%v %d %s", err, len(data), data)
 		}
 		if sum := [sha256.Size]byte(h.Sum(nil)); sum != last {
@@ -105,17 +105,4 @@ func watchFiles(ctx context.Context, changed func(), paths ...string) error {
 			changed()
 		}
 	}
-}
-
-func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
-	if len(data) > maxFileSize {
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, maxFileSize)
-	}
-	return data, err
 }

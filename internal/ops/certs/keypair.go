@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
@@ -63,8 +64,8 @@ func (p *KeyPair) Watch(ctx context.Context, report func(error)) error {
 }
 
 func (p *KeyPair) read() (*tls.Certificate, error) {
-	certPEM, certErr := readFile(p.certFile)
-	keyPEM, keyErr := readFile(p.keyFile)
+	certPEM, certErr := boundedfile.Read(p.certFile, maxFileSize)
+	keyPEM, keyErr := boundedfile.Read(p.keyFile, maxFileSize)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}

@@ -3,13 +3,13 @@ package datadir
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
@@ -80,20 +80,8 @@ func emptyDir(path string, but ...string) error {
 	return nil
 }
 
-func ReadFile(name string, limit int64) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err := errors.Join(err, f.Close()); err != nil {
-		return nil, err
-	}
-	if int64(len(b)) > limit {
-		return nil, fmt.Errorf("%s is longer than %d bytes", filepath.Base(name), limit)
-	}
-	return b, nil
-}
+// ReadFile reads a file of at most limit bytes.
+func ReadFile(name string, limit int64) ([]byte, error) { return boundedfile.Read(name, limit) }
 
 // ClearDir removes what is in a directory, which was empty when this process began with it.
 func ClearDir(dir string) error {

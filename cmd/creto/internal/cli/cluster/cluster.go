@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -372,7 +373,7 @@ If the command is interrupted, run it again. It reuses the keys saved in --dir.`
 			if err != nil {
 				return cmdenv.LocalError(fmt.Errorf("read join token: %w", err))
 			}
-			bundle, err := cmdenv.ReadBounded(s.CA, cmdenv.MaxConfig)
+			bundle, err := boundedfile.Read(s.CA, cmdenv.MaxConfig)
 			if err != nil {
 				return cmdenv.LocalError(fmt.Errorf("read trust bundle: %w", err))
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -158,7 +159,7 @@ admins over a separate channel.`,
 			if out == "" {
 				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
 			}
-			raw, err := cmdenv.ReadBounded(args[0], maxStatement)
+			raw, err := boundedfile.Read(args[0], maxStatement)
 			if err != nil {
 				return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
 			}
@@ -232,7 +233,7 @@ of the voters in the statement. Fails if the log has changed or too few admins h
 }
 
 func finish(env *cmdenv.Env, statement string, sigs []string, do func(*ledger.SignedContinuation) error) error {
-	raw, err := cmdenv.ReadBounded(statement, maxStatement)
+	raw, err := boundedfile.Read(statement, maxStatement)
 	if err != nil {
 		return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/ledger"
 )
 
@@ -94,7 +95,7 @@ correct binary instead.`,
 }
 
 func readSkip(file string) ([]byte, *ledger.Skip, error) {
-	raw, err := cmdenv.ReadBounded(file, maxStatement)
+	raw, err := boundedfile.Read(file, maxStatement)
 	if err == nil {
 		var s *ledger.Skip
 		if s, err = ledger.DecodeSkip(raw); err == nil {

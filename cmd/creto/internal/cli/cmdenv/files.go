@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
@@ -56,7 +57,7 @@ func (env *Env) Open(path string) (io.ReadCloser, error) {
 // for contents that are signed or hashed.
 func (env *Env) ReadBytes(path string, max int64) ([]byte, error) {
 	if path != "-" {
-		return ReadBounded(path, max)
+		return boundedfile.Read(path, max)
 	}
 	b, err := io.ReadAll(io.LimitReader(bufio.NewReader(env.In), max+1))
 	if err == nil && int64(len(b)) > max {
@@ -89,21 +90,4 @@ func (env *Env) Output(path string, data []byte, text bool) error {
 	}
 	env.Infof("written to %s", path)
 	return nil
-}
-
-// ReadBounded reads a file of at most max bytes, without changing a byte.
-func ReadBounded(path string, max int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, max+1))
-	if err != nil {
-		return nil, err
-	}
-	if int64(len(b)) > max {
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, max)
-	}
-	return b, nil
 }

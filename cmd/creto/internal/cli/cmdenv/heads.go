@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -125,7 +126,7 @@ func (p *pinned) resetHint() string {
 
 // pinLog reads the pin of the cluster that the trust bundle or URL stands for, or makes it. nil: there is none, and none can be made now.
 func (s *Settings) pinLog(ctx context.Context, c *creto.Client, dir string) (*pinned, error) {
-	ca, err := ReadBounded(s.CA, 1<<20)
+	ca, err := boundedfile.Read(s.CA, 1<<20)
 	if s.UsesURL() { // many clusters share a URL's CA
 		ca = fmt.Append(nil, s.Addrs, s.Tenant)
 	} else if err != nil {
@@ -133,7 +134,7 @@ func (s *Settings) pinLog(ctx context.Context, c *creto.Client, dir string) (*pi
 	}
 	sum := sha256.Sum256(ca)
 	path := filepath.Join(dir, "cluster-"+hex.EncodeToString(sum[:16])+".trust")
-	text, err := ReadBounded(path, verify.MaxTrustSize)
+	text, err := boundedfile.Read(path, verify.MaxTrustSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		if text, err = logLines(ctx, c); err != nil || text == nil {
 			return nil, nil //nolint:nilerr // the command itself meets what is wrong
@@ -141,7 +142,7 @@ func (s *Settings) pinLog(ctx context.Context, c *creto.Client, dir string) (*pi
 		if err := CreateFile(path, text); err != nil && !errors.Is(err, os.ErrExist) {
 			return nil, LocalError(fmt.Errorf("save log key: %w", err))
 		}
-		text, err = ReadBounded(path, verify.MaxTrustSize)
+		text, err = boundedfile.Read(path, verify.MaxTrustSize)
 	}
 	if err != nil {
 		return nil, LocalError(fmt.Errorf("read saved log key: %w", err))

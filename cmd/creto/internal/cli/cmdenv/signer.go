@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -104,7 +105,7 @@ func (env *Env) OpenKey(ctx context.Context, path string) (_ keyfile.Key, _ *nhi
 	})
 	if f := env.Settings.passphraseFile; f != "" && errors.Is(err, keyfile.ErrPassphrase) {
 		// Earlier releases took a byte order mark or UTF-16 for part of the passphrase.
-		if b, readErr := ReadBounded(f, maxPassphraseFile); readErr == nil && firstLine(b) != firstLine(textfile.DecodeOrKeep(b)) {
+		if b, readErr := boundedfile.Read(f, maxPassphraseFile); readErr == nil && firstLine(b) != firstLine(textfile.DecodeOrKeep(b)) {
 			k, _, err = keyfile.Read(path, func() (string, error) { return firstLine(b), nil })
 		}
 	}
@@ -151,7 +152,7 @@ func firstLine(b []byte) string {
 // Passphrase comes from the file that the settings name, or from whoever sits at the terminal. A new one is asked for twice.
 func (env *Env) Passphrase(ctx context.Context, what string, twice bool) (string, error) {
 	if f := env.Settings.passphraseFile; f != "" {
-		b, err := ReadBounded(f, maxPassphraseFile)
+		b, err := boundedfile.Read(f, maxPassphraseFile)
 		if err != nil {
 			return "", fmt.Errorf("read passphrase: %w", err)
 		}

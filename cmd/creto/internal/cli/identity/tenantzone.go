@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
@@ -86,7 +87,7 @@ func hasZone(ctx context.Context, w *cmdenv.Actor, zone string) (bool, error) {
 // zoneRules reads the rules of a zone, whose name has been checked, from this machine's database.
 func zoneRules(zone string) ([]byte, error) {
 	for _, dir := range zoneFolders {
-		b, err := cmdenv.ReadBounded(filepath.Join(dir, filepath.FromSlash(zone)), kind.MaxZoneRules)
+		b, err := boundedfile.Read(filepath.Join(dir, filepath.FromSlash(zone)), kind.MaxZoneRules)
 		if !errors.Is(err, fs.ErrNotExist) {
 			return b, err
 		}

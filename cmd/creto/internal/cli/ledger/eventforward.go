@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/ocsf"
 	"github.com/creto-systems/creto/meter/kafka"
@@ -130,7 +131,7 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	c.Brokers, c.Logf = splitList(o.brokers), env.Infof
 	if o.secretFile != "" {
 		c.Token = func() (string, error) {
-			b, err := cmdenv.ReadBounded(o.secretFile, 64<<10)
+			b, err := boundedfile.Read(o.secretFile, 64<<10)
 			return strings.TrimSpace(string(textfile.DecodeOrKeep(b))), err
 		}
 		var err error

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/body"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -162,7 +163,7 @@ func readAddenda(envelope string) ([][]nhi.Addendum, error) {
 	if envelope == "-" {
 		return nil, nil
 	}
-	text, err := cmdenv.ReadBounded(envelope+addendaSuffix, 2*nhi.MaxAddenda*nhi.MaxAddendumBytes)
+	text, err := boundedfile.Read(envelope+addendaSuffix, 2*nhi.MaxAddenda*nhi.MaxAddendumBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}

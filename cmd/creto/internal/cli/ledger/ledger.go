@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/oversight/replay"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -287,7 +288,7 @@ func readHead(env *cmdenv.Env, arg string) (*head, error) {
 		}
 		return &head{size: n}, nil
 	}
-	b, err := cmdenv.ReadBounded(arg, verify.MaxNoteSize)
+	b, err := boundedfile.Read(arg, verify.MaxNoteSize)
 	if err != nil {
 		return nil, cmdenv.LocalError(fmt.Errorf("read checkpoint: %w", err), "pass a log size or a checkpoint file")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/monitor"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -116,7 +117,7 @@ responded.`,
 func monitorClient(env *cmdenv.Env) (*http.Client, error) {
 	t := &http.Transport{MaxIdleConnsPerHost: 1, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 15 * time.Second}
 	if env.Settings.CA != "" {
-		pem, err := cmdenv.ReadBounded(env.Settings.CA, 1<<20)
+		pem, err := boundedfile.Read(env.Settings.CA, 1<<20)
 		if err != nil {
 			return nil, cmdenv.LocalError(fmt.Errorf("read trust bundle: %w", err))
 		}

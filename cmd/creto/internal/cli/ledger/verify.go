@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/evidence/archivecopy"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/reconcile"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -144,7 +145,7 @@ files, the first failure sets the code.`,
 			*e.to = &t
 		}
 		if o.leaf != "" {
-			b, err := cmdenv.ReadBounded(o.leaf, verify.MaxLeafSize)
+			b, err := boundedfile.Read(o.leaf, verify.MaxLeafSize)
 			if err != nil {
 				return cmdenv.LocalError(fmt.Errorf("read leaf: %w", err))
 			}
@@ -154,7 +155,7 @@ files, the first failure sets the code.`,
 			return cmdenv.UsageError(fmt.Errorf("--audit: at most %d files", verify.MaxAudits))
 		}
 		for _, name := range o.audits {
-			b, err := cmdenv.ReadBounded(name, verify.MaxProofFile)
+			b, err := boundedfile.Read(name, verify.MaxProofFile)
 			if err != nil {
 				return cmdenv.LocalError(fmt.Errorf("read audit file: %w", err))
 			}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	evidence "github.com/creto-systems/creto/internal/evidence/message"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/messaging/kind"
@@ -82,7 +83,7 @@ func (o *output) write(messages []*mailbox.Message) error {
 // save writes a file atomically. An existing file must have the same content, as it does when a
 // message is delivered again.
 func save(path string, content []byte) error {
-	old, err := cmdenv.ReadBounded(path, kind.MaxContent)
+	old, err := boundedfile.Read(path, kind.MaxContent)
 	if err == nil && !bytes.Equal(old, content) {
 		return fmt.Errorf("%s exists and has other content", path)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/internal/lib/textfile"
@@ -29,7 +30,7 @@ without a passphrase needs no conversion.`,
 			if _, err := os.Lstat(to); err == nil { // before anybody types a passphrase
 				return cmdenv.LocalError(fmt.Errorf("%s already exists", to), "choose another name")
 			}
-			file, err := cmdenv.ReadBounded(from, passphrase.MaxFileBytes)
+			file, err := boundedfile.Read(from, passphrase.MaxFileBytes)
 			if err != nil {
 				return cmdenv.LocalError(err)
 			}
