@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -12,18 +13,16 @@ import (
 	"github.com/creto-systems/creto/oversight/approver"
 )
 
-const sessionPrefix = "creto-session-"
-
 // NewSessionToken returns the bearer token of a new console session, and the digest to record in
 // its approver.session event. The token reads the tenant with its human's roles.
 func NewSessionToken(tenant nhi.ID) (token string, digest nhi.Digest) {
-	token = sessionPrefix + tenant.String() + "-" + rand.Text()
+	token = tokentext.SessionPrefix + tenant.String() + "-" + rand.Text()
 	return token, sha256.Sum256([]byte(token))
 }
 
 // ParseSessionToken returns the tenant that a session token names, and the token's digest.
 func ParseSessionToken(token string) (tenant nhi.ID, digest nhi.Digest, ok bool) {
-	rest, ok := strings.CutPrefix(token, sessionPrefix)
+	rest, ok := strings.CutPrefix(token, tokentext.SessionPrefix)
 	if !ok {
 		return tenant, digest, false
 	}

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -318,7 +319,7 @@ func TestJoinAndReplace(t *testing.T) {
 		},
 	}
 	wrong := join
-	wrong.Dir, wrong.Token = t.TempDir(), joinTokenPrefix+hex.EncodeToString(make([]byte, 32))
+	wrong.Dir, wrong.Token = t.TempDir(), tokentext.JoinPrefix+hex.EncodeToString(make([]byte, 32))
 	if _, err := JoinCluster(t.Context(), wrong); status.Code(err) != codes.PermissionDenied {
 		t.Fatalf("join with a wrong token: got %v, want denied", err)
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/internal/readyfile"
@@ -580,11 +581,8 @@ func (d *Dev) tenantKeys() error {
 	path := d.tenantFile("authority.key")
 	k, _, err := keyfile.Read(path, nil)
 	if errors.Is(err, fs.ErrNotExist) {
-		token := make([]byte, 24)
-		if _, err := rand.Read(token); err != nil {
-			return err
-		}
-		if err := datadir.ReplaceFile(d.tenantFile("read-token"), []byte("creto-read-"+hex.EncodeToString(token)+"\n"), 0o600); err != nil {
+		token, _ := tokentext.NewRead()
+		if err := datadir.ReplaceFile(d.tenantFile("read-token"), []byte(token+"\n"), 0o600); err != nil {
 			return err
 		}
 		key, err := nhi.GenerateKey(rand.Reader)

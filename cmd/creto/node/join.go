@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/ledger"
@@ -34,9 +35,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// joinTokenPrefix begins every join token, so that one is recognised where it does not belong.
-const joinTokenPrefix = "creto-join-"
-
 // NewJoinToken draws a join token. Its digest goes to the system log by an admin's admin.join_token.add; the token itself
 // to the machine that joins, once.
 func NewJoinToken(random io.Reader) (token string, digest nhi.Digest, err error) {
@@ -44,7 +42,7 @@ func NewJoinToken(random io.Reader) (token string, digest nhi.Digest, err error)
 	if _, err := io.ReadFull(random, b); err != nil {
 		return "", nhi.Digest{}, fmt.Errorf("draw join token: %w", err)
 	}
-	token = joinTokenPrefix + hex.EncodeToString(b)
+	token = tokentext.JoinPrefix + hex.EncodeToString(b)
 	return token, sha256.Sum256([]byte(token)), nil
 }
 
@@ -308,8 +306,8 @@ func (c *JoinConfig) join(ctx context.Context) (*JoinResult, error) {
 	if c.Node.SPIFFE.EndpointSocket != "" && role != registry.RoleVoter {
 		return nil, errors.New("only voters can use a certificate from a Workload API")
 	}
-	if !strings.HasPrefix(c.Token, joinTokenPrefix) {
-		return nil, fmt.Errorf("token does not begin with %q", joinTokenPrefix)
+	if !strings.HasPrefix(c.Token, tokentext.JoinPrefix) {
+		return nil, fmt.Errorf("token does not begin with %q", tokentext.JoinPrefix)
 	}
 	bundle, err := certs.ParseBundle(c.Bundle)
 	if err != nil {

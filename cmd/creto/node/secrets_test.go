@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -76,7 +77,7 @@ func TestSecretsStayInTheirFiles(t *testing.T) {
 	secrets := map[string]secret{"read token": {"read-token", []byte(c.ReadToken)}, "addendum": {"", addendum.Data}}
 	var digests [][]byte // of join tokens, which are on the log
 	for i, token := range tokens {
-		text := strings.TrimPrefix(token, joinTokenPrefix)
+		text := strings.TrimPrefix(token, tokentext.JoinPrefix)
 		raw, err := hex.DecodeString(text)
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/access/seal"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 )
 
 // maxSealed is the longest sealed value in bytes. Entra ID's refresh tokens take several KiB.
@@ -20,7 +21,7 @@ const (
 	purposeState   purpose = "creto-state-"
 	purposeCode    purpose = "creto-code-"
 	purposeDevice  purpose = "creto-device-"
-	purposeRefresh purpose = "creto-refresh-"
+	purposeRefresh purpose = tokentext.RefreshPrefix
 )
 
 var errExpired = errors.New("sealed value has expired")

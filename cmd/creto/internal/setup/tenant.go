@@ -2,12 +2,11 @@ package setup
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
@@ -187,8 +186,8 @@ func (t *tenantRun) connect(ctx context.Context, admin *creto.Client) (err error
 	if err != nil {
 		return err
 	}
-	token := "creto-read-" + rand.Text()
-	t.token = sha256.Sum256([]byte(token))
+	token, digest := tokentext.NewRead()
+	t.token = digest
 	if err := t.submit(ctx, ledger.KindReadTokenAdd, &ledger.ReadTokenBody{
 		Token: t.token, Expires: t.now().Add(sessionTokenLife).UnixNano(), Roles: []roles.Role{roles.Auditor},
 	}); err != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
@@ -39,7 +40,7 @@ var redactions = []struct {
 	{"private key", []string{"private key-----"}, regexp.MustCompile(`(?:[A-Za-z0-9+/=]{8,}(?:\\[nr]|\s)*)+-----END [A-Z ]*PRIVATE KEY-----`)},
 	{"private key", []string{"private key-----"}, regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY-----(?:(?:\\[nr]|\s)*[A-Za-z0-9+/=]{8,})*`)},
 	{"age key", []string{"age-secret-key-1"}, regexp.MustCompile(`AGE-SECRET-KEY-1[0-9A-Z]+`)},
-	{"token", []string{"creto-read-", "creto-join-", "creto-api-"}, regexp.MustCompile(`creto-(?:read|join|api)-[A-Za-z0-9_-]+`)},
+	{"token", tokentext.Prefixes, regexp.MustCompile(`(?:` + strings.Join(tokentext.Prefixes, "|") + `)[A-Za-z0-9_-]+`)},
 	{"token", []string{"hvs.", "hvb.", "hvr."}, regexp.MustCompile(`\bhv[sbr]\.[A-Za-z0-9_-]{8,}`)}, // of Vault
 	{"token", []string{"eyj"}, regexp.MustCompile(`\beyJ[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*`)},
 	{"secret", []string{"authorization"}, regexp.MustCompile(`(?i)authorization` + sets + `(?:\\*["'])?(?:basic|bearer|digest|token|negotiate)\s+[^\s"'\\,}]+`)},

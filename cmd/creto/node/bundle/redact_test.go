@@ -46,6 +46,8 @@ func TestRedactorAttacks(t *testing.T) {
 		{"URL", "dial https://ada:hunter2@vault.internal:8200/ kept", "hunter2"},
 		{"URL of a host without dots", "dial https://ada:hunter2@vault/ kept", "hunter2"},
 		{"Vault's token", "renewed hvs.CAESIJlWh3_hunter2 kept", "hunter2"},
+		{"session token", "cookie creto-session-a-hunter2 kept", "hunter2"},
+		{"refresh token", "got creto-refresh-a_hunter2 kept", "hunter2"},
 		{"JWT", "svid eyJhbGciOi.eyJzdWIiOiJz.aHVudGVyMg kept", "eyJzdWIi"},
 		{"PIN", `PKCS11_PIN=1234 kept`, "1234"},
 		{"end of a key", half[:64] + "\n" + half[64:] + "\n-----END EC PRIVATE KEY-----\nkept", half[64:80]},

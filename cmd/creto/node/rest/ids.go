@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -15,9 +16,6 @@ var (
 	errNoTenant = errors.New(`tenant "-" requires an agent or service token; a read token does not identify a tenant`)
 	errNoToken  = errors.New("missing or invalid token")
 )
-
-// readToken is what the texts of read tokens begin with.
-const readToken = "creto-read-"
 
 // texts are the parameters that are text whatever they look like, without case and underscores: a customer's id elsewhere may well be 64
 // hexadecimal digits, and the name of a meter 26 letters.
@@ -60,7 +58,7 @@ func pathTenant(path, token string) (nhi.ID, error) {
 	if tenant, _, ok := registry.ParseToken(token); ok {
 		return tenant, nil
 	}
-	if strings.HasPrefix(token, readToken) {
+	if strings.HasPrefix(token, tokentext.ReadPrefix) {
 		return nhi.ID{}, errNoTenant
 	}
 	return nhi.ID{}, errNoToken

@@ -81,8 +81,24 @@ func TestDiscoveryNeverMixesSettings(t *testing.T) {
 }
 
 func TestAgentEnviron(t *testing.T) {
-	got := AgentEnviron([]string{"CRETO_AUTHORITY=a.key", "CRETO_DISCOVERY=on", "OPENAI_API_KEY=creto-api-x", "H=Bearer creto-read-x", "GITHUB_TOKEN=x"})
+	got := AgentEnviron([]string{
+		"CRETO_AUTHORITY=a.key", "CRETO_DISCOVERY=on", "OPENAI_API_KEY=creto-api-x", "H=Bearer creto-read-x",
+		"JOIN=creto-join-x", "COOKIE=a=creto-session-x", "REFRESH=creto-refresh-x", "GITHUB_TOKEN=x",
+	})
 	if diff := cmp.Diff([]string{"GITHUB_TOKEN=x", "CRETO_DISCOVERY=off"}, got); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)
+	}
+}
+
+// creto run names its certificates in variables, and the agent can start creto mcp.
+func TestAgentEnvironKeepsPathsInTempDir(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	dir, err := TempDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := "NODE_EXTRA_CA_CERTS=" + filepath.Join(dir, "ca.pem")
+	if got := AgentEnviron([]string{want}); got[0] != want {
+		t.Errorf("got %q, want %q in it", got, want)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 )
 
 // AgentEnviron returns the environment for a program that Creto starts for an agent. It has none of
@@ -13,8 +13,7 @@ import (
 // the agent should get.
 func AgentEnviron(environ []string) []string {
 	return WithoutDiscovery(slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
-		return strings.HasPrefix(strings.ToUpper(variable), "CRETO_") ||
-			strings.Contains(variable, registry.TokenPrefix) || strings.Contains(variable, "creto-read-")
+		return strings.HasPrefix(strings.ToUpper(variable), "CRETO_") || tokentext.Contains(variable)
 	}))
 }
 

@@ -3,8 +3,6 @@ package demo
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger"
 	message "github.com/creto-systems/creto/messaging/kind"
@@ -104,14 +103,10 @@ func (d *demo) createTenant(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	secret := make([]byte, 32)
-	if _, err := rand.Read(secret); err != nil {
-		return "", fmt.Errorf("generate read token: %w", err)
-	}
-	token := "creto-read-" + hex.EncodeToString(secret)
+	token, digest := tokentext.NewRead()
 	body := &ledger.TenantCreateBody{
 		Tenant: p.tenant, Authority: authority, Suite: p.authKey.Public().Suite(), Public: p.authKey.Public().Bytes(), Possession: possession,
-		Zone: "UTC", ReadToken: sha256.Sum256([]byte(token)),
+		Zone: "UTC", ReadToken: digest,
 	}
 	if _, err := demoDo(ctx, admin, ledger.KindTenantCreate, body); err != nil {
 		return "", err

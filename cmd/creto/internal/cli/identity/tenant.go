@@ -2,14 +2,10 @@ package identity
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -99,18 +95,3 @@ type tenantView struct {
 }
 
 func (t tenantView) QuietID() string { return t.Tenant }
-
-// newToken draws a read token and its digest.
-func newToken(prefix string) (string, nhi.Digest, error) {
-	var b [32]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return "", nhi.Digest{}, err
-	}
-	t := prefix + base64.RawURLEncoding.EncodeToString(b[:])
-	return t, sha256.Sum256([]byte(t)), nil
-}
-
-const (
-	readTokenPrefix = "creto-read-"
-	joinTokenPrefix = "creto-join-"
-)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/ledger"
@@ -134,10 +135,7 @@ func found(ctx context.Context, env *cmdenv.Env, o tenantOptions) (*founding, er
 }
 
 func (f *founding) newReadToken() error {
-	token, digest, err := newToken(readTokenPrefix)
-	if err != nil {
-		return err
-	}
+	token, digest := tokentext.NewRead()
 	f.token = digest
 	if err := cmdenv.CreateFile(f.tokenPath, []byte(token+"\n")); err != nil {
 		return cmdenv.LocalError(fmt.Errorf("write read token: %w", err))

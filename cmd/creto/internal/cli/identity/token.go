@@ -16,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -210,14 +211,12 @@ func withDataClass(actions []string, name string, isDefault bool) ([]string, err
 }
 
 func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []string, ttl time.Duration) error {
-	token, digest, err := newToken(readTokenPrefix)
+	token, digest := tokentext.NewRead()
+	tokenRoles, err := parseRoles(held)
 	if err != nil {
 		return err
 	}
-	b := &ledger.ReadTokenBody{Token: digest}
-	if b.Roles, err = parseRoles(held); err != nil {
-		return err
-	}
+	b := &ledger.ReadTokenBody{Token: digest, Roles: tokenRoles}
 	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 		if ttl > 0 {
 			b.Expires = tokenClock(ctx, w).Add(ttl).UnixNano()
