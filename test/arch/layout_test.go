@@ -45,12 +45,18 @@ func wantViolations(t *testing.T, files map[string]string, want ...string) {
 
 func TestLayers(t *testing.T) {
 	const (
-		shared   = "a shared package may import only other shared packages within internal"
+		library  = "a library may import only other libraries within internal, because lower layers import it"
+		shared   = "a shared package may import only other shared packages and libraries within internal"
 		product  = "a product may import only itself and shared packages; move the code that both need to a shared package"
 		evidence = "evidence and timeline may import only products and shared packages"
 		spanning = "a package that spans products may import only evidence, timeline, products and shared packages"
 	)
 	for _, c := range []struct{ from, to, broken string }{
+		{"lib/table", "lib/textfile", ""},
+		{"lib/table", "names", library},
+		{"lib/table", "inference", library},
+		{"names", "lib/paging", ""},
+		{"inference", "lib/textfile", ""},
 		{"refusal", "names", ""},
 		{"pricebook", "billing/invoicing", shared},
 		{"names", "evidence", shared},
@@ -132,6 +138,28 @@ func TestEnvSize(t *testing.T) {
 	}
 	wantViolations(t, env(maxEnvMethods))
 	wantViolations(t, env(maxEnvMethods+1), envPackage+": Env has 71 methods, and the limit is 70: move the code into the command group that uses it")
+}
+
+func TestFunctionsThatTakeServerOrEnv(t *testing.T) {
+	for _, c := range []struct {
+		pkg, name, message string
+		limit              int
+	}{
+		{serverPackage, "Server", "take a Server, and the limit is %d: " +
+			"give the service its own type and Config; raise the limit in test/arch/server.go only for its wiring", maxServerFunctions},
+		{envPackage, "Env", "take an Env, and the limit is %d: move the code into the command group that uses it", maxEnvFunctions},
+	} {
+		files := func(functions int) map[string]string {
+			counted := "func (other) _(n int, x T) {}\nfunc _(a, b *T) {}\n" + strings.Repeat("func _(x *T) {}\n", functions-2)
+			const uncounted = "func (*T) _(x *T) {}\nfunc _() *T { return nil }\nfunc _(x *other.T) {}\n"
+			return map[string]string{
+				c.pkg + "/a.go":      goFile(c.pkg) + strings.ReplaceAll(counted+uncounted, "T", c.name),
+				c.pkg + "/a_test.go": goFile(c.pkg) + "func _(x *" + c.name + ") {}\n",
+			}
+		}
+		wantViolations(t, files(c.limit))
+		wantViolations(t, files(c.limit+1), fmt.Sprintf("%s: %d functions "+c.message, c.pkg, c.limit+1, c.limit))
+	}
 }
 
 func TestPublicPackages(t *testing.T) {

@@ -21,12 +21,15 @@ var serverGroups = []string{"cluster", "demo", "identity", "meter", "sandbox", "
 const (
 	maxServerFields  = 83
 	maxServerMethods = 224
+	// A function that takes the type has the same access as a method.
+	maxServerFunctions = 22
 )
 
 // Every command group links envPackage, so its Env has only what most of them need.
 const (
-	envPackage    = cliRoot + "/cmdenv"
-	maxEnvMethods = 70
+	envPackage      = cliRoot + "/cmdenv"
+	maxEnvMethods   = 70
+	maxEnvFunctions = 27
 )
 
 // checkServerDependency checks that cmdenv and the command groups link the server only if listed.
@@ -63,11 +66,13 @@ func (c *checker) importChain(from, to string) []string {
 	return chains[to]
 }
 
-// typeSize counts the fields and methods of a struct type.
-type typeSize struct{ fields, methods int }
+// typeSize counts the fields and methods of a struct type, and the other functions and methods of its
+// package that take it as a parameter.
+type typeSize struct{ fields, methods, functions int }
 
 // count adds the members of the named type that a file declares.
 func (size *typeSize) count(f *ast.File, typeName string) {
+	hasType := func(field *ast.Field) bool { return strings.TrimPrefix(types.ExprString(field.Type), "*") == typeName }
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.TypeSpec:
@@ -75,8 +80,10 @@ func (size *typeSize) count(f *ast.File, typeName string) {
 				size.fields += s.Fields.NumFields()
 			}
 		case *ast.FuncDecl:
-			if n.Recv.NumFields() == 1 && strings.TrimPrefix(types.ExprString(n.Recv.List[0].Type), "*") == typeName {
+			if n.Recv.NumFields() == 1 && hasType(n.Recv.List[0]) {
 				size.methods++
+			} else if slices.ContainsFunc(n.Type.Params.List, hasType) {
+				size.functions++
 			}
 			return false
 		}
@@ -91,6 +98,12 @@ func (c *checker) checkTypeSizes() {
 	}
 	if c.server.methods > maxServerMethods {
 		c.add(serverPackage, "Server has %d methods, and the limit is %d: %s", c.server.methods, maxServerMethods, advice)
+	}
+	if c.server.functions > maxServerFunctions {
+		c.add(serverPackage, "%d functions take a Server, and the limit is %d: %s", c.server.functions, maxServerFunctions, advice)
+	}
+	if c.env.functions > maxEnvFunctions {
+		c.add(envPackage, "%d functions take an Env, and the limit is %d: move the code into the command group that uses it", c.env.functions, maxEnvFunctions)
 	}
 	if c.env.methods > maxEnvMethods {
 		c.add(envPackage, "Env has %d methods, and the limit is %d: move the code into the command group that uses it", c.env.methods, maxEnvMethods)
