@@ -48,7 +48,11 @@ func (c *call) expected() bool {
 	if s := c.settlement; s != nil {
 		return s.Cost > 0 || usageOf(s.Quantities, 0) != usage{}
 	}
-	return c.reservation.Spare == 0 || c.reported || c.requestID != ""
+	return c.isCall()
+}
+
+func (c *call) isCall() bool {
+	return kind.CallState{Spare: c.reservation.Spare > 0, RequestID: c.requestID, Unresolved: c.reported, End: c.settlement}.IsCall()
 }
 
 // A source passes the log's events to visit in order. It may leave out other kinds than callKinds,
@@ -105,7 +109,7 @@ func followCalls(events source, b *kind.ReconcileBody, visit func(*call)) error 
 		}
 		if !s.Unresolved {
 			delete(open, c.id)
-			if c.settlement = s; !s.Unused {
+			if c.settlement = s; c.isCall() {
 				visit(c)
 			}
 		}

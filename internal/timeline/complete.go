@@ -69,13 +69,14 @@ func (r *Reader) complete(ctx context.Context, page []*event) ([]*action, error)
 
 // unusedSpare reports a spare reservation that was returned, or that shows no sign of use yet.
 func (a *action) unusedSpare(listed bool) bool {
-	switch {
-	case a.end != nil:
-		return a.end.settle != nil && a.end.settle.Unused
-	case a.call != nil:
-		return a.call.GetSpare() && !a.call.GetUnresolved() && a.call.GetRequestId() == ""
+	state := meter.CallState{Spare: a.call.GetSpare(), RequestID: a.call.GetRequestId(), Unresolved: a.call.GetUnresolved()}
+	if !listed { // of the reports of an open call, only an unresolved one has a time of sending
+		state = meter.CallState{Spare: a.spare() && a.accepted(), Unresolved: a.sent != 0}
 	}
-	return !listed && a.spare() && a.accepted() && a.sent == 0
+	if a.end != nil {
+		state.End = a.end.settle
+	}
+	return !state.IsCall()
 }
 
 func (a *action) unsettled() bool { return a.Kind == meter.CallReserve && a.accepted() && a.end == nil }

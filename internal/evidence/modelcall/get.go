@@ -60,15 +60,17 @@ func openRecord(c *cretov1.OpenCall) (*Record, error) {
 		Status: Open,
 	}
 	copy(r.Leaf.Link[:], c.GetLinkId())
-	if c.GetUnresolved() {
-		r.markUnresolved(c)
-	} else if IdleSpare(c) {
-		r.Status = Unused
-	}
+	r.applyState(c)
 	return r, err
 }
 
-func (r *Record) markUnresolved(c *cretov1.OpenCall) {
-	r.Status = Unresolved
-	r.End = &kind.CallSettleBody{Call: c.GetId(), Unresolved: true, Reason: c.GetReason(), RequestID: c.GetRequestId(), Reported: c.GetReported()}
+// applyState updates the status of an open call from the ledger's state.
+func (r *Record) applyState(c *cretov1.OpenCall) {
+	switch {
+	case IdleSpare(c):
+		r.Status = Unused
+	case c.GetUnresolved():
+		r.Status = Unresolved
+		r.End = &kind.CallSettleBody{Call: c.GetId(), Unresolved: true, Reason: c.GetReason(), RequestID: c.GetRequestId(), Reported: c.GetReported()}
+	}
 }

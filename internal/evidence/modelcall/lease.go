@@ -5,7 +5,6 @@ package modelcall
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -27,13 +26,10 @@ func checkLease(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 	if err != nil && status.Code(err) != codes.PermissionDenied {
 		return fmt.Errorf("read call %d: %w", id, err)
 	}
-	if r.Reservation.Spare > 0 && !slices.ContainsFunc(page.GetCalls(), func(c *cretov1.OpenCall) bool { return c.GetId() == id && !IdleSpare(c) }) {
-		r.Status = Unused
+	open := &cretov1.OpenCall{Spare: r.Reservation.Spare > 0}
+	if calls := page.GetCalls(); len(calls) > 0 && calls[0].GetId() == id {
+		open = calls[0]
 	}
-	for _, c := range page.GetCalls() {
-		if c.GetId() == id && c.GetUnresolved() {
-			r.markUnresolved(c)
-		}
-	}
+	r.applyState(open)
 	return nil
 }

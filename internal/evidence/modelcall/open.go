@@ -49,7 +49,7 @@ func ListOpen(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 
 // IdleSpare reports whether an open call is a spare reservation that shows no sign of use.
 func IdleSpare(c *cretov1.OpenCall) bool {
-	return c.GetSpare() && !c.GetUnresolved() && c.GetRequestId() == ""
+	return !kind.CallState{Spare: c.GetSpare(), RequestID: c.GetRequestId(), Unresolved: c.GetUnresolved()}.IsCall()
 }
 
 // GetOpen returns one open call. The error matches ErrEnded or ErrNotCall if there is none.

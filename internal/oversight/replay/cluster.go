@@ -62,10 +62,11 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 			filters = append(filters, &cretov1.EventFilter{Kind: name, FromTimeNs: start, ToTimeNs: o.To})
 		}
 	}
-	// Settlements matter only to spares, so they are read from the first spare on.
+	// The gateway's reports matter only to spares, so they are read from the first spare on, and after
+	// the period only while a spare is open.
 	var firstSpare uint64
 	visit := func(e *entry) (bool, error) {
-		if d.report.Stopped = o.Limit > 0 && d.report.Total >= o.Limit; d.report.Stopped {
+		if d.stopAtLimit() || o.To != 0 && e.Time >= o.To && len(d.spares) == 0 {
 			return false, nil
 		}
 		if err := d.add(e); err != nil || firstSpare != 0 || len(d.spares) == 0 {
@@ -75,17 +76,19 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 		return false, nil
 	}
 	if err = l.merge(filters, visit); err == nil && firstSpare != 0 {
-		settlements := &cretov1.EventFilter{Kind: meterkind.CallSettle}
+		var until int64
 		if o.To != 0 {
-			settlements.ToTimeNs = o.To + 2*int64(meterkind.SpareLifetime)
+			until = o.To + int64(meterkind.SpareLifetime+meterkind.MaxCallTimeout)
 		}
-		filters = append(filters, settlements)
+		for _, name := range spareReports {
+			filters = append(filters, &cretov1.EventFilter{Kind: name, ToTimeNs: until})
+		}
 		for _, f := range filters {
 			f.FromIndex = max(f.GetFromIndex(), firstSpare+1)
 		}
 		err = l.merge(filters, visit)
 	}
-	return d.finish(), err
+	return d.report.finish(), err
 }
 
 // clusterLookup reads from a cluster during one call of this package.

@@ -173,5 +173,5 @@ func FromExport(ctx context.Context, path string, t *verify.Trust, arguments io.
 	if err := cmp.Or(ctx.Err(), err, failed); err != nil {
 		return nil, err
 	}
-	return d.finish(), nil
+	return d.report.finish(), nil
 }

@@ -87,8 +87,8 @@ func (d *decider) add(e *entry) error {
 	case e.Kind == kind.Request || e.Kind == meterkind.CallReserve:
 		return d.addCall(e)
 	case !e.Outcome.Code.Accepted() || e.body == nil:
-	case e.Kind == meterkind.CallSettle && len(d.spares) > 0:
-		d.settleSpare(e)
+	case len(d.spares) > 0 && slices.Contains(spareReports, e.Kind):
+		d.followSpares(e)
 	case e.Kind == kind.Publish:
 		d.current, d.epoch = nil, e.Epochs.Policy+1
 		if b, err := kind.DecodePublishBody(e.body); err == nil {
@@ -163,8 +163,10 @@ func (d *decider) addCall(e *entry) error {
 	}
 	if c == nil {
 		d.draftTotals.missed = e.Time
-		report.Total++
-		report.undecidable(MissingHistory)
+		d.record(e, func() {
+			report.Total++
+			report.undecidable(MissingHistory)
+		})
 		return nil
 	}
 
@@ -196,7 +198,7 @@ func (d *decider) addCall(e *entry) error {
 	} else if then.plainTotals && logged == unknown { // concurrent actions change the digest, not the answer
 		doubt = UnknownTotal
 	}
-	record := func() {
+	d.record(e, func() {
 		switch report.Total++; {
 		case now.missing != "":
 			report.undecidable(now.missing)
@@ -207,13 +209,23 @@ func (d *decider) addCall(e *entry) error {
 		default:
 			report.decided(c, logged, deciding, &now)
 		}
-	}
-	if e.spare() {
-		d.spares[e.Index] = record
-	} else {
-		record()
-	}
+	})
 	return nil
+}
+
+// record adds a decision to the report. That on a spare waits until a call has used it.
+func (d *decider) record(e *entry, add func()) {
+	if e.spare() {
+		d.spares[e.Index] = add
+	} else {
+		add()
+	}
+}
+
+// stopAtLimit reports whether the report has as many calls as it may, and then marks it as stopped.
+func (d *decider) stopAtLimit() bool {
+	d.report.Stopped = d.Limit > 0 && d.report.Total >= d.Limit
+	return d.report.Stopped
 }
 
 // readCall builds the policy request as the server did. It returns nil if the source lacks the

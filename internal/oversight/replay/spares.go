@@ -1,9 +1,6 @@
 package replay
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 )
@@ -12,21 +9,28 @@ func (e *entry) spare() bool {
 	return e.Kind == meterkind.CallReserve && e.Assurance == verify.AssuranceGateway && decode[meterkind.CallReserveBody](e.body).Spare > 0
 }
 
-// settleSpare reports the decision on a spare reservation, unless its settlement says that no call used it.
-func (d *decider) settleSpare(e *entry) {
-	b := decode[meterkind.CallSettleBody](e.body)
-	if record := d.spares[b.Call]; record != nil && !b.Unused {
-		record()
-	}
-	delete(d.spares, b.Call)
-}
+// spareReports are the kinds of the events that can show whether a call used a spare.
+var spareReports = []string{meterkind.CallSettle, meterkind.CallResolved, meterkind.CallProgress}
 
-// finish counts the spares that are still open as calls, because they may be running.
-func (d *decider) finish() *Report {
-	for _, index := range slices.Sorted(maps.Keys(d.spares)) {
-		if d.report.Stopped = d.Limit > 0 && d.report.Total >= d.Limit; !d.report.Stopped {
-			d.spares[index]()
+// followSpares applies an accepted event of one of the spareReports.
+func (d *decider) followSpares(e *entry) {
+	if e.Kind != meterkind.CallProgress {
+		b := decode[meterkind.CallSettleBody](e.body)
+		d.decideSpare(b.Call, meterkind.CallState{Spare: true, End: &b})
+		delete(d.spares, b.Call)
+		return
+	}
+	for _, running := range decode[meterkind.CallProgressBody](e.body).Calls {
+		if !d.stopAtLimit() {
+			d.decideSpare(running.Call, meterkind.CallState{Spare: true, RequestID: running.RequestID})
 		}
 	}
-	return d.report.finish()
+}
+
+// decideSpare reports the decision on an open spare, once it counts as a call.
+func (d *decider) decideSpare(call uint64, state meterkind.CallState) {
+	if record := d.spares[call]; record != nil && state.IsCall() {
+		record()
+		delete(d.spares, call)
+	}
 }

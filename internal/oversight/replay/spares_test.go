@@ -21,7 +21,10 @@ func TestUnusedAndRefusedSparesAreNotCalls(t *testing.T) {
 	spare(verify.OutcomeLimit)
 	l.event(meterkind.CallSettle, meterkind.CallSettleBody{Call: spare(verify.OutcomeAccepted), Unused: true}, nil)
 	l.event(meterkind.CallSettle, meterkind.CallSettleBody{Call: spare(verify.OutcomeAccepted), Sent: 1}, nil)
-	spare(verify.OutcomeAccepted) // may be running
+	idle, running := spare(verify.OutcomeAccepted), spare(verify.OutcomeAccepted)
+	progress := meterkind.CallProgressBody{Calls: []meterkind.RunningCall{{Call: idle}, {Call: running, RequestID: "req_1"}}}
+	l.event(meterkind.CallProgress, progress, nil)
+	l.event(meterkind.CallProgress, progress, nil)
 
 	r := l.replay(t, false, Options{Draft: &kind.PublishBody{Hard: permit + `@id("x") forbid (principal, action == Action::"inference.reserve", resource);`}})
 	if want(t, r, 2, Counts{"allow to deny": 2}, nil); r.Skipped != 0 {

@@ -25,15 +25,8 @@ var housekeeping = []string{
 // Housekeeping reports whether an event is routine upkeep, such as a token refresh or a spare
 // reservation. No refused event is, except a spare.
 func Housekeeping(leaf *verify.Leaf, body []byte) bool {
-	switch {
-	case leaf.Outcome.Code != verify.OutcomeAccepted:
+	if leaf.Outcome.Code != verify.OutcomeAccepted {
 		return RefusedSpare(leaf, body)
-	case leaf.Kind == meter.CallReserve:
-		b, err := meter.DecodeCallReserveBody(body)
-		return err == nil && b.Spare > 0
-	case leaf.Kind == meter.CallSettle:
-		b, err := meter.DecodeCallSettleBody(body)
-		return err == nil && b.Unused
 	}
-	return slices.Contains(housekeeping, leaf.Kind)
+	return spareOnly(leaf, body) || slices.Contains(housekeeping, leaf.Kind)
 }

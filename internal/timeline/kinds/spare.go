@@ -13,14 +13,21 @@ var noRoom = ledger.DetailDigest((&meter.Refusal{Hint: budget.HintRoom}).Encode(
 // RefusedSpare reports whether the ledger refused a gateway's spare reservation, or the return of an
 // unused one. Neither is a refusal of a call.
 func RefusedSpare(leaf *verify.Leaf, body []byte) bool {
-	switch {
-	case leaf.Outcome.Code.Accepted() || leaf.Assurance != verify.AssuranceGateway:
-	case leaf.Kind == meter.CallReserve:
+	if leaf.Outcome.Code.Accepted() || leaf.Assurance != verify.AssuranceGateway {
+		return false
+	}
+	return spareOnly(leaf, body) || leaf.Kind == meter.CallReserve && leaf.Outcome.Detail == noRoom
+}
+
+// spareOnly reports whether an event reserves a spare or returns an unused one.
+func spareOnly(leaf *verify.Leaf, body []byte) bool {
+	switch leaf.Kind {
+	case meter.CallReserve:
 		b, err := meter.DecodeCallReserveBody(body)
-		return err == nil && b.Spare > 0 || leaf.Outcome.Detail == noRoom
-	case leaf.Kind == meter.CallSettle:
+		return err == nil && !meter.CallState{Spare: b.Spare > 0}.IsCall()
+	case meter.CallSettle:
 		b, err := meter.DecodeCallSettleBody(body)
-		return err == nil && b.Unused
+		return err == nil && !meter.CallState{End: b}.IsCall()
 	}
 	return false
 }
