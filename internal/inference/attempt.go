@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/telemetry"
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -27,7 +28,6 @@ const (
 	maxResponse      = 256 << 20
 	maxErrorResponse = 64 << 10
 	writeTimeout     = 30 * time.Second // after it, a caller that does not read counts as gone
-	maxRetryAfter    = 30 * time.Second // clients ignore or give up on a long wait
 )
 
 // refusesEveryTarget has the codes of the refusals that another deployment would get too.
@@ -36,12 +36,12 @@ var refusesEveryTarget = map[string]bool{"ledger_unavailable": true, "invalid_ap
 // attempt is one reserved request to one target.
 type attempt struct {
 	*exchange
-	g      *Gateway
-	target target
-	grant  *grant
-	permit outageTracker
-	guard  *guard // nil without the recommended defaults
-	ids    sealedIDs
+	g       *Gateway
+	target  target
+	grant   *grant
+	permit  outage.Tracker
+	limiter *outage.Limiter // nil without the recommended defaults
+	ids     sealedIDs
 	// counted is the reservation with the provider's count of the prompt; see checkLargeCall.
 	counted *kind.CallReserveBody
 	// servedBy is the model that the response's headers name.
@@ -75,8 +75,8 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	if f := a.admit(); f != nil {
 		return f
 	}
-	defer a.permit.release()
-	if a.grant, refused = g.reserve(x.r.Context(), x, t, a.guard); refused != nil {
+	defer a.permit.Release()
+	if a.grant, refused = g.reserve(x.r.Context(), x, t, a.limiter); refused != nil {
 		return &failure{Error: refused, final: refusesEveryTarget[refused.Code]}
 	}
 	x.attempts++
@@ -111,18 +111,18 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	// The provider bills a call even if the caller leaves, so by default only a free call ends with it.
 	ctx, cancel := context.WithTimeout(g.upstream, t.Timeout)
 	defer cancel()
-	a.guard.sending(a.grant.id)
+	a.limiter.Sending(a.grant.id)
 	left := make(chan struct{})
 	stop := context.AfterFunc(x.r.Context(), func() {
 		defer close(left)
-		a.guard.callerLeft()
+		a.limiter.CallerLeft()
 		if a.grant.free || t.CancelOnDisconnect {
 			cancel()
 		}
 	})
 	defer func() {
 		if !stop() {
-			<-left // the guard reads the body, which is about to be freed
+			<-left // the limiter reads the body, which is about to be freed
 		}
 	}()
 	return a.send(ctx, cred, body)
@@ -138,16 +138,18 @@ func (a *attempt) notSent(e *wire.Error, reason string) *failure {
 // admit refuses a call during an outage, before it can leave another hold. Token counts leave none.
 func (a *attempt) admit() *failure {
 	if a.api.Counts() {
-		a.permit = &permit{}
+		a.permit = &outage.Permit{}
 		return nil
 	}
 	t, agent := a.target, a.caller.Agent
-	if t.recommended() { // the guard decides during the reservation, when the cost is known
-		a.guard = &guard{env: a, failures: &a.g.failures, agent: agent, target: t, service: serviceOf(a.exchange, t), body: a.body}
-		a.permit = a.guard
+	if t.recommended() { // the limiter decides during the reservation, when the cost is known
+		a.limiter = &outage.Limiter{
+			Env: a, Failures: &a.g.failures, Services: &t.services, Agent: agent, Service: serviceOf(a.exchange, t), Body: a.body,
+		}
+		a.permit = a.limiter
 		return nil
 	}
-	permit, wait := t.outages.admit(t.model, agent, time.Now())
+	permit, wait := t.backoff.Admit(t.model, agent, time.Now())
 	if permit == nil {
 		return &failure{Error: t.paused(wait, "Its calls keep failing and may be billed, so the gateway sends only an occasional one")}
 	}
@@ -155,12 +157,27 @@ func (a *attempt) admit() *failure {
 	return nil
 }
 
+func serviceOf(x *exchange, t target) outage.Service {
+	if x.api.CloudEmbeddings() { // their family generates text
+		return outage.Service{Model: t.model, API: x.api}
+	}
+	return outage.Service{Model: t.model, API: x.api.Family(), Stream: x.request.Stream}
+}
+
+// paused returns the error for a call that is not sent because of an outage.
+func (t target) paused(wait time.Duration, why string) *wire.Error {
+	e := temporary(http.StatusServiceUnavailable, "deployment_paused", "Model %q on deployment %q is paused. %s. This request holds nothing. Try again in %s.",
+		t.model, t.Name, why, (wait + time.Second - 1).Truncate(time.Second))
+	e.RetryAfter = min(wait, outage.MaxRetryAfter)
+	return e
+}
+
 // providerFailed records a call that the deployment, not the caller, left unresolved.
 func (a *attempt) providerFailed() {
 	if a.counted != nil {
 		a.settlement.HoldCost, a.settlement.HoldBounds = a.counted.MaxCost, a.counted.Bounds
 	}
-	if !a.api.Counts() && !a.grant.free && a.permit.failed(time.Now()) {
+	if !a.api.Counts() && !a.grant.free && a.permit.Failed(time.Now()) {
 		a.g.log.Warn("calls keep ending unresolved; sending only probes until one succeeds",
 			"deployment", a.target.Name, "model", a.target.model, "agent", a.caller.Agent)
 	}
@@ -287,7 +304,7 @@ func (a *attempt) relayStream(ctx context.Context, resp *http.Response) {
 	a.writeHeader(resp)
 	out.flush()
 	flush := func() {
-		a.guard.hear()
+		a.limiter.Hear()
 		out.flush()
 	}
 	result, err := a.request.RelayStream(a.target.responseSource(resp), watchedStream{events, a}, flush, resp.Body, a.ids)
@@ -311,7 +328,7 @@ type watchedStream struct {
 }
 
 // Answering lets the next probe start, so that a long answer does not prolong an outage.
-func (s watchedStream) Answering() { s.attempt.permit.release() }
+func (s watchedStream) Answering() { s.attempt.permit.Release() }
 
 // Ending comes before the caller can start its next turn.
 func (s watchedStream) Ending() { s.attempt.announceSettlement() }

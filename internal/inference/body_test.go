@@ -51,7 +51,7 @@ func TestReadBody(t *testing.T) {
 		"two encodings":    {"gzip, gzip", compress(t, "gzip", zipped), 400},
 	} {
 		for _, length := range []int64{int64(len(c.body)), -1} {
-			pool := newAdmission(limit)
+			pool := newBodyMemory(limit)
 			share := pool.Admit("agent")
 			r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(c.body))
 			r.ContentLength = length
@@ -68,7 +68,7 @@ func TestReadBody(t *testing.T) {
 }
 
 func TestStalledUploadTakesLittleMemory(t *testing.T) {
-	pool := newAdmission(defaultMaxRequest)
+	pool := newBodyMemory(defaultMaxRequest)
 	share := pool.Admit("agent")
 	r := httptest.NewRequest(http.MethodPost, "/", io.MultiReader(strings.NewReader("{"), iotest.ErrReader(os.ErrDeadlineExceeded)))
 	r.ContentLength = defaultMaxRequest

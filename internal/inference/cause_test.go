@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/meter/kind"
 )
@@ -154,7 +155,8 @@ func TestProbeRequests(t *testing.T) {
 			mu.Lock()
 			status = code
 			mu.Unlock()
-			_, cause := h.sendProbe(target{h.router.Load().all[c.deployment], "m"}, service{"m", c.api, c.api != wire.Embeddings && !c.api.CloudEmbeddings()}, "")
+			service := outage.Service{Model: "m", API: c.api, Stream: c.api != wire.Embeddings && !c.api.CloudEmbeddings()}
+			_, cause := h.sendProbe(target{h.router.Load().all[c.deployment], "m"}, service, "")
 			h.mu.Lock()
 			if len(h.received) != 1 || !strings.Contains(h.received[0].body, c.want) || cause != wantCause {
 				t.Errorf("%s, status %d: got %v and the cause %q, want %s and %q", c.api, code, h.received, cause, c.want, wantCause)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/guardrail"
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/lib/secretfile"
 )
@@ -35,8 +36,8 @@ type deployment struct {
 	source    cloudauth.Source
 	guardrail *guardrail.Service // nil without one
 
-	outages  outages  // without the recommended defaults
-	services services // with them
+	backoff  outage.Backoff  // without the recommended defaults
+	services outage.Services // with them
 
 	answered    atomic.Bool // since the deployment was loaded
 	failures    atomic.Int64

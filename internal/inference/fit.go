@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
 )
 
@@ -30,7 +31,7 @@ func (q *quote) fittedOutput(limit, remaining uint64, failures int) uint64 {
 		return 1
 	}
 	share := (remaining - input) / outputShare
-	for range min(failures, outageFailures) {
+	for range min(failures, outage.PauseAfter) {
 		share /= outputShare
 	}
 	most, perToken := input+share, (q.bounds.Output+limit-1)/limit

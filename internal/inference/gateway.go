@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/accounting"
+	"github.com/creto-systems/creto/internal/inference/outage"
+	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/telemetry"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -32,7 +35,7 @@ type Gateway struct {
 	log        *slog.Logger
 	router     atomic.Pointer[router]
 	token      atomic.Pointer[gatewayToken]
-	admission  *membudget.Pool
+	bodyMemory *membudget.Pool
 	health     health
 	client     Conn
 	accounting *accounting.Client
@@ -40,9 +43,10 @@ type Gateway struct {
 	spool      *accounting.Spool
 	telemetry  *telemetry.Telemetry
 	callers    callers
-	spares     *spares // nil with admission: commit
+	spares     *spares.Keeper // nil with admission: commit
 	unresolved unresolvedCache
-	failures   failureLog
+	failures   outage.FailureLog
+	reserving  turn // see attempt.TakeTurn
 	idKey      []byte
 	listeners  listeners
 
@@ -62,7 +66,7 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 	if err := c.complete(); err != nil {
 		return nil, err
 	}
-	g := &Gateway{config: c, log: log, admission: newAdmission(c.MaxRequestBytes)}
+	g := &Gateway{config: c, log: log, bodyMemory: newBodyMemory(c.MaxRequestBytes)}
 	g.health.inNode = c.Node != nil
 	routes, err := newRouter(c)
 	if err != nil {
@@ -99,7 +103,7 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 	g.telemetry.Gauge("creto_inference_pending_settlements", "Settlements that the ledger has not confirmed.", func() float64 { return float64(g.accounting.Unsettled()) })
 	g.background.Go(func() { g.accounting.Run(running) })
 	if c.Admission == AdmissionAhead {
-		g.spares = newSpares(g.accounting, g.telemetry.Spare)
+		g.spares = spares.New(g.accounting, g.telemetry.Spare)
 	}
 	g.monitor(running)
 	g.listeners.serve(g, g.telemetry.Handler(), &g.health, log)
@@ -217,7 +221,7 @@ func (g *Gateway) MetricsURL() string { return g.listeners.metricsURL() }
 // running then become unresolved. Settlements that the ledger does not confirm stay in the spool.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.health.draining.Store(true)
-	g.spares.close()
+	g.spares.Close()
 	flush := g.config.Wait
 	if g.config.Node == nil {
 		g.listeners.shutdown(ctx)
@@ -228,7 +232,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 	g.cancelUpstream()
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), flush)
 	defer cancel()
-	for g.requests.Load()+g.accounting.Unsettled() > 0 && sleep(drain, drainInterval) {
+	for g.requests.Load()+g.accounting.Unsettled() > 0 && ctxtime.Sleep(drain, drainInterval) == nil {
 		g.accounting.Flush()
 	}
 	if n := g.accounting.Unsettled(); n > 0 {

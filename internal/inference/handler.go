@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/telemetry"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/membudget"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -197,7 +198,7 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: e}
 	}
 	x.markSupervision(x.caller)
-	share := g.admission.Admit(string(x.caller.Agent[:]))
+	share := g.bodyMemory.Admit(string(x.caller.Agent[:]))
 	if share == nil {
 		return &failure{Error: overloaded("This agent already has %d requests running on the gateway. Try again.", membudget.MaxRequests)}
 	}
@@ -206,7 +207,7 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 	if e = g.readRequest(x, share); e != nil {
 		return &failure{Error: e}
 	}
-	if pause := x.caller.pause(); pause > g.config.Wait || pause > 0 && !sleep(x.r.Context(), pause) {
+	if pause := x.caller.pause(); pause > g.config.Wait || pause > 0 && ctxtime.Sleep(x.r.Context(), pause) != nil {
 		e = temporary(http.StatusTooManyRequests, "rate_limited", "Too many calls with this API key were refused. Try again later.")
 		e.RetryAfter = pause
 		return &failure{Error: e}

@@ -70,7 +70,7 @@ func newHarness(t testing.TB, settings string, models []string, provider http.Ha
 	check(t, err)
 	c.Wait = time.Minute
 
-	g := &Gateway{config: c, log: slog.New(slog.DiscardHandler), admission: newAdmission(c.MaxRequestBytes), upstream: t.Context(), idKey: make([]byte, 32)}
+	g := &Gateway{config: c, log: slog.New(slog.DiscardHandler), bodyMemory: newBodyMemory(c.MaxRequestBytes), upstream: t.Context(), idKey: make([]byte, 32)}
 	h.Gateway = g
 	routes, err := newRouter(c)
 	check(t, err)

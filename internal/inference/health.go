@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/inference/spares"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -182,7 +184,7 @@ func (g *Gateway) monitor(ctx context.Context) {
 	every := func(interval time.Duration, check func(context.Context)) {
 		check(ctx)
 		g.background.Go(func() {
-			for sleep(ctx, interval) {
+			for ctxtime.Sleep(ctx, interval) == nil {
 				check(ctx)
 			}
 		})
@@ -190,7 +192,7 @@ func (g *Gateway) monitor(ctx context.Context) {
 	every(healthInterval, g.checkCloudCredentials)
 	every(healthInterval, g.checkHealth)
 	if g.spares != nil {
-		every(spareCheckInterval, g.checkSpares)
+		every(spares.CheckInterval, g.checkSpares)
 	}
 	if g.config.MetricsListen != "" || g.health.inNode {
 		every(metricInterval, g.checkUnresolved)

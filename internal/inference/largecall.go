@@ -2,7 +2,6 @@ package inference
 
 import (
 	"context"
-	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
 )
@@ -12,12 +11,12 @@ import (
 // then fails, only the counted size stays held. If the count shows an outage, the call is refused.
 func (a *attempt) checkLargeCall(ctx context.Context) *wire.Error {
 	limits := a.grant.limits
-	if a.guard == nil || !a.grant.overHalf || limits.Counted > 0 || !a.target.mayCount(a.request) {
+	if a.limiter == nil || !a.grant.overHalf || limits.Counted > 0 || !a.target.mayCount(a.request) {
 		return nil
 	}
 	n, failing := a.g.countPrompt(ctx, a.exchange, a.target, limits)
-	if now := time.Now(); failing {
-		if refused := a.guard.requireAnswer(a.guard.awaitAnswer(ctx, now), now); refused != nil {
+	if failing {
+		if refused := a.limiter.AwaitRecovery(ctx); refused != nil {
 			return refused
 		}
 		n, _ = a.g.countPrompt(ctx, a.exchange, a.target, limits)

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -57,7 +58,7 @@ func (g *Gateway) Collect(ch chan<- prometheus.Metric) { g.telemetry.Collect(ch)
 
 // awaitRequests waits for the running requests until ctx ends.
 func (g *Gateway) awaitRequests(ctx context.Context) {
-	for g.requests.Load() > 0 && sleep(ctx, drainInterval) {
+	for g.requests.Load() > 0 && ctxtime.Sleep(ctx, drainInterval) == nil {
 	}
 }
 

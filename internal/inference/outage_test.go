@@ -1,64 +1,33 @@
 package inference
 
 import (
+	"reflect"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/internal/inference/outage"
 )
 
-func TestOutageLeavesFewHolds(t *testing.T) {
-	var s outages
-	start, holds := time.Unix(0, 0), 0
-	for second := range 600 {
-		now := start.Add(time.Duration(second) * time.Second)
-		for agent := range byte(20) {
-			if a, _ := s.admit("m", nhi.ID{agent}, now); a != nil {
-				holds++
-				a.failed(now)
-				a.release()
-			}
-		}
-	}
-	if holds < 6 || holds > 13 {
-		t.Errorf("got %d holds in ten minutes, want 6 to 13", holds)
-	}
-
-	now := start.Add(600*time.Second + longestPause)
-	probe, _ := s.admit("m", nhi.ID{1}, now)
-	if second, wait := s.admit("m", nhi.ID{2}, now); probe == nil || second != nil || wait <= 0 {
-		t.Fatalf("got probes %v and %v, want only the first", probe, second)
-	}
-	probe.release() // as after a refused reservation
-	if probe, _ = s.admit("m", nhi.ID{2}, now); probe == nil {
-		t.Fatal("a released probe blocks the next one")
-	}
-	probe.succeeded()
-	for range 2 {
-		if a, _ := s.admit("m", nhi.ID{1}, now); a == nil {
-			t.Error("a call is refused after the outage")
+func TestOnlyProviderFailuresPause(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"the provider answered with status 502":                        true,
+		"the provider's response broke off":                            true,
+		"the provider answered with status 400; Azure can bill a call": false,
+		"the gateway stopped reporting the call":                       false,
+		"the call was canceled":                                        false,
+	} {
+		if got := providerFailure.MatchString(reason); got != want {
+			t.Errorf("%s: got %v, want %v", reason, got, want)
 		}
 	}
 }
 
-func TestOneAgentPausesOnlyItself(t *testing.T) {
-	var s outages
-	now, bad := time.Unix(0, 0), nhi.ID{1}
-	for range 100 {
-		now = now.Add(longestPause)
-		a, _ := s.admit("m", bad, now)
-		a.failed(now)
-		a.release()
-	}
-	if a, wait := s.admit("m", bad, now); a != nil || wait != longestPause {
-		t.Errorf("got %v and a wait of %s, want the longest pause", a, wait)
-	}
-	if a, _ := s.admit("other", bad, now); a == nil {
-		t.Error("another model is paused")
-	}
-	for range 2 {
-		if a, _ := s.admit("m", nhi.ID{2}, now); a == nil {
-			t.Error("another agent is paused")
-		}
+func TestUnpricedModelIsNotProbed(t *testing.T) {
+	h := newHarness(t, "deployments: [{name: d, ENDPOINT, defaults: recommended}]", []string{"other"}, nil)
+	h.failures.Add(outage.FailedCall{ID: 1, At: time.Now()})
+	w := h.call("/v1/chat/completions", shortChat)
+	if known := &h.router.Load().all[0].services; !strings.Contains(w.Body.String(), "model_not_priced") || len(h.received) > 0 || !reflect.ValueOf(known).Elem().IsZero() {
+		t.Errorf("got %s, the requests %v and the services %v, want only a refusal", w.Body, h.received, known)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 )
 
 const (
-	probeInterval = 2 * time.Second
 	// Probes overlap, so a slow model can answer one, and a hung one does not delay the recovery.
 	probeTimeout = time.Minute
 	probeOutput  = 16 // the lowest limit that the Responses API accepts
@@ -39,15 +39,15 @@ var probeBodies = map[wire.API]string{
 
 const cohereProbeBody = `{"texts":["OK"],"input_type":"search_query"}`
 
-// startProbes takes nothing from the caller's request but its query, for the API version.
-func (a *attempt) startProbes(s service, h *serviceHealth) {
+// StartProbes takes nothing from the caller's request but its query, for the API version.
+func (a *attempt) StartProbes(s outage.Service, h *outage.Health) {
 	g, t := a.g, a.target
 	query := t.host().Query(a.r.URL.Query(), a.azureClient()).Encode()
-	g.background.Go(func() { h.keepProbing(g.upstream, func() { g.probe(t, s, query, h) }) })
+	g.background.Go(func() { h.KeepProbing(g.upstream, func() { g.probe(t, s, query, h) }) })
 }
 
 // probe sends the gateway's own minimal call and records the result.
-func (g *Gateway) probe(t target, s service, query string, h *serviceHealth) {
+func (g *Gateway) probe(t target, s outage.Service, query string, h *outage.Health) {
 	sent := time.Now()
 	result, cause := g.sendProbe(t, s, query)
 	if g.upstream.Err() != nil {
@@ -56,9 +56,9 @@ func (g *Gateway) probe(t target, s service, query string, h *serviceHealth) {
 	outcome, log := "answered", g.log.Info
 	if cause != "" {
 		outcome, log = "failed", g.log.Warn
-		h.recordFailedProbe(sent, cause)
+		h.RecordFailedProbe(sent, cause)
 	} else {
-		h.recordAnswer(sent)
+		h.RecordAnswer(sent)
 	}
 	var u usage
 	b := g.books.current.Load()
@@ -79,7 +79,7 @@ func (g *Gateway) probe(t target, s service, query string, h *serviceHealth) {
 
 // sendProbe returns a cause if the provider is failing. A provider that refuses the probe itself has
 // answered, so that it is not paused forever.
-func (g *Gateway) sendProbe(t target, s service, query string) (_ wire.Result, cause string) {
+func (g *Gateway) sendProbe(t target, s outage.Service, query string) (_ wire.Result, cause string) {
 	ids := sealedIDs{g.idKey, g.id, t.Name}
 	request, body, err := probeRequest(t, s, ids)
 	if err != nil {
@@ -91,8 +91,8 @@ func (g *Gateway) sendProbe(t target, s service, query string) (_ wire.Result, c
 	if refused != nil {
 		return wire.Result{}, "the gateway has no credentials"
 	}
-	x := &exchange{api: s.api, request: request, r: &http.Request{Header: http.Header{}, URL: &url.URL{RawQuery: query}}}
-	resp, _, err := t.post(ctx, x, s.api, cred, body)
+	x := &exchange{api: s.API, request: request, r: &http.Request{Header: http.Header{}, URL: &url.URL{RawQuery: query}}}
+	resp, _, err := t.post(ctx, x, s.API, cred, body)
 	if err != nil {
 		return wire.Result{}, networkCause(err)
 	}
@@ -101,19 +101,19 @@ func (g *Gateway) sendProbe(t target, s service, query string) (_ wire.Result, c
 		return wire.Result{}, t.outageCause(resp)
 	}
 	result := readProbe(request, t.responseSource(resp), resp, ids)
-	result.ID = cmp.Or(t.loggedID(s.api, resp), result.ID)
+	result.ID = cmp.Or(t.loggedID(s.API, resp), result.ID)
 	if !result.Complete || result.Failed {
 		return result, "the response broke off"
 	}
 	return result, ""
 }
 
-func probeRequest(t target, s service, ids wire.IDs) (_ *wire.Request, body []byte, _ error) {
-	model, text := t.upstreamModel(), strings.Replace(probeBodies[s.api], "STREAM", fmt.Sprint(s.stream), 1)
-	if s.api == wire.BedrockEmbeddings && strings.Contains(t.model+model, "cohere") {
+func probeRequest(t target, s outage.Service, ids wire.IDs) (_ *wire.Request, body []byte, _ error) {
+	model, text := t.upstreamModel(), strings.Replace(probeBodies[s.API], "STREAM", fmt.Sprint(s.Stream), 1)
+	if s.API == wire.BedrockEmbeddings && strings.Contains(t.model+model, "cohere") {
 		text = cohereProbeBody
 	}
-	request, err := wire.ParseRoute(s.api, wire.Route{Model: model, Stream: s.stream}, []byte(text))
+	request, err := wire.ParseRoute(s.API, wire.Route{Model: model, Stream: s.Stream}, []byte(text))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/accounting"
+	"github.com/creto-systems/creto/internal/inference/outage"
+	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/meter/kind"
@@ -33,8 +35,8 @@ type grant struct {
 	// overHalf means that the hold is more than half of what a budget had left.
 	overHalf bool
 
-	pool *sparePool // for the caller's next calls; nil if they get no spares
-	sent int64      // Unix ns; only if the reservation is a spare
+	pool *spares.Pool // for the caller's next calls; nil if they get no spares
+	sent int64        // Unix ns; only if the reservation is a spare
 }
 
 // newGrant returns a grant without its ID.
@@ -62,19 +64,19 @@ func (g *grant) holdAfterInput(inputTokens uint64) (cost uint64, bounds map[stri
 
 // reserve holds the maximum cost of sending a request to a target. Until the request's deadline,
 // it waits for running calls that block the budget.
-func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, guard *guard) (*grant, *wire.Error) {
+func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, limiter *outage.Limiter) (*grant, *wire.Error) {
 	limits := x.limitsOn(t)
 	limits.History = g.history(x, t)
 	keys := limits.History.Keys()
-	pool := g.spares.begin(x, t)
-	if offer, refused := g.useSpare(ctx, x, pool, limits, keys, guard); offer != nil || refused != nil {
+	pool := g.sparePool(x, t)
+	if offer, refused := g.useSpare(ctx, x, t, pool, limits, keys, limiter); offer != nil || refused != nil {
 		return offer, refused
 	}
 	state := retryState{unresolved: g.unresolvedHolds, mayCount: t.mayCount(x.request)}
 	var overBudget *wire.Error // the refusal that made the gateway ask for the provider's count
 	for pause := firstRetry; ; pause = min(2*pause, time.Second) {
 		started := time.Now()
-		offer, r, refused := g.tryReserve(ctx, x, t, limits, keys, guard)
+		offer, r, refused := g.tryReserve(ctx, x, t, limits, keys, limiter)
 		if refused != nil {
 			return nil, refused
 		}
@@ -134,23 +136,23 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, guard *gua
 
 // tryReserve prices a request with what the ledger knows now, and asks for the reservation once. The
 // grant lacks its ID.
-func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits wire.Limits, keys []wire.Key, guard *guard) (*grant, *creto.Result, *wire.Error) {
+func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits wire.Limits, keys []wire.Key, limiter *outage.Limiter) (*grant, *creto.Result, *wire.Error) {
 	b, q, refused := g.quote(ctx, x, t, limits)
 	if refused != nil {
 		return nil, nil, refused
 	}
-	cautious, refused := guard.awaitService(ctx, q.reservation)
+	cautious, refused := limiter.AwaitService(ctx, q.reservation)
 	if refused != nil {
 		return nil, nil, refused
 	}
-	failures := t.outages.failures(t.model, x.caller.Agent)
+	failures := t.backoff.Failures(t.model, x.caller.Agent)
 	if cautious {
 		failures = 1
 	}
 	var currency string
 	var remaining *uint64
 	lower := canLower(t, x.request, limits, q)
-	if (lower || guard != nil && guard.env.isLarge(q.reservation.MaxCost)) && (failures > 0 || !x.caller.budget.hasRoom(q.reservation.MaxCost)) {
+	if (lower || limiter != nil && limiter.Env.IsLarge(q.reservation.MaxCost)) && (failures > 0 || !x.caller.budget.hasRoom(q.reservation.MaxCost)) {
 		currency = b.Currency
 		defer x.caller.budget.fitting.take(ctx, x.deadline)()
 		if x.caller.budget.mayLackRoom(q.reservation.MaxCost) {
@@ -176,7 +178,7 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 		}
 	}
 	if cautious {
-		done, refused := guard.limitHolds(ctx, q.reservation.MaxCost)
+		done, refused := limiter.LimitHolds(ctx, q.reservation.MaxCost)
 		defer done()
 		if refused != nil {
 			return nil, nil, refused

@@ -40,10 +40,10 @@ func (a *attempt) settleResult(ctx context.Context, result wire.Result) {
 		a.shrinkHold(result)
 		a.settleUnknown(true, result.Problem)
 	case result.Call == nil:
-		a.permit.succeeded()
+		a.permit.Succeeded()
 		a.settleUnknown(true, result.Problem)
 	default:
-		a.permit.succeeded()
+		a.permit.Succeeded()
 		a.settleUsage(result)
 	}
 }
@@ -148,9 +148,9 @@ func (a *attempt) finish(outcome string) {
 		s.HoldCost, s.HoldBounds = a.grant.maxCost, a.grant.quote.reservation.Bounds
 	}
 	urgent := a.grant.tight || outcome == "overrun" // spares stay usable until the ledger has the overrun
-	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: s, Urgent: urgent, Linger: a.g.spares.linger(pool), Answered: a.answered})
+	a.g.accounting.Settle(accounting.Settlement{Caller: a.caller.Caller, Body: s, Urgent: urgent, Linger: a.g.spares.Linger(pool), Answered: a.answered})
 	if outcome == "settled" {
-		a.g.spares.finish(pool, a.grant.nextCall(), s.Counts)
+		a.g.spares.Finish(pool, a.grant.nextCall(), s.Counts)
 	}
 	c := a.observed
 	c.ID, c.Deployment, c.Provider, c.Model = a.grant.id, a.target.Name, a.target.Provider, a.target.model

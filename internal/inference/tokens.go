@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/inference/accounting"
+	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
@@ -42,7 +43,7 @@ type spender struct {
 	// the token counts that bound the next turn.
 	settlements accounting.Pending
 	budget      budgetEstimate
-	spareLimit  spareLimit
+	spareLimit  spares.Limit
 }
 
 // caller is the holder of a token. The ledger checks the token again for every reservation, so a
@@ -52,8 +53,8 @@ type caller struct {
 	class kind.DataClass
 	login bool // the token is short-lived, like that of creto login
 	*spender
-	supervised atomic.Bool  // set once the cluster records actions
-	spares     atomic.Int32 // that are ready for this token
+	supervised atomic.Bool // set once the cluster records actions
+	spares     spares.Holder
 
 	mu       sync.Mutex
 	refusals time.Time            // when the whole refusal burst is available again
@@ -179,6 +180,7 @@ func (s *callers) add(c *caller) *caller {
 	key := accounting.Caller{Agent: c.Agent, Account: c.Account, Link: c.Link}
 	c.spender = cmp.Or(s.spenders[key], new(spender))
 	s.spenders[key] = c.spender
+	c.spares.Caller, c.spares.Limit = c.Caller, &c.spareLimit
 	s.byToken[c.Token] = cmp.Or(s.byToken[c.Token], c)
 	return s.byToken[c.Token]
 }
@@ -214,7 +216,7 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 		return nil, invalidKey(unknownKey)
 	}
 	if c := g.callers.get(id); c != nil && !fresh {
-		if c.spares.Load() == 0 { // checkSpares removes those of a token that has ended
+		if !c.spares.HasReady() { // checkSpares removes those of a token that has ended
 			c.recheck(r.Context(), func() { _, _ = g.lookUpCaller(g.upstream, id) }) // it updates the cache
 		}
 		if g.callers.get(id) != nil {

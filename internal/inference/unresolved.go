@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -110,21 +111,30 @@ func heldBy(call *cretov1.OpenCall, meter string) uint64 {
 // replica, a canceled call and Azure's 400 say nothing about the provider.
 var providerFailure = regexp.MustCompile(`^(the provider answered with status (5|408|424)|the provider timed out|the provider's response broke off|provider error|malformed response)`)
 
-func (a *attempt) isLarge(cost uint64) bool {
+// Paused, the following methods and StartProbes implement [outage.Env].
+func (a *attempt) Paused(wait time.Duration, why string) *wire.Error {
+	return a.target.paused(wait, why)
+}
+
+func (a *attempt) TakeTurn(ctx context.Context, deadline time.Time) (done func()) {
+	return a.g.reserving.take(ctx, deadline)
+}
+
+func (a *attempt) IsLarge(cost uint64) bool {
 	return !a.hasSpare && cost >= minLargeCost && a.caller.budget.mayLackRoom(cost)
 }
 
-// ledgerFailures dates each failure by its reservation, because the ledger has no other time.
-func (a *attempt) ledgerFailures(next *kind.CallReserveBody, here *serviceHealth) (failures []failedCall, _ *wire.Error) {
+// LedgerFailures dates each failure by its reservation, because the ledger has no other time.
+func (a *attempt) LedgerFailures(next *kind.CallReserveBody, here *outage.Health) (failures []outage.FailedCall, _ *wire.Error) {
 	calls, err := a.g.unresolvedCalls(quotaKey{})
 	if err != nil {
 		return nil, a.g.unavailable(err)
 	}
 	for _, call := range calls {
-		c := failedCall{id: call.GetId(), at: time.Unix(0, call.GetReservedNs())}
-		copy(c.agent[:], call.GetAgent())
+		c := outage.FailedCall{ID: call.GetId(), At: time.Unix(0, call.GetReservedNs())}
+		copy(c.Agent[:], call.GetAgent())
 		if call.GetDeployment() == next.Deployment && call.GetModel() == next.Model {
-			c.health = here
+			c.Health = here
 		}
 		if providerFailure.MatchString(call.GetReason()) {
 			failures = append(failures, c)
@@ -133,7 +143,7 @@ func (a *attempt) ledgerFailures(next *kind.CallReserveBody, here *serviceHealth
 	return failures, nil
 }
 
-func (a *attempt) headroom(ctx context.Context) (uint64, *wire.Error) {
+func (a *attempt) Headroom(ctx context.Context) (uint64, *wire.Error) {
 	g := a.g
 	ctx, cancel := context.WithTimeout(ctx, g.config.Wait)
 	defer cancel()

@@ -14,8 +14,8 @@ const (
 	minBodiesMemory = 64 << 20
 )
 
-// newAdmission returns the memory for request bodies, which agents share.
-func newAdmission(maxRequestBytes int64) *membudget.Pool {
+// newBodyMemory returns the memory for request bodies, which agents share.
+func newBodyMemory(maxRequestBytes int64) *membudget.Pool {
 	return membudget.New(max(bodiesInMemory*maxRequestBytes, minBodiesMemory))
 }
 

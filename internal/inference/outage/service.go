@@ -1,4 +1,4 @@
-package inference
+package outage
 
 import (
 	"context"
@@ -6,38 +6,35 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 )
 
-const maxServices = 4096 // of a deployment; callers choose the names of a family's models
+const (
+	probeInterval = 2 * time.Second
+	maxServices   = 4096 // of a deployment; callers choose the names of a family's models
+)
 
-// service is one way to call a model. Streams can break while whole responses arrive.
-type service struct {
-	model  string
-	api    wire.API
-	stream bool
+// Service is one way to call a model. Streams can break while whole responses arrive.
+type Service struct {
+	Model  string
+	API    wire.API
+	Stream bool
 }
 
-func serviceOf(x *exchange, t target) service {
-	if x.api.CloudEmbeddings() { // their family generates text
-		return service{model: t.model, api: x.api}
-	}
-	return service{t.model, x.api.Family(), x.request.Stream}
-}
-
-// services has the health of a deployment's services.
-type services struct {
+// Services has the health of a deployment's services.
+type Services struct {
 	mu    sync.Mutex
-	byKey map[service]*serviceHealth
+	byKey map[Service]*Health
 }
 
-func (s *services) health(key service) *serviceHealth {
+func (s *Services) health(key Service) *Health {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byKey[key] == nil {
 		if s.byKey == nil || len(s.byKey) >= maxServices {
-			s.byKey = map[service]*serviceHealth{}
+			s.byKey = map[Service]*Health{}
 		}
-		s.byKey[key] = new(serviceHealth)
+		s.byKey[key] = new(Health)
 	}
 	return s.byKey[key]
 }
@@ -52,8 +49,8 @@ type serviceStatus struct {
 
 func (s serviceStatus) down() bool { return s.probeFailed.After(s.answered) }
 
-// serviceHealth keeps a service's status, and probes it while callers wait for it.
-type serviceHealth struct {
+// Health keeps a service's status, and probes it while callers wait for it.
+type Health struct {
 	mu        sync.Mutex
 	status    serviceStatus
 	probing   bool
@@ -61,32 +58,34 @@ type serviceHealth struct {
 	requested time.Time // when a caller last needed them
 }
 
-func (h *serviceHealth) read() serviceStatus {
+func (h *Health) read() serviceStatus {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.status
 }
 
-func (h *serviceHealth) recordAnswer(sent time.Time) {
+// RecordAnswer records that the service answered a probe or a call.
+func (h *Health) RecordAnswer(sent time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.status.answered = later(h.status.answered, sent)
 }
 
-func (h *serviceHealth) recordFailedProbe(sent time.Time, cause string) {
+// RecordFailedProbe records that a probe failed.
+func (h *Health) RecordFailedProbe(sent time.Time, cause string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.status.probeFailed, h.status.cause = later(h.status.probeFailed, sent), cause
 }
 
-func (h *serviceHealth) recordFailedCall(at time.Time) {
+func (h *Health) recordFailedCall(at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.status.callFailed = later(h.status.callFailed, at)
 }
 
-// request asks for probes. If start is set, the caller must run keepProbing.
-func (h *serviceHealth) request(until time.Time) (start bool) {
+// request asks for probes. If start is set, the caller must run KeepProbing.
+func (h *Health) request(until time.Time) (start bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	start = !h.probing
@@ -94,16 +93,16 @@ func (h *serviceHealth) request(until time.Time) (start bool) {
 	return start
 }
 
-// keepProbing sends probes until the service has answered, or its callers have stopped retrying.
-func (h *serviceHealth) keepProbing(ctx context.Context, probe func()) {
+// KeepProbing sends probes until the service has answered, or its callers have stopped retrying.
+func (h *Health) KeepProbing(ctx context.Context, probe func()) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	for again := true; again; {
 		probes.Go(probe)
-		running := sleep(ctx, probeInterval)
+		running := ctxtime.Sleep(ctx, probeInterval) == nil
 		h.mu.Lock()
 		waiting := h.status.down() || h.status.answered.Before(h.until)
-		again = running && waiting && time.Since(h.requested) < maxRetryAfter
+		again = running && waiting && time.Since(h.requested) < MaxRetryAfter
 		h.probing = again
 		h.mu.Unlock()
 	}

@@ -1,4 +1,4 @@
-package inference
+package spares
 
 import (
 	"maps"
@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	// spareSupply is for how long a fast caller's spares must last. Its events wait for three
+	// supply is for how long a fast caller's spares must last. Its events wait for three
 	// quarters of that to share a commit, which leaves enough time for one between sites.
-	spareSupply = time.Second
+	supply = time.Second
 	// slowPace is the longest gap between calls that enters their average.
 	slowPace = 2 * time.Second
-	// maxSpareLinger is how long the events of a slow caller wait to share a signature.
-	maxSpareLinger = time.Second
-	maxPoolCounts  = 128 // in each of two generations
+	// maxLinger is how long the events of a slow caller wait to share a signature.
+	maxLinger     = time.Second
+	maxPoolCounts = 128 // in each of two generations
 )
 
-// spareKey has all that a reservation says about a call, except for its size and prices.
-type spareKey struct {
-	caller            *caller
-	target            target
-	class             kind.DataClass
-	session, subagent string
+// Key has all that a reservation says about a call, except for its size and prices.
+type Key struct {
+	Holder            *Holder
+	Target            any // identifies the deployment and the model; it must be comparable
+	Class             kind.DataClass
+	Session, Subagent string
 }
 
-// sparePool has the spares for one kind of call, and predicts how many and how large they must be.
-type sparePool struct {
-	spareKey
-	ready    []*spare      // oldest first
+// Pool has the spares for one kind of call, and predicts how many and how large they must be.
+type Pool struct {
+	Key
+	ready    []*Spare      // oldest first
 	asking   int           // spares that the ledger has not decided
 	answered chan struct{} // closed at its next decision; nil if nobody waits
 	paused   time.Time     // until then, the pool asks for none
@@ -46,14 +46,14 @@ type sparePool struct {
 	gap                time.Duration // between the last end and the last start
 }
 
-func (p *sparePool) started(now time.Time) {
+func (p *Pool) started(now time.Time) {
 	p.pace += (min(now.Sub(p.lastStart), slowPace) - p.pace) / 4
 	if p.lastStart = now; !p.lastEnd.IsZero() {
 		p.gap = now.Sub(p.lastEnd)
 	}
 }
 
-func (p *sparePool) finished(now time.Time, next *kind.CallReserveBody, counts []kind.TokenCount) {
+func (p *Pool) finished(now time.Time, next *kind.CallReserveBody, counts []kind.TokenCount) {
 	p.lastEnd = now
 	for _, c := range counts {
 		if p.counts == nil || len(p.counts) == maxPoolCounts {
@@ -67,7 +67,7 @@ func (p *sparePool) finished(now time.Time, next *kind.CallReserveBody, counts [
 	copy(p.recent[1:], p.recent[:])
 	p.recent[0] = next
 	all := *next
-	all.DataClass, all.Session, all.Subagent, all.Bounds = p.class, p.session, p.subagent, maps.Clone(next.Bounds)
+	all.DataClass, all.Session, all.Subagent, all.Bounds = p.Class, p.Session, p.Subagent, maps.Clone(next.Bounds)
 	for _, earlier := range p.recent[1:] {
 		if earlier != nil && sameTerms(earlier, next) {
 			all.MaxCost = max(all.MaxCost, earlier.MaxCost)
@@ -80,14 +80,14 @@ func (p *sparePool) finished(now time.Time, next *kind.CallReserveBody, counts [
 }
 
 // depth returns how many spares the pool should have.
-func (p *sparePool) depth() int { return 1 + int(spareSupply/max(p.pace, spareSupply/maxSpares)) }
+func (p *Pool) depth() int { return 1 + int(supply/max(p.pace, supply/maxSpares)) }
 
 // linger returns how long the pool's events can wait for others, and still be committed in time.
-func (p *sparePool) linger() time.Duration {
+func (p *Pool) linger() time.Duration {
 	if p.depth() > 1 {
-		return min(max(time.Duration(len(p.ready))*p.pace*3/4, time.Millisecond), maxSpareLinger)
+		return min(max(time.Duration(len(p.ready))*p.pace*3/4, time.Millisecond), maxLinger)
 	}
-	return min(p.gap/4, maxSpareLinger)
+	return min(p.gap/4, maxLinger)
 }
 
 // sameTerms reports whether two reservations of one pool differ only in size.

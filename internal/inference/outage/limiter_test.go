@@ -1,20 +1,20 @@
-package inference
+package outage
 
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// outageSim runs guards in virtual time against one budget of 5,000. Calls that succeed are free.
+// outageSim runs limiters in virtual time against one budget of 5,000. Calls that succeed are free.
 type outageSim struct {
 	t     *testing.T
 	start time.Time
@@ -23,6 +23,7 @@ type outageSim struct {
 	hangs    bool // a request that fails gets no response
 	replicas [2]simReplica
 
+	turn   chan struct{}
 	mu     sync.Mutex
 	total  uint64
 	holds  []simHold
@@ -30,12 +31,12 @@ type outageSim struct {
 }
 
 type simReplica struct {
-	failures   failureLog
-	deployment deployment
+	failures FailureLog
+	services Services
 }
 
 type simHold struct {
-	failedCall
+	FailedCall
 	model string
 }
 
@@ -43,7 +44,7 @@ const simBudget = 5000
 
 func simulate(t *testing.T, fails func(time.Duration, uint64) bool, run func(*outageSim)) {
 	synctest.Test(t, func(t *testing.T) {
-		run(&outageSim{t: t, start: time.Now(), fails: fails})
+		run(&outageSim{t: t, start: time.Now(), fails: fails, turn: make(chan struct{}, 1)})
 	})
 }
 
@@ -51,14 +52,14 @@ func simulate(t *testing.T, fails func(time.Duration, uint64) bool, run func(*ou
 func (s *outageSim) call(agent byte, replica, model int, request, cost uint64) bool {
 	time.Sleep(time.Millisecond)
 	r, next := &s.replicas[replica], &kind.CallReserveBody{Model: fmt.Sprint(model), MaxCost: cost}
-	d := &guard{
-		env: s, failures: &r.failures, agent: nhi.ID{agent}, target: target{deployment: &r.deployment},
-		service: service{model: next.Model}, body: fmt.Append(nil, request),
+	l := &Limiter{
+		Env: s, Failures: &r.failures, Services: &r.services, Agent: nhi.ID{agent},
+		Service: Service{Model: next.Model}, Body: fmt.Append(nil, request),
 	}
-	cautious, refused := d.awaitService(s.t.Context(), next)
+	cautious, refused := l.AwaitService(s.t.Context(), next)
 	if cautious {
 		var done func()
-		done, refused = d.limitHolds(s.t.Context(), cost)
+		done, refused = l.LimitHolds(s.t.Context(), cost)
 		defer done()
 	}
 	s.mu.Lock()
@@ -66,55 +67,64 @@ func (s *outageSim) call(agent byte, replica, model int, request, cost uint64) b
 	if refused != nil || cost > simBudget-s.total {
 		return false
 	}
-	d.sending(uint64(len(s.holds) + 1))
+	l.Sending(uint64(len(s.holds) + 1))
 	if !s.fails(time.Since(s.start), request) {
-		d.succeeded()
+		l.Succeeded()
 		return true
 	}
 	s.total += cost
-	s.holds = append(s.holds, simHold{failedCall{id: d.call, agent: d.agent, at: d.sent}, next.Model})
+	s.holds = append(s.holds, simHold{FailedCall{ID: l.call, Agent: l.Agent, At: l.sent}, next.Model})
 	if s.hangs {
-		d.callerLeft()
+		l.CallerLeft()
 	} else {
-		d.failed(time.Now())
+		l.Failed(time.Now())
 	}
 	return false
 }
 
-func (*outageSim) isLarge(cost uint64) bool { return cost > simBudget/roomyCalls }
+func (*outageSim) IsLarge(cost uint64) bool { return cost > simBudget/roomyCalls }
 
-func (s *outageSim) ledgerFailures(next *kind.CallReserveBody, here *serviceHealth) (failures []failedCall, _ *wire.Error) {
+func (s *outageSim) LedgerFailures(next *kind.CallReserveBody, here *Health) (failures []FailedCall, _ *wire.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.holds {
 		if c.model == next.Model {
-			c.health = here
+			c.Health = here
 		}
 		if !s.hangs { // otherwise the call is still running
-			failures = append(failures, c.failedCall)
+			failures = append(failures, c.FailedCall)
 		}
 	}
 	return failures, nil
 }
 
-func (s *outageSim) headroom(context.Context) (uint64, *wire.Error) {
+func (s *outageSim) Headroom(context.Context) (uint64, *wire.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return simBudget/2 - min(s.total, simBudget/2), nil
 }
 
-func (s *outageSim) startProbes(_ service, h *serviceHealth) {
+func (s *outageSim) TakeTurn(context.Context, time.Time) (done func()) {
+	s.turn <- struct{}{}
+	return func() { <-s.turn }
+}
+
+func (*outageSim) Paused(wait time.Duration, why string) *wire.Error {
+	return &wire.Error{Message: why, RetryAfter: wait}
+}
+
+func (s *outageSim) StartProbes(_ Service, h *Health) {
 	ctx := s.t.Context()
-	go h.keepProbing(ctx, func() {
+	go h.KeepProbing(ctx, func() {
 		sent := time.Now()
 		s.mu.Lock()
 		s.probes++
 		s.mu.Unlock()
-		switch sleep(ctx, 100*time.Millisecond); {
+		switch _ = ctxtime.Sleep(ctx, 100*time.Millisecond); {
 		case !s.fails(sent.Sub(s.start), 0):
-			h.recordAnswer(sent)
-		case !s.hangs || sleep(ctx, probeTimeout):
-			h.recordFailedProbe(sent, "status 502")
+			h.RecordAnswer(sent)
+		case !s.hangs || ctxtime.Sleep(ctx, time.Minute) == nil:
+			h.RecordFailedProbe(sent, "status 502")
 		}
 	})
 }
@@ -211,36 +221,13 @@ func TestFallbackStartsAfterOneProbe(t *testing.T) {
 }
 
 func TestSlowCallIsNoFailure(t *testing.T) {
-	d := &guard{failures: new(failureLog), health: new(serviceHealth)}
-	d.sending(1)
-	if d.callerLeft(); len(d.failures.of(d.agent)) != 1 {
+	l := &Limiter{Failures: new(FailureLog), health: new(Health)}
+	l.Sending(1)
+	if l.CallerLeft(); len(l.Failures.of(l.Agent)) != 1 {
 		t.Fatal("a silent call whose caller has left is not a failure")
 	}
-	d.succeeded()
-	if d.callerLeft(); len(d.failures.of(d.agent)) != 0 {
+	l.Succeeded()
+	if l.CallerLeft(); len(l.Failures.of(l.Agent)) != 0 {
 		t.Error("a call that has succeeded is a failure")
-	}
-}
-
-func TestOnlyProviderFailuresPause(t *testing.T) {
-	for reason, want := range map[string]bool{
-		"the provider answered with status 502":                        true,
-		"the provider's response broke off":                            true,
-		"the provider answered with status 400; Azure can bill a call": false,
-		"the gateway stopped reporting the call":                       false,
-		"the call was canceled":                                        false,
-	} {
-		if got := providerFailure.MatchString(reason); got != want {
-			t.Errorf("%s: got %v, want %v", reason, got, want)
-		}
-	}
-}
-
-func TestUnpricedModelIsNotProbed(t *testing.T) {
-	h := newHarness(t, "deployments: [{name: d, ENDPOINT, defaults: recommended}]", []string{"other"}, nil)
-	h.failures.add(failedCall{id: 1, at: time.Now()})
-	w := h.call("/v1/chat/completions", shortChat)
-	if known := h.router.Load().all[0].services.byKey; !strings.Contains(w.Body.String(), "model_not_priced") || len(h.received)+len(known) > 0 {
-		t.Errorf("got %s, the requests %v and the services %v, want only a refusal", w.Body, h.received, known)
 	}
 }
