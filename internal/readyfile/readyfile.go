@@ -14,7 +14,7 @@ const DirPrefix = "creto-dev-"
 
 const maxSize = 64 << 10
 
-// File is a ready file. It has the same fields as node.ReadyFile. Paths are absolute.
+// File is a ready file. Its fields are released as those of node.ReadyFile. Paths are absolute.
 type File struct {
 	GRPC        []string `json:"grpc"` // host:port of each node
 	Tenant      string   `json:"tenant"`
