@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/internal/pricebook/cloudprice"
 	"github.com/creto-systems/creto/internal/pricebook/models"
@@ -101,8 +102,7 @@ func (e bookChoiceError) Error() string { return string(e) }
 func (s *books) inForce(ctx context.Context) (*cretov1.PriceBook, error) {
 	var found []*cretov1.PriceBook
 	req := &cretov1.ListBooksRequest{Tenant: s.tenant[:], PageSize: 1000}
-	for {
-		r, err := cretov1.NewBillingServiceClient(s.conn).ListBooks(ctx, req)
+	for r, err := range paging.Pages(ctx, cretov1.NewBillingServiceClient(s.conn).ListBooks, req) {
 		if err != nil {
 			return nil, err
 		}
@@ -110,9 +110,6 @@ func (s *books) inForce(ctx context.Context) (*cretov1.PriceBook, error) {
 		found = append(found, slices.DeleteFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
 			return s.id != "" && b.GetId() != s.id || b.ActivatedIndex == nil || now < b.GetEffectiveNs() || b.UntilNs != nil && now >= b.GetUntilNs()
 		})...)
-		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			break
-		}
 	}
 	switch {
 	case len(found) == 1:

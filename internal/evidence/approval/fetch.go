@@ -228,29 +228,24 @@ var endings = map[kind.State]string{
 // search adds the first accepted leaf whose body matches, or the last one if the filter has an end.
 func (f *fetcher) search(ctx context.Context, filter *cretov1.EventFilter, match func(body any) bool) (*record, error) {
 	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: filter, WithPayload: true, NewestFirst: filter.GetToIndex() != 0, PageSize: 100}
-	for {
-		page, err := cretov1.NewEventServiceClient(f.Conn).ListEvents(ctx, req)
+	for v, err := range paging.Items(ctx, cretov1.NewEventServiceClient(f.Conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil {
 			return nil, err
 		}
-		for _, v := range page.GetEvents() {
-			leaf, err := verify.DecodeLeaf(v.GetLeaf())
-			if err != nil {
-				return nil, err
-			}
-			raw := v.GetPayload()
-			if event, err := nhi.DecodeEvent(raw); err == nil {
-				raw = event.Body
-			}
-			if body, err := decodeBody(leaf.Kind, raw); err == nil && leaf.Outcome.Code.Accepted() && match(body) {
-				err := f.add(ctx, leaf.Index)
-				return f.records[leaf.Index], err
-			}
+		leaf, err := verify.DecodeLeaf(v.GetLeaf())
+		if err != nil {
+			return nil, err
 		}
-		if req.Cursor = page.GetNextCursor(); req.Cursor == "" {
-			return nil, fmt.Errorf("the evidence needs a leaf of kind %s that the log no longer has", filter.GetKind())
+		raw := v.GetPayload()
+		if event, err := nhi.DecodeEvent(raw); err == nil {
+			raw = event.Body
+		}
+		if body, err := decodeBody(leaf.Kind, raw); err == nil && leaf.Outcome.Code.Accepted() && match(body) {
+			err := f.add(ctx, leaf.Index)
+			return f.records[leaf.Index], err
 		}
 	}
+	return nil, fmt.Errorf("the evidence needs a leaf of kind %s that the log no longer has", filter.GetKind())
 }
 
 // add adds a leaf and the leaves that its verification needs.

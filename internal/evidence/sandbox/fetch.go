@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -128,26 +129,23 @@ func (f *fetcher) addSamples(ctx context.Context, e *Evidence) (*kind.SampleBody
 	last, sequence := new(kind.SampleBody), uint64(0)
 	pruned := fmt.Errorf("samples of sandbox %d were pruned from the log", f.sandbox.GetClaim())
 	req := &cretov1.ListSandboxSamplesRequest{Tenant: f.Tenant[:], Claim: f.sandbox.GetClaim()}
-	for more := true; more; more = req.Cursor != "" {
-		page, err := cretov1.NewSandboxSessionServiceClient(f.Conn).ListSandboxSamples(ctx, req)
+	list := cretov1.NewSandboxSessionServiceClient(f.Conn).ListSandboxSamples
+	for sample, err := range paging.Items(ctx, list, req, (*cretov1.ListSandboxSamplesResponse).GetSamples) {
 		if err != nil {
 			return nil, err
 		}
-		for _, sample := range page.GetSamples() {
-			var entry Entry
-			r, err := f.fetch(ctx, &entry, sample.GetIndex(), kind.Sample)
-			if err != nil {
-				return nil, err
-			}
-			if last, err = kind.DecodeSampleBody(r.body); err != nil {
-				return nil, err
-			}
-			if last.Sequence > sequence+1 {
-				return nil, pruned
-			}
-			e.Samples, sequence = append(e.Samples, entry), max(sequence, last.Sequence)
+		var entry Entry
+		r, err := f.fetch(ctx, &entry, sample.GetIndex(), kind.Sample)
+		if err != nil {
+			return nil, err
 		}
-		req.Cursor = page.GetNextCursor()
+		if last, err = kind.DecodeSampleBody(r.body); err != nil {
+			return nil, err
+		}
+		if last.Sequence > sequence+1 {
+			return nil, pruned
+		}
+		e.Samples, sequence = append(e.Samples, entry), max(sequence, last.Sequence)
 	}
 	if sequence < f.sandbox.GetSession().GetSamples() {
 		return nil, pruned
@@ -158,20 +156,16 @@ func (f *fetcher) addSamples(ctx context.Context, e *Evidence) (*kind.SampleBody
 func (f *fetcher) addGap(ctx context.Context, e *Evidence) error {
 	filter := &cretov1.EventFilter{Kind: kind.Gap, Agent: f.sandbox.GetAgent(), FromIndex: f.sandbox.GetSession().GetReceiptIndex()}
 	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: filter, WithPayload: true, PageSize: 100}
-	for more := true; more; more = req.Cursor != "" {
-		page, err := cretov1.NewEventServiceClient(f.Conn).ListEvents(ctx, req)
+	for view, err := range paging.Items(ctx, cretov1.NewEventServiceClient(f.Conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil {
 			return err
 		}
-		for _, view := range page.GetEvents() {
-			var gap kind.GapBody
-			if canon.Unmarshal(view.GetPayload(), &gap) == nil && gap.Claim == f.sandbox.GetClaim() {
-				e.Gap = new(Entry)
-				_, err := f.fetch(ctx, e.Gap, view.GetIndex(), kind.Gap)
-				return err
-			}
+		var gap kind.GapBody
+		if canon.Unmarshal(view.GetPayload(), &gap) == nil && gap.Claim == f.sandbox.GetClaim() {
+			e.Gap = new(Entry)
+			_, err := f.fetch(ctx, e.Gap, view.GetIndex(), kind.Gap)
+			return err
 		}
-		req.Cursor = page.GetNextCursor()
 	}
 	return fmt.Errorf("the leaf that ended sandbox %d was pruned from the log", f.sandbox.GetClaim())
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -308,7 +309,7 @@ func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov
 			a.Progress(waitingText(d))
 		}
 		if a.hold > 0 { // the ledger's time advances in steps
-			sleep(ctx, min(max(a.hold, retryDelay), pollInterval))
+			_ = ctxtime.Sleep(ctx, min(max(a.hold, retryDelay), pollInterval))
 		}
 		now, err := a.describe(ctx, d, pollInterval)
 		switch {
@@ -319,7 +320,7 @@ func (a *attempt) await(ctx context.Context, d *cretov1.ApprovalDetail) (*cretov
 		case ctx.Err() != nil:
 			return nil, stillWaiting(d)
 		case creto.Unavailable(err):
-			sleep(ctx, retryDelay)
+			_ = ctxtime.Sleep(ctx, retryDelay)
 		default:
 			return nil, err
 		}
@@ -378,12 +379,5 @@ func (c *Checker) Report(ctx context.Context, e *Execution, succeeded bool) erro
 func (c *Checker) logf(format string, args ...any) {
 	if c.Logf != nil {
 		c.Logf(format, args...)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }

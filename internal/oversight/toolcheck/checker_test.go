@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -53,7 +54,7 @@ func (f *fakeCluster) Invoke(ctx context.Context, method string, req, resp any, 
 			answer = &cretov1.RequestApprovalResponse{Detail: detail}
 		}
 	case *cretov1.DescribeApprovalRequest:
-		sleep(ctx, f.delay)
+		_ = ctxtime.Sleep(ctx, f.delay)
 		f.outcome, detail.Outcome = "approved", "approved"
 		answer = &cretov1.DescribeApprovalResponse{Detail: detail}
 	case *cretov1.ClaimApprovalRequest:

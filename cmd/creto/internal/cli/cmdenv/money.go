@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -91,16 +92,13 @@ func CheckBudget(ctx context.Context, env *Env, client *creto.Client, tenant nhi
 		return err
 	}
 	code, _ := kind.MoneyCurrency(meter)
-	for req := (&cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}); ; {
-		r, err := cretov1.NewBillingServiceClient(client).ListBooks(ctx, req)
+	req := &cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}
+	for r, err := range paging.Pages(ctx, cretov1.NewBillingServiceClient(client).ListBooks, req) {
 		now := r.GetRead().GetTimeNs()
 		if err != nil || slices.ContainsFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
 			return b.GetCurrency() == code && b.GetStored() && b.ActivatedIndex != nil && b.GetEffectiveNs() <= now && (b.UntilNs == nil || now < b.GetUntilNs())
 		}) {
 			return nil // the warning is optional, so a failed read is no error
-		}
-		if req.Cursor = r.GetNextCursor(); req.Cursor == "" {
-			break
 		}
 	}
 	env.Infof("warning: no stored price book in %s is in force, so usage does not draw on this budget, and it cannot pay for model calls", code)

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/authn/tokentext"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -364,29 +365,25 @@ like "creto token create".`,
 
 // findToken looks for a live token of the tenant.
 func findToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest) (*cretov1.Token, error) {
-	tenant, cursor := w.Tenant(), ""
-	for {
-		r, err := cretov1.NewGatewayServiceClient(w.Client).ListTokens(ctx, &cretov1.ListTokensRequest{Tenant: tenant[:], PageSize: 1000, Cursor: cursor})
+	tenant := w.Tenant()
+	req := &cretov1.ListTokensRequest{Tenant: tenant[:], PageSize: 1000}
+	for t, err := range paging.Items(ctx, cretov1.NewGatewayServiceClient(w.Client).ListTokens, req, (*cretov1.ListTokensResponse).GetTokens) {
 		if err != nil {
 			return nil, err
 		}
-		for _, t := range r.GetTokens() {
-			if string(t.GetId()) != string(digest[:]) {
-				continue
-			}
-			if t.GetStatus() != "live" {
-				hint := cmp.Or(t.GetReason(), "create a new one with `creto token create --agent NAME`")
-				if slices.Contains(t.GetActions(), registry.ActionConnect) {
-					hint = "create a new one with `creto token create --identity NAME`"
-				}
-				return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{hint}}
-			}
-			return t, nil
+		if string(t.GetId()) != string(digest[:]) {
+			continue
 		}
-		if cursor = r.GetNextCursor(); cursor == "" {
-			return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("agent token not found"), Hints: []string{"see `creto token list`; to replace a read token, use `creto token create` and `creto token revoke`"}}
+		if t.GetStatus() != "live" {
+			hint := cmp.Or(t.GetReason(), "create a new one with `creto token create --agent NAME`")
+			if slices.Contains(t.GetActions(), registry.ActionConnect) {
+				hint = "create a new one with `creto token create --identity NAME`"
+			}
+			return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{hint}}
 		}
+		return t, nil
 	}
+	return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("agent token not found"), Hints: []string{"see `creto token list`; to replace a read token, use `creto token create` and `creto token revoke`"}}
 }
 
 // tokenNamed finds out which token an argument names, and of a file whether it speaks for an agent.
