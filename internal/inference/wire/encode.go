@@ -6,18 +6,6 @@ import (
 	"strconv"
 )
 
-// StoredIDs returns the IDs of provider state that the request needs, as the client sent them. Only
-// a deployment whose [IDs] open all of them can serve the request.
-func (r *Request) StoredIDs() []string {
-	var ids []string
-	for _, ref := range r.references {
-		if ref.parent == nil {
-			ids = append(ids, ref.id.text())
-		}
-	}
-	return ids
-}
-
 // sharedFiles maps the unbounded fields that read the provider account's files to the top-level field
 // that has them.
 var sharedFiles = map[string]string{"file_id": "messages", "fileData": "contents", "cachedContent": "cachedContent"}

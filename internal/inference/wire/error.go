@@ -43,12 +43,6 @@ func (e *Error) Write(w http.ResponseWriter, api API) {
 	_ = json.NewEncoder(w).Encode(vendor.errorBody(e)) // fails only if the client is gone
 }
 
-// WriteEvent sends the error as an event of a stream that has already started, in the API's usual
-// framing.
-func (e *Error) WriteEvent(w io.Writer, api API) error {
-	return (&Request{API: api}).WriteErrorEvent(w, e)
-}
-
 // WriteErrorEvent ends the request's stream with an error.
 func (r *Request) WriteErrorEvent(w io.Writer, e *Error) error {
 	return r.API.descriptor().errorEvent(r, w, e)

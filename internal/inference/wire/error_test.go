@@ -40,7 +40,7 @@ func TestErrorEvent(t *testing.T) {
 		Messages:  "event: error\n" + `data: {"error":{"details":{"code":"upstream_error"},"message":"upstream_error: a\nb","type":"api_error"},"type":"error"}`,
 	} {
 		var got strings.Builder
-		if err := (&Error{Status: 502, Code: "upstream_error", Message: "a\nb"}).WriteEvent(&got, api); err != nil || got.String() != want+"\n\n" {
+		if err := (&Request{API: api}).WriteErrorEvent(&got, &Error{Status: 502, Code: "upstream_error", Message: "a\nb"}); err != nil || got.String() != want+"\n\n" {
 			t.Errorf("%s: got %q and %v, want %q", api, got.String(), err, want)
 		}
 	}

@@ -336,7 +336,7 @@ func TestGoogleErrors(t *testing.T) {
 			t.Errorf("%s: %s", c.e.Code, diff)
 		}
 		var event bytes.Buffer
-		if err := c.e.WriteEvent(&event, GenerateContent); err != nil || event.String() != w.Body.String() {
+		if err := (&Request{API: GenerateContent}).WriteErrorEvent(&event, &c.e); err != nil || event.String() != w.Body.String() {
 			t.Errorf("got event %q, %v, want the plain JSON %q", &event, err, w.Body)
 		}
 	}

@@ -365,8 +365,8 @@ var codingAgents = map[API]string{
 func TestCodingAgentsAreBounded(t *testing.T) {
 	for api, body := range codingAgents {
 		r := mustParse(t, api, body)
-		if got := r.Bounds(testLimits).Unbounded; got != nil || !r.Stream || r.Model != "m" || r.StoredIDs() != nil {
-			t.Errorf("%s: got unbounded %q, stored IDs %q, model %q, stream %t", api, got, r.StoredIDs(), r.Model, r.Stream)
+		if got := r.Bounds(testLimits).Unbounded; got != nil || !r.Stream || r.Model != "m" || storedIDs(r) != nil {
+			t.Errorf("%s: got unbounded %q, stored IDs %q, model %q, stream %t", api, got, storedIDs(r), r.Model, r.Stream)
 		}
 	}
 }
@@ -446,8 +446,8 @@ func TestStoredStateIsBoundToItsAgent(t *testing.T) {
 		for _, id := range []string{"x", "x~bob"} {
 			r := mustParse(t, c.api, body(id))
 			_, err := r.Encode("m", Limits{}, ada)
-			if e, ok := errors.AsType[*Error](err); !ok || e.Status != 404 || !slices.Equal(r.StoredIDs(), []string{id}) {
-				t.Errorf("%s: got %v and stored IDs %q, want 404 and %s", body(id), err, r.StoredIDs(), id)
+			if e, ok := errors.AsType[*Error](err); !ok || e.Status != 404 || !slices.Equal(storedIDs(r), []string{id}) {
+				t.Errorf("%s: got %v and stored IDs %q, want 404 and %s", body(id), err, storedIDs(r), id)
 			}
 		}
 	}
@@ -532,4 +532,15 @@ func BenchmarkRequest(b *testing.B) {
 			}
 		})
 	}
+}
+
+// storedIDs returns the IDs of provider state that a request needs, as the client sent them.
+func storedIDs(r *Request) []string {
+	var ids []string
+	for _, ref := range r.references {
+		if ref.parent == nil {
+			ids = append(ids, ref.id.text())
+		}
+	}
+	return ids
 }
