@@ -181,7 +181,7 @@ func TestSupervisedSignIn(t *testing.T) {
 			ended := l.endToken(t)
 			l.signInWithDevice(t)
 			eventually(t, "the hook's new token", func(context.Context) error {
-				files, _ := filepath.Glob(filepath.Join(temp, "creto-client-*", "token")) // the pattern is valid
+				files, _ := filepath.Glob(filepath.Join(temp, "creto-session-*", "token")) // the pattern is valid
 				for _, file := range files {
 					if token, err := os.ReadFile(file); err == nil && !bytes.Contains(token, []byte(ended)) {
 						return nil

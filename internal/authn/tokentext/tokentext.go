@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
@@ -25,10 +25,12 @@ const (
 // Prefixes lists the tokens that are kept out of agents' environments and of debug bundles.
 var Prefixes = []string{APIPrefix, ReadPrefix, JoinPrefix, SessionPrefix, RefreshPrefix}
 
+// pattern requires a long secret after a prefix, so that a path such as ~/creto-session-notes is no
+// token. For API and read tokens the prefix is enough: clients create those, of any length.
+var pattern = regexp.MustCompile(APIPrefix + "|" + ReadPrefix + "|(?:" + strings.Join(Prefixes, "|") + `)[\w-]{40}`)
+
 // Contains reports whether a text has a token anywhere in it.
-func Contains(text string) bool {
-	return slices.ContainsFunc(Prefixes, func(prefix string) bool { return strings.Contains(text, prefix) })
-}
+func Contains(text string) bool { return pattern.MatchString(text) }
 
 // NewRead returns a new read token, and the digest by which the ledger knows it.
 func NewRead() (token string, digest nhi.Digest) {

@@ -1,6 +1,7 @@
 package cmdenv
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/devcluster"
 	"github.com/creto-systems/creto/internal/readyfile"
+	"github.com/creto-systems/creto/nhi"
 )
 
 func TestDiscoveryNeverMixesSettings(t *testing.T) {
@@ -83,7 +85,8 @@ func TestDiscoveryNeverMixesSettings(t *testing.T) {
 func TestAgentEnviron(t *testing.T) {
 	got := AgentEnviron([]string{
 		"CRETO_AUTHORITY=a.key", "CRETO_DISCOVERY=on", "OPENAI_API_KEY=creto-api-x", "H=Bearer creto-read-x",
-		"JOIN=creto-join-x", "COOKIE=a=creto-session-x", "REFRESH=creto-refresh-x", "GITHUB_TOKEN=x",
+		"JOIN=creto-join-" + strings.Repeat("0f", 32), "COOKIE=a=creto-session-" + nhi.ID{}.String() + "-" + rand.Text(),
+		"REFRESH=creto-refresh-" + strings.Repeat("a_-", 40), "GITHUB_TOKEN=x",
 	})
 	if diff := cmp.Diff([]string{"GITHUB_TOKEN=x", "CRETO_DISCOVERY=off"}, got); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)
@@ -91,14 +94,17 @@ func TestAgentEnviron(t *testing.T) {
 }
 
 // creto run names its certificates in variables, and the agent can start creto mcp.
-func TestAgentEnvironKeepsPathsInTempDir(t *testing.T) {
+func TestAgentEnvironKeepsPathsThatResembleTokens(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	dir, err := TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "NODE_EXTRA_CA_CERTS=" + filepath.Join(dir, "ca.pem")
-	if got := AgentEnviron([]string{want}); got[0] != want {
-		t.Errorf("got %q, want %q in it", got, want)
+	for _, want := range []string{
+		"NODE_EXTRA_CA_CERTS=" + filepath.Join(dir, "ca.pem"), "PATH=/src/creto-refresh-tests/bin:/usr/bin", "PWD=/src/creto-join-notes",
+	} {
+		if got := AgentEnviron([]string{want}); got[0] != want {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
 	}
 }

@@ -269,7 +269,7 @@ func (s *Settings) CAFromSession() bool {
 
 // TempDir creates a private directory for a token and a cluster's certificates.
 func TempDir() (string, error) {
-	dir, err := os.MkdirTemp("", "creto-client-") // AgentEnviron drops a path with a token's prefix
+	dir, err := os.MkdirTemp("", "creto-session-")
 	if err != nil {
 		return "", LocalError(fmt.Errorf("create a temporary directory: %w", err), "set TMPDIR to a writable directory")
 	}
