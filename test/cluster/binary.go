@@ -44,7 +44,8 @@ func NextBinary(dir string) (string, error) {
 
 // The releases in test/compat that the upgrade tests start from. The gate builds only the latest.
 const (
-	LatestRelease = "bd4fdeac"
+	LatestRelease = "7d108d7e"
+	Level4Release = "bd4fdeac"
 	Level3Release = "da41318b"
 	Level2Release = "57c02d2"
 	Level1Release = "v0.1.0"

@@ -192,10 +192,16 @@ func TestRaft18(t *testing.T) {
 // TestFault16 upgrades from the latest release.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	followUpgradeGuide(t, LatestRelease, 4)
+	followUpgradeGuide(t, LatestRelease, 5)
 }
 
-// TestUpgradeFromLevel3 skips a release.
+// TestUpgradeFromLevel4 skips a release.
+func TestUpgradeFromLevel4(t *testing.T) {
+	lane.Long(t)
+	followUpgradeGuide(t, Level4Release, 4)
+}
+
+// TestUpgradeFromLevel3 skips two releases.
 func TestUpgradeFromLevel3(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level3Release, 3)

@@ -28,24 +28,30 @@ func resumeClock(t *testing.T, release string) *timekeeper.TestClock {
 }
 
 // renew reissues the certificates in a copy of a cluster directory, because TLS checks them against
-// the wall clock. The CA expires too: it keeps its key and gets a new validity period.
+// the wall clock.
 func renew(t *testing.T, dir string) {
 	t.Helper()
 	caDir := filepath.Join(dir, "ca")
+	renewCA(t, caDir, filepath.Join(dir, "node1/svid"), filepath.Join(dir, "admin"))
+	configure(t, dir, func(c *datadir.Config) { c.CADir = caDir })
+}
+
+// renewCA gives a CA a new validity period with the same key, and reissues the SVIDs in directories.
+func renewCA(t *testing.T, caDir string, svids ...string) {
+	t.Helper()
 	ca, err := tls.LoadX509KeyPair(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
 	check(t, err)
 	ca.Leaf.NotBefore, ca.Leaf.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 	der, err := x509.CreateCertificate(rand.Reader, ca.Leaf, ca.Leaf, ca.Leaf.PublicKey, ca.PrivateKey)
 	check(t, err)
-	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	for _, name := range []string{"ca/ca.pem", "ca/bundle.pem", "node1/svid/bundle.pem", "admin/bundle.pem"} {
-		check(t, os.WriteFile(filepath.Join(dir, name), cert, 0o600))
-	}
-	for _, svid := range []string{"node1/svid", "admin"} {
-		_, err := datadir.RenewSVID(caDir, filepath.Join(dir, svid), 0, time.Now())
+	cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	writeText(t, filepath.Join(caDir, "ca.pem"), cert)
+	writeText(t, filepath.Join(caDir, "bundle.pem"), cert)
+	for _, svid := range svids {
+		writeText(t, filepath.Join(svid, "bundle.pem"), cert)
+		_, err := datadir.RenewSVID(caDir, svid, 0, time.Now())
 		check(t, err)
 	}
-	configure(t, dir, func(c *datadir.Config) { c.CADir = caDir })
 }
 
 // configure edits the node.yaml in a copy of a cluster directory.

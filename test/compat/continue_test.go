@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/fakes/stripe"
 	"github.com/creto-systems/creto/test/invariants"
 	"github.com/creto-systems/creto/test/lane"
@@ -30,8 +31,18 @@ import (
 // directory finalized to the current level, and on a cluster restored from its backup.
 func TestContinue(t *testing.T) {
 	lane.E2E(t)
+	continueReleases(t, level2, level3, level5)
+}
+
+// TestContinueLevel4 is outside the gate, because the level-5 fixture has the same open work.
+func TestContinueLevel4(t *testing.T) {
+	lane.Long(t)
+	continueReleases(t, level4)
+}
+
+func continueReleases(t *testing.T, releases ...string) {
 	bin := currentBinary(t)
-	for _, release := range releases[1:] {
+	for _, release := range releases {
 		for _, mode := range []string{"opened", "finalized", "restored"} {
 			t.Run(release+"/"+mode, func(t *testing.T) { testContinue(t, bin, release, mode) })
 		}
@@ -46,8 +57,13 @@ func testContinue(t *testing.T, bin, release, mode string) {
 	}
 	renew(t, dir)
 	var payments *stripe.Server
-	if release == level4 {
+	if a.level() >= 4 {
 		payments = connectProviders(t, dir, files, clock.Now)
+	}
+	var mocks *mock.Server
+	if a.level() >= 5 {
+		mocks = startMocks(t)
+		enableSCIMAndMCP(t, dir, files)
 	}
 	func() {
 		u := &user{start(t, dir, clock), cli{bin, files, a.Vars}}
@@ -71,7 +87,12 @@ func testContinue(t *testing.T, bin, release, mode string) {
 			u.continueMessages()
 			u.continueSandboxes()
 		}
-		if release == level4 {
+		if a.level() >= 5 {
+			u.continueConnection(mocks, mode == "restored")
+			u.continueSCIM()
+			u.continueSpares()
+		}
+		if a.level() >= 4 {
 			u.continuePayment(payments)
 			u.continueSignIn()
 			u.continuePasskeys()
@@ -94,16 +115,23 @@ func testContinue(t *testing.T, bin, release, mode string) {
 	check(t, err)
 }
 
-// checkerLimit reports whether a violation comes from something that the checker's quota model lacks.
+// checkerLimit reports whether a violation comes from something that the checker's models lack.
 func checkerLimit(release string, err error) bool {
-	text, known := map[string]string{
-		// It has no prices for messages and sandboxes. closeMarch checks that budget instead.
-		level3: "cost_usd (total, link false): stored",
-		// It does not know the accounts that sign-in creates. continueSignIn checks that one's budget.
-		level4: "does not lead to the root",
-	}[release]
 	v, ok := errors.AsType[invariants.Violation](err)
-	return known && ok && v.Invariant == "I6" && strings.Contains(v.What, text)
+	is := func(invariant, text string) bool {
+		return ok && v.Invariant == invariant && strings.Contains(v.What, text)
+	}
+	// It does not know the accounts that sign-in creates. continueSignIn checks that one's budget.
+	personalAccount := is("I6", "does not lead to the root")
+	switch release {
+	case level3: // It has no prices for messages and sandboxes. closeMarch checks that budget instead.
+		return is("I6", "cost_usd (total, link false): stored")
+	case level4:
+		return personalAccount
+	case level5: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
+		return personalAccount || is("I7", "(approval.request): link ")
+	}
+	return false
 }
 
 // restore makes a cluster directory from the backup in old. It calls the library because the

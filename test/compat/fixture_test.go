@@ -21,14 +21,18 @@ import (
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0", level2, level3, level4}
+var releases = []string{"v0.1.0", level2, level3, level4, level5}
 
 // The releases that introduced feature levels.
 const (
 	level2 = "57c02d2"
 	level3 = "da41318b"
 	level4 = "bd4fdeac"
+	level5 = "7d108d7e"
 )
+
+// setupCluster is a second fixture of that release, which "creto setup" made.
+const setupCluster = level5 + "/setup"
 
 // about is what a release's make.go noted.
 type about struct {
@@ -53,7 +57,7 @@ type about struct {
 
 // level is the feature level that a release wrote.
 func (a *about) level() uint32 {
-	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3, level4: 4}[a.Release]
+	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, setupCluster: 5}[a.Release]
 }
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }

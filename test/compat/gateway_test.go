@@ -3,12 +3,14 @@ package compat
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
@@ -32,11 +34,20 @@ func (u *user) startGateway() *gateway {
 	}))
 	t.Cleanup(provider.Close)
 	config := filepath.Join(u.files, "gateway/gateway.yaml")
-	edit{old: u.vars["GATEWAY_CLUSTER"], new: u.Servers()[0].GRPCAddr()}.applyToFile(t, config)
 	edit{old: u.vars["GATEWAY_PROVIDER"], new: provider.URL}.applyToFile(t, config)
+	return u.serveGateway(config, u.vars["GATEWAY_CLUSTER"])
+}
+
+// serveGateway runs the current gateway on a configuration that still has the release's node address.
+func (u *user) serveGateway(config, oldAddress string) *gateway {
+	t := u.t
+	t.Helper()
+	edit{old: oldAddress, new: u.Servers()[0].GRPCAddr()}.applyToFile(t, config)
 	writeText(t, filepath.Join(u.files, "gateway/ca.pem"), readText(t, u.AdminSVID.Bundle))
 
-	cmd := u.command(t, "inference serve --config gateway/gateway.yaml --ready gateway.json --log-level warn")
+	ready := filepath.Join(t.TempDir(), "ready.json")
+	cmd := u.command(t, "inference serve --log-level warn")
+	cmd.Args = append(cmd.Args, "--config", config, "--ready", ready)
 	cmd.Stderr = t.Output()
 	check(t, cmd.Start())
 	g := &gateway{stop: func() {
@@ -44,13 +55,26 @@ func (u *user) startGateway() *gateway {
 		check(t, cmd.Wait())
 	}}
 	check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the gateway's ready file", func(context.Context) error {
-		text, err := os.ReadFile(filepath.Join(u.files, "gateway.json"))
+		text, err := os.ReadFile(ready)
 		if err != nil {
 			return err
 		}
 		return json.Unmarshal(text, g)
 	}))
 	return g
+}
+
+func (u *user) agentToken(name string) string {
+	return strings.TrimSpace(readText(u.t, u.files, "keys", u.Tenant.String(), name+".token"))
+}
+
+func callModel(t *testing.T, url, token string) error {
+	t.Helper()
+	const body = `{"model": "small", "max_tokens": 100, "messages": [{"role": "user", "content": "hello"}]}`
+	if code, text := request(t, "POST", url+"/chat/completions", token, body); code != http.StatusOK {
+		return fmt.Errorf("model call: got %d %s, want 200", code, text)
+	}
+	return nil
 }
 
 // continueCalls drains the spool, makes a new call and resolves the unresolved one.
@@ -67,11 +91,7 @@ func (u *user) continueCalls() {
 	func() {
 		g := u.startGateway()
 		defer g.stop() // waits for the settlements
-		token := strings.TrimSpace(readText(t, u.files, "keys", u.Tenant.String(), "bot.token"))
-		const body = `{"model": "small", "max_tokens": 100, "messages": [{"role": "user", "content": "hello"}]}`
-		if code, text := request(t, "POST", g.URL+"/chat/completions", token, body); code != http.StatusOK {
-			t.Errorf("model call: got %d %s, want 200", code, text)
-		}
+		check(t, callModel(t, g.URL, u.agentToken("bot")))
 		check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the settlements", func(context.Context) error {
 			return u.prints("inference calls -q", u.vars["UNRESOLVED_CALL"])
 		}))

@@ -28,7 +28,7 @@ func TestGoAPI(t *testing.T) {
 
 func TestGoAPIDetectsBreaks(t *testing.T) {
 	const released = `package ledger
-		const SupportedLevel = 4
+		const SupportedLevel = 5
 		const MaxBatch = 10
 		type View interface{ Get() }
 		type Config struct{ Dir string }
@@ -43,9 +43,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 	}
 	for _, e := range []edit{
 		{"Dir string", "Dir, Name string", ""},
-		{"= 4", "= 5", ""},
-		{"= 4", "= 3", "SupportedLevel"},
-		{"= 4", "uint32 = 5", "SupportedLevel"},
+		{"= 5", "= 6", ""},
+		{"= 5", "= 4", "SupportedLevel"},
+		{"= 5", "uint32 = 6", "SupportedLevel"},
 		{"= 10", "= 11", "MaxBatch"},
 		{"Get()", "Get(); Put()", "Put"},
 		{"Dir string", "Path string", "Dir"},
@@ -58,8 +58,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 
 func goBreaks(released, current *apidiff.Module) (breaks []string) {
 	allowed := []string{
-		"./ledger.SupportedLevel: value changed from 4 to 5",
-		"./ledger/level.Supported: value changed from 4 to 5",
+		"./ledger.SupportedLevel: value changed from 5 to 6",
+		"./ledger/level.Supported: value changed from 5 to 6",
+		"./ledger/verify.MaxFeatureLevel: value changed from 5 to 6",
 	}
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
 		if !c.Compatible && !slices.Contains(allowed, c.Message) {

@@ -13,8 +13,8 @@ import (
 	"github.com/creto-systems/creto/test/fakes/stripe"
 )
 
-// connectProviders configures the mock identity provider in a copy of the level-4 cluster, and a
-// fake Stripe that has received the release's requests.
+// connectProviders configures the mock identity provider in a copy of a cluster from level 4,
+// and a fake Stripe that has received the release's requests.
 func connectProviders(t *testing.T, dir, files string, now func() time.Time) *stripe.Server {
 	t.Helper()
 	fake := stripe.New(t, now)

@@ -13,13 +13,17 @@ git archive "$release" | tar -xC "$work/tree"
 mkdir "$work/tree/test/compat/make" "$work/out"
 cp "$here"/*.go "$work/tree/test/compat/make/"
 cp -R test/compat/internal "$work/tree/test/compat/"
-# Later generators use the functions of the level-3 one, except for its main.
-for file in test/compat/testdata/da41318b/*.go; do
+# A generator uses the functions of the earlier ones from level 3, except for their main.
+for file in test/compat/testdata/da41318b/*.go test/compat/testdata/bd4fdeac/*.go; do
 	sed 's/^func main()/func _()/' "$file" >"$work/tree/test/compat/make/base_${file##*/}"
 done
+# The only change to the release: setup has no option for the date of a new cluster.
+create=cmd/creto/internal/setup/create.go
+git show "$release:$create" |
+	sed 's/datadir.InitConfig{/&Now: time.Date(2024, 2, 28, 9, 0, 0, 0, time.UTC), /' >"$work/tree/$create"
 (cd "$work/tree" && CGO_ENABLED=0 go build -trimpath -ldflags=-w -o "$work/" ./cmd/creto* ./test/compat/make)
 PATH=$PWD/bin/tools:$PATH CRETO_BIN=$work/creto "$work/make" "$work/out"
-cp "$work"/out/* "$here/"
+cp -R "$work"/out/* "$here/"
 # The source of the release's binary and SDKs, so that tests need no git history.
 git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!test' ':!tools' ':!*.md' \
 	':!sdk/*/examples' ':!sdk/python/tests' ':!sdk/typescript/test' | gzip -9n >"$here/source.tar.gz"

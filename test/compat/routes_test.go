@@ -58,12 +58,14 @@ var (
 		"POST /hooks/webhook/{tenant}/{channel}",
 		"GET " + emailPage,
 		"POST " + emailPage,
+		"GET /oauth/tenants/{tenant}/jwks",
 	}
 	consoleRoutes = slices.Concat(
 		under("/console",
 			"GET /", "GET /static/console.css", "GET /signin", "POST /signin/dev", "POST /signout",
 			"POST /signin/passkey/options", "POST /signin/passkey",
 			"GET /invitation", "POST /invitation", "POST /invitation/open", "POST /invitation/options",
+			"GET /r/2222222222222222", // the start of a tenant's ID, and a request
 		),
 		under("/console/t/{tenant}",
 			"GET /", "GET /spend", "GET /budgets", "GET /cluster",
@@ -84,12 +86,21 @@ var (
 			"POST /people/{id}/passkeys/revoke", "POST /people/{id}/suspend", "POST /people/{id}/reinstate",
 			"GET /policy", "GET /policy/history", "GET /policy/try", "POST /policy/try",
 			"GET /policy/edit", "POST /policy/review", "POST /policy/publish",
+			"GET /denials", "GET /budgets/{id}/request", "POST /budgets/{id}/request",
+			"GET /calls/{id}", "GET /calls/{id}/proof", "GET /events/{index}/evidence",
+			"GET /connections", "POST /connections/{server}/connect", "GET /connections/{server}/callback",
+			"POST /connections/{server}/disconnect",
+			"GET /models", "GET /models/show", "POST /models/access", "POST /models/price",
+			"GET /prices", "POST /prices/{hash}/approve",
+			"GET /teams", "GET /teams/new", "POST /teams", "GET /teams/{account}", "POST /teams/{account}",
+			"GET /verify", "GET /verify/trust.txt", "GET /verify/verify.html",
 		),
 	)
 	oidcRoutes = slices.Concat(
 		under("/console/oidc/{tenant}", "GET /signin", "GET /callback"),
 		under("/oauth", "GET /metadata"),
 		under("/oauth/tenants/{tenant}", "GET /metadata", "GET /authorize", "POST /device", "POST /token", "POST /revoke"),
+		under("/oauth/tenants/{tenant}", "POST /register", "POST /status"),
 	)
 	gatewayRoutes = []string{
 		"GET /healthz", "GET /v1/models", "POST /v1/chat/completions", "POST /v1/responses",
@@ -99,6 +110,7 @@ var (
 		"POST /model/{id}/converse", "POST /model/{id}/converse-stream",
 		"POST /v1beta/models/{id}:generateContent", "POST /v1beta/models/{id}:streamGenerateContent", "POST /v1beta/models/{id}:countTokens",
 		"POST " + vertexModel + ":rawPredict", "POST " + vertexModel + ":streamRawPredict",
+		"POST /v1beta/models/{id}:embedContent", "POST /v1beta/models/{id}:batchEmbedContents", "POST /v1beta/models/{id}:predict",
 	}
 	readRoutes = []string{
 		"GET /trust.txt",
@@ -208,15 +220,52 @@ func TestNodeRoutes(t *testing.T) {
 }
 
 // TestOIDCRoutes needs a node of its own, because configuring a provider turns off the
-// development console's sign-in.
+// development console's sign-in. SCIM and the MCP gateway's metadata need the provider too.
 func TestOIDCRoutes(t *testing.T) {
 	lane.Integration(t)
 	dir := unpack(t, baseline)
 	renew(t, dir)
 	configure(t, dir, func(c *datadir.Config) { c.Console = sso.Console(tenantOf(t, dir)) })
+	enableSCIMAndMCP(t, dir, dir)
 	c := start(t, dir, resumeClock(t, baseline))
 	defer c.stop()
-	c.serves(c.Servers()[0].APIURL(), "", oidcRoutes)
+	url, vars := c.Servers()[0].APIURL(), readAbout(t, baseline).Vars
+	c.serves(url, "", oidcRoutes)
+
+	// These handlers own a whole prefix, so only the exact status shows that a route exists. The
+	// requests have no body. Those that delete come last.
+	scim, agent := readText(t, dir, "scim.token"), readText(t, dir, "frank.token")
+	for _, r := range []struct {
+		token  string
+		want   int
+		routes []string
+	}{
+		{"", http.StatusUnsupportedMediaType, []string{"POST /grpc/creto.v1.LedgerService/GetTrust"}},
+		{"", http.StatusOK, under("/.well-known",
+			"GET /oauth-authorization-server/oauth/tenants/"+c.Tenant.String(), "GET /oauth-protected-resource/mcp/wiki",
+		)},
+		{agent, http.StatusOK, []string{"GET /mcp"}},
+		{agent, http.StatusUnsupportedMediaType, []string{"POST /mcp/wiki", "POST /mcp/wiki/"}},
+		{agent, http.StatusBadRequest, []string{"GET /mcp/wiki", "DELETE /mcp/wiki"}},
+		{agent, http.StatusNotFound, []string{"POST /mcp/missing", "POST /mcp/wiki/missing"}},
+		{scim, http.StatusOK, under("/scim/v2",
+			"GET /ServiceProviderConfig", "GET /ResourceTypes", "GET /ResourceTypes/User", "GET /Schemas",
+			"GET /Schemas/urn:ietf:params:scim:schemas:core:2.0:User",
+			"GET /Users", "GET /Users/$GRACE", "GET /Groups", "GET /Groups/$GROUP",
+		)},
+		{scim, http.StatusBadRequest, under("/scim/v2",
+			"POST /Users", "PUT /Users/$GRACE", "PATCH /Users/$GRACE", "POST /Groups", "PUT /Groups/$GROUP", "PATCH /Groups/$GROUP",
+		)},
+		{scim, http.StatusNotFound, under("/scim/v2", "GET /Missing")},
+		{scim, http.StatusNoContent, under("/scim/v2", "DELETE /Users/$GRACE", "DELETE /Groups/$GROUP")},
+	} {
+		for _, route := range r.routes {
+			method, path, _ := strings.Cut(os.Expand(route, func(name string) string { return vars[name] }), " ")
+			if got, text := request(t, method, url+path, r.token, ""); got != r.want {
+				t.Errorf("%s: got %d %s, want %d", route, got, text, r.want)
+			}
+		}
+	}
 }
 
 // TestGatewayRoutes requests every released route from a running inference gateway.

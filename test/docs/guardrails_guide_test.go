@@ -28,7 +28,7 @@ func TestGuardrailsGuide(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(packages, "presidio_analyzer")); err != nil {
 		lane.Missing(t, "CRETO_PRESIDIO names no directory with presidio-analyzer")
 	}
-	released, err := cluster.ReleaseBinary(t.TempDir(), "bd4fdeac")
+	released, err := cluster.ReleaseBinary(t.TempDir(), cluster.Level4Release)
 	if err != nil {
 		t.Fatal(err)
 	}

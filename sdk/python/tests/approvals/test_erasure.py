@@ -26,6 +26,7 @@ import creto.langgraph
 import creto.openai_agents
 from creto_verify import cbor, completeness
 
+# The last release whose adapters put digests of the arguments in the log.
 RELEASE = Path(__file__).parents[4] / "test/compat/testdata/bd4fdeac/source.tar.gz"
 THREAD = {"configurable": {"thread_id": "t"}}
 

@@ -149,3 +149,10 @@ func (b *Browser) Approve(request string) {
 	}
 	b.Confirm("/approvals/"+request+"/decide", url.Values{"choice": {"approve"}, "ballot": ballot[1:]})
 }
+
+// Connect connects the person's account at an MCP server. code stands for the consent page.
+func (b *Browser) Connect(server, code string) {
+	path := "/console/t/" + b.tenant + "/connections/" + server
+	consent := b.query(b.send(path+"/connect", url.Values{}))
+	b.send(path+"/callback?"+url.Values{"state": consent["state"], "code": {code}}.Encode(), nil)
+}

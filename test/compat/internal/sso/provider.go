@@ -1,5 +1,5 @@
-// Package sso provides a mock OpenID Connect provider and a browser with a passkey. The level-4
-// fixture was written with them, and its tests use them to sign in as the same people.
+// Package sso provides a mock OpenID Connect provider and a browser with a passkey. The fixtures
+// from level 4 were written with them, and their tests use them to sign in as the same people.
 package sso
 
 import (
@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"strings"
 	"sync"
 	"time"
@@ -29,7 +30,7 @@ const (
 var (
 	base64URL  = base64.RawURLEncoding.EncodeToString
 	signingKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	register   = sync.OnceFunc(func() { http.DefaultTransport.(*http.Transport).RegisterProtocol("http", provider{}) })
+	register   = sync.OnceFunc(func() { http.DefaultTransport.(*http.Transport).RegisterProtocol("http", transport{}) })
 )
 
 // Console returns the settings with which a node in this process uses the provider.
@@ -38,34 +39,48 @@ func Console(tenant nhi.ID) datadir.ConsoleConfig {
 	return datadir.ConsoleConfig{URL: origin, OIDC: []datadir.OIDCConfig{{Tenant: tenant, Issuer: issuer, ClientID: clientID}}}
 }
 
-// provider accepts the code "USER NONCE", and puts everybody in the group engineering.
-type provider struct{}
+// transport answers the requests for the constant issuer.
+type transport struct{}
 
-func (provider) RoundTrip(r *http.Request) (*http.Response, error) {
+func (transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !strings.HasPrefix(r.URL.String(), issuer+"/") {
+		return nil, http.ErrSkipAltProtocol
+	}
+	w := httptest.NewRecorder()
+	Provider(issuer).ServeHTTP(w, r.Clone(r.Context()))
+	return w.Result(), nil
+}
+
+// Provider is the provider with that issuer. It accepts the code "USER NONCE", and puts everybody
+// in the group engineering.
+type Provider string
+
+func (p Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	issuer := string(p)
 	var body map[string]any
-	switch r.URL.String() {
-	case issuer + "/.well-known/openid-configuration":
+	switch path.Base(r.URL.Path) {
+	case "openid-configuration":
 		body = map[string]any{
 			"issuer": issuer, "authorization_endpoint": issuer + "/authorize", "token_endpoint": issuer + "/token",
 			"jwks_uri": issuer + "/keys", "id_token_signing_alg_values_supported": []string{"EdDSA"},
 		}
-	case issuer + "/keys":
+	case "keys":
 		body = map[string]any{"keys": []any{map[string]string{"kty": "OKP", "crv": "Ed25519", "x": base64URL(signingKey[ed25519.SeedSize:])}}}
-	case issuer + "/token":
-		user, nonce, _ := strings.Cut(r.Clone(r.Context()).PostFormValue("code"), " ")
+	case "token":
+		user, nonce, _ := strings.Cut(r.PostFormValue("code"), " ")
 		token, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
 			"iss": issuer, "aud": clientID, "exp": time.Now().Add(time.Hour).Unix(), "nonce": nonce,
 			"sub": user, "name": user, "groups": []string{"engineering"},
 		}).SignedString(signingKey)
 		if err != nil {
-			return nil, err
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
 		}
 		body = map[string]any{"id_token": token, "access_token": user, "refresh_token": user}
 	default:
-		return nil, http.ErrSkipAltProtocol
+		http.NotFound(w, r)
+		return
 	}
-	w := httptest.NewRecorder()
 	w.Header().Set("Content-Type", "application/json")
-	err := json.NewEncoder(w).Encode(body)
-	return w.Result(), err
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has gone
 }
