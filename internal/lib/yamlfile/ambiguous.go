@@ -35,7 +35,7 @@ const (
 var severities = map[role][flaws]severity{
 	roleName:        {variable: refuse, invisible: refuse, curlyQuoted: refuse, dashInID: refuse, punctuation: warn, decomposed: warn, fullWidth: warn},
 	rolePath:        {variable: refuse, invisible: warn, curlyQuoted: refuse, dashInID: warn},
-	roleEnvironment: {variable: refuse, invisible: warn, curlyQuoted: refuse, dashInID: warn},
+	roleEnvironment: {variable: warn, invisible: warn, curlyQuoted: warn, dashInID: warn},
 	roleCommand:     {variable: warn, invisible: warn, curlyQuoted: warn, dashInID: warn},
 	roleData:        {invisible: warn, curlyQuoted: warn, dashInID: warn},
 	roleText:        {curlyQuoted: warn},
@@ -50,7 +50,6 @@ const (
 
 var (
 	variableRef = regexp.MustCompile(`(\$\{\{? ?[A-Za-z_][\w.]*(?: ?\}\}?)?)|(?:^|[ :=])(\$(?:HOME|PATH|PWD|USER|[A-Z]+(?:_[A-Z0-9]+)+))\b`)
-	placeholder = regexp.MustCompile(`^\$\{[a-z][a-z_.]*\}$`) // as in a log format
 	blank       = regexp.MustCompile(`[` + blanks + `]`)
 	formatting  = regexp.MustCompile(`[\p{Cf}\x{3000}]`)
 	otherScript = regexp.MustCompile(`[^\p{Latin}\p{P}\p{Z}\p{C}\p{M}\p{Sc}\p{Sm}\x00-\xff]`) // or an emoji
@@ -104,11 +103,7 @@ func findFlaws(text string, unquoted bool) (found [flaws]string) {
 // worstFlaw returns the most severe flaw of a string in a role.
 func worstFlaw(text string, unquoted bool, r role) (s severity, f flaw, found string) {
 	for i, match := range findFlaws(text, unquoted) {
-		level := severities[r][i]
-		if r == roleEnvironment && placeholder.MatchString(match) {
-			level = warn
-		}
-		if match != "" && level > s {
+		if level := severities[r][i]; match != "" && level > s {
 			s, f, found = level, flaw(i), match
 		}
 	}

@@ -9,20 +9,37 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
 const validServers = "servers:\n- {name: a, url: 'https://example.com/mcp', key_file: key}\n- {name: b, command: [b], env_files: {KEY: key}}\n"
 
+func TestVariableInEnvStaysLiteral(t *testing.T) {
+	var warning string
+	const text = "servers: [{name: a, command: [a], env: {PROMPT: 'Hello ${USER:-secret}'}}]"
+	c, err := parseConfig([]byte(text), t.TempDir(), "", yamlfile.Warn(func(w string) { warning += w }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if env, err := c.Servers[0].environment(); err != nil || !slices.Contains(env, "PROMPT=Hello ${USER:-secret}") {
+		t.Errorf("got %q, %v, want the value as it is written", env, err)
+	}
+	const want = "line 1: servers[0].env.PROMPT: ${USER...} is not expanded; write the value itself, or use pass_env"
+	if !strings.HasPrefix(warning, want) || strings.Contains(warning, "secret") {
+		t.Errorf("got the warning %q, want %q", warning, want)
+	}
+}
+
 func TestConfigErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                         "add a server with a name",
-		validServers + "listen: ':80'":             "in clear text",
-		validServers + "tls: {cert_file: c}":       "both cert_file and key_file",
-		validServers + "max_sessions: 0":           "at least 1",
-		validServers + "lisen: x":                  "lisen",
-		validServers + "- {name: a, command: [a]}": "used twice",
-		"servers: [{name: a.b, command: [a]}]":     "must start with a letter",
-		"servers: [{name: a, command: [a], env: {T: '${T:-secret}'}}]": "line 1: servers[0].env.T: ${T...} is not expanded; write the value itself, or use pass_env",
+		"":                                                                    "add a server with a name",
+		validServers + "listen: ':80'":                                        "in clear text",
+		validServers + "tls: {cert_file: c}":                                  "both cert_file and key_file",
+		validServers + "max_sessions: 0":                                      "at least 1",
+		validServers + "lisen: x":                                             "lisen",
+		validServers + "- {name: a, command: [a]}":                            "used twice",
+		"servers: [{name: a.b, command: [a]}]":                                "must start with a letter",
 		"servers: [{name: a}]":                                                "either a url or a command",
 		"servers: [{name: a, command: [a], key_file: k}]":                     "use env_files or pass_env",
 		"servers: [{name: a, command: [a], expose: [tasks]}]":                 "only resources and prompts",
