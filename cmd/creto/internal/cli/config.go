@@ -6,9 +6,11 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
 )
 
@@ -25,27 +27,20 @@ func (v valueView) QuietID() string { return v.Name }
 func newConfigCmd(env *cmdenv.Env) *cobra.Command {
 	const which = `Without FILE, the command reads the client configuration (--config, or creto/config.yaml in your
 configuration directory). FILE is a node.yaml. Environment variables and flags also apply.`
+	const gateways = `
+
+FILE can also be a gateway.yaml or an mcp.yaml, which the command recognizes by its keys. It checks
+a gateway.yaml without cluster, and an mcp.yaml with auth: oauth, as files of a node.`
 	check := &cobra.Command{
-		Use: "check [FILE]", Short: "Validate a client or node configuration",
-		Long:        "Validate a configuration and report all errors, including unknown keys. For a node\nthat runs the inference or MCP gateway, it also checks the gateway's file.\n\n" + which,
-		Example:     "  creto config check\n  creto config check /var/lib/creto/node.yaml",
+		Use: "check [FILE]", Short: "Validate a client, node or gateway configuration",
+		Long:        "Validate a configuration and report all errors, including unknown keys. For a node\nthat runs the inference or MCP gateway, it also checks the gateway's file.\n\n" + which + gateways,
+		Example:     "  creto config check\n  creto config check /var/lib/creto/node.yaml\n  creto config check gateway.yaml",
 		Args:        cmdenv.OptionalArg,
 		Annotations: map[string]string{},
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				cfg, _, err := cmdenv.NodeConfig(env, c, args[0])
-				if err != nil {
+				if err := checkConfigFile(env, c, args[0]); err != nil {
 					return err
-				}
-				if path := cfg.Path(cfg.Inference.Config); cfg.Inference.Enabled() {
-					if _, err := inference.LoadNodeConfig(path, inference.Node{}, cmdenv.FileWarnings(env, path)); err != nil {
-						return cmdenv.LocalError(fmt.Errorf("inference.config: %w", err))
-					}
-				}
-				if path := cfg.Path(cfg.MCP.Config); cfg.MCP.Enabled() {
-					if _, err := mcpgateway.LoadNodeConfig(path, cmdenv.FileWarnings(env, path)); err != nil {
-						return cmdenv.LocalError(fmt.Errorf("mcp.config: %w", err))
-					}
 				}
 				env.Infof("%s is valid", args[0])
 				return nil
@@ -91,6 +86,50 @@ configuration directory). FILE is a node.yaml. Environment variables and flags a
 	show.Annotations = map[string]string{cmdenv.ShowsBad: "1"}
 	return cmdenv.Group("config", "Check and print the configuration", "", cmdenv.NoDiscovery(check),
 		cmdenv.NoDiscoveryIf(show, func(args []string) bool { return len(args) == 1 }))
+}
+
+// checkConfigFile checks a node.yaml with its gateways' files, or one gateway's file.
+func checkConfigFile(env *cmdenv.Env, c *cobra.Command, file string) error {
+	cfg, _, err := cmdenv.NodeConfig(env, c, file)
+	if err != nil {
+		return checkGatewayFile(env, file, err)
+	}
+	if path := cfg.Path(cfg.Inference.Config); cfg.Inference.Enabled() {
+		if _, err := inference.LoadNodeConfig(path, inference.Node{}, cmdenv.FileWarnings(env, path)); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("inference.config: %w", err))
+		}
+	}
+	if path := cfg.Path(cfg.MCP.Config); cfg.MCP.Enabled() {
+		if _, err := mcpgateway.LoadNodeConfig(path, cmdenv.FileWarnings(env, path)); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("mcp.config: %w", err))
+		}
+	}
+	return nil
+}
+
+// checkGatewayFile chooses a loader by the file's keys. It returns nodeErr for any other file.
+func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
+	type server struct{ Auth string }
+	var keys struct {
+		Cluster, Deployments any
+		Servers              []server
+	}
+	text, _ := yamlfile.Read(path) // nodeErr or the loader reports what is wrong with the file
+	_ = yaml.Unmarshal(text, &keys)
+	var err error
+	switch warn := cmdenv.FileWarnings(env, path); {
+	case keys.Cluster != nil:
+		_, err = inference.LoadConfig(path, warn)
+	case keys.Deployments != nil:
+		_, err = inference.LoadNodeConfig(path, inference.Node{}, warn)
+	case slices.Contains(keys.Servers, server{Auth: "oauth"}):
+		_, err = mcpgateway.LoadNodeConfig(path, warn)
+	case keys.Servers != nil:
+		_, err = mcpgateway.LoadConfig(path, "", warn)
+	default:
+		return nodeErr
+	}
+	return cmdenv.LocalOr(err)
 }
 
 // EnvNames are the variables that `creto env` prints, in order.
