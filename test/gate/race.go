@@ -26,6 +26,8 @@ var racePackages = []string{
 	"internal/inference",
 	"internal/inference/accounting",
 	"internal/inference/cloudauth",
+	"internal/inference/outage",
+	"internal/inference/spares",
 	"internal/messaging/messagesidecar",
 	"internal/ocsf",
 	"internal/ops/backups",
