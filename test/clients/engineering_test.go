@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/browser"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -202,16 +202,9 @@ func (p *push) approveWaiting(t *testing.T, term terminal, person string, pushes
 		return nil
 	})
 	p.wantPushes(t, pushes, branches)
-	jar, err := cookiejar.New(nil)
-	check(t, err)
-	browser := &approver{client: &http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}}}
-	browser.send(t, p.dev.Ready.ConsoleURL+"signin/dev", url.Values{"human": {person}})
-	page, address := browser.send(t, link, nil)
-	ballot := regexp.MustCompile(`name="ballot" value="([^"]+)"`).FindStringSubmatch(page)
-	if ballot == nil {
-		t.Fatalf("the page has no ballot:\n%s", page)
-	}
-	browser.send(t, address+"/decide", url.Values{"ballot": {ballot[1]}, "choice": {"approve"}})
+	b := browser.New(person, &http.Transport{DisableKeepAlives: true})
+	b.Post(t, p.dev.Ready.ConsoleURL+"signin/dev", url.Values{"human": {person}})
+	b.Decide(t, link, url.Values{"choice": {"approve"}})
 }
 
 // decision returns who decided a request and how it ended, according to its verified evidence.

@@ -107,7 +107,7 @@ func TestFIPSEvidence(t *testing.T) {
 			contains(t, "the approver's page", m.ada.decide(t, request, url.Values{"choice": {"approve"}}), "git push "+prefix)
 			output(t, b.command(g, "approval", "claim", request, "--agent", "bot"))
 			for _, page := range []string{"", "/approvals", "/agents"} {
-				m.ada.send(t, m.ada.pages+page, nil)
+				m.ada.browser.Get(t, m.ada.pages+page)
 			}
 		}
 		requests = append(requests, request)

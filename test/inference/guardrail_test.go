@@ -1,40 +1,28 @@
 package inference
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/fakes/guardrail"
 )
 
 func spareSkipsNoGuardrail(t *testing.T, s *scenario) {
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch body, _ := io.ReadAll(r.Body); {
-		case bytes.Contains(body, []byte("4111 1111")):
-			fmt.Fprint(w, `{"action":"BLOCKED"}`)
-		case bytes.Contains(body, []byte("crash")):
-			w.WriteHeader(http.StatusInternalServerError)
-		default:
-			fmt.Fprint(w, `{"action":"NONE"}`)
-		}
-	}))
-	defer service.Close()
 	p := s.newProvider()
-	g := s.newGateway(passThrough(p, object{"guardrail": object{"name": "dlp", "url": service.URL, "on_failure": "allow"}}))
+	g := s.newGateway(passThrough(p, object{"guardrail": object{"name": "dlp", "url": guardrail.Start(t), "on_failure": "allow"}}))
 	a, r := s.newAgent(dollar), request{size: 2000}
 	spares := g.awaitSpares(a, r)
 	sent := len(p.Bill().Calls)
-	blocked := g.fail(a, request{fields: object{"user": "4111 1111 1111 1111"}}, http.StatusBadRequest, "guardrail_blocked")
+	blocked := g.fail(a, request{fields: object{"user": guardrail.CardNumber}}, http.StatusBadRequest, "guardrail_blocked")
 	wantSpare(t, blocked, spares)
 	equal(t, "calls at the provider", len(p.Bill().Calls), sent)
 
 	dir := t.TempDir()
 	s.run(t, "ledger", "trust", "--out", dir+"/trust.txt")
 	for verdict, reply := range map[string]*reply{
-		"blocked": blocked, "passed": g.succeed(a, r), "allowed_failure": g.succeed(a, request{fields: object{"user": "crash"}}),
+		"blocked": blocked, "passed": g.succeed(a, r), "allowed_failure": g.succeed(a, request{fields: object{"user": guardrail.Crash}}),
 	} {
 		file := dir + "/" + verdict + ".creto-call"
 		s.run(t, "inference", "proof", fmt.Sprint(reply.callID()), "--out", file)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,10 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/modelcontextprotocol/go-sdk/mcp"
-
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/fakes/wiki"
 	"github.com/creto-systems/creto/test/internal/idp"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
@@ -27,13 +25,7 @@ import (
 // the key that it got, and the tenant's revocation endpoint.
 func setUpCompany(t *testing.T, p *idp.Provider) (serverURL, revokeURL string) {
 	t.Helper()
-	server := mcp.NewServer(&mcp.Implementation{Name: "wiki"}, nil)
-	server.AddTool(&mcp.Tool{Name: "whoami", InputSchema: map[string]any{"type": "object"}},
-		func(_ context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: req.Extra.Header.Get("Authorization")}}}, nil
-		})
-	wiki := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, nil))
-	t.Cleanup(wiki.Close)
+	server := wiki.Start(t)
 	models, err := provider.Start(provider.Options{Key: "key"})
 	check(t, err)
 	t.Cleanup(models.Close)
@@ -56,7 +48,7 @@ node:
   listen: {admin: "off"}
   time: {max_error: 100ms}
   disk: {min_free_percent: -1, ballast_bytes: -1}
-`, port, port+5, p.Issuer, idp.ClientID, p.SecretFile, models.URL, wiki.URL),
+`, port, port+5, p.Issuer, idp.ClientID, p.SecretFile, models.URL, server.URL),
 	} {
 		check(t, os.WriteFile(filepath.Join(d.dir, name), []byte(text), 0o600))
 	}

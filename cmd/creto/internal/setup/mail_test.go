@@ -3,12 +3,7 @@ package setup
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"mime/quotedprintable"
-	"net"
 	"net/http"
-	"net/mail"
-	"net/textproto"
 	"net/url"
 	"os"
 	"regexp"
@@ -24,37 +19,14 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/fakes/smtp"
 	"github.com/creto-systems/creto/test/lane"
 )
-
-// startSMTP accepts every mail, and passes it on as "RECIPIENT SUBJECT\nBODY".
-func startSMTP(t *testing.T) (address string, _ <-chan string) {
-	l, mails := orPanic(net.Listen("tcp", "127.0.0.1:0")), make(chan string, 100)
-	t.Cleanup(func() { l.Close() })
-	serve := func(c *textproto.Conn) {
-		defer c.Close()
-		for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
-			line, _ := c.ReadLine()
-			if reply = "250 ok"; line == "QUIT" {
-				reply = "221 bye"
-			} else if line == "DATA" && c.PrintfLine("354 go on") == nil {
-				m := orPanic(mail.ReadMessage(c.DotReader()))
-				mails <- m.Header.Get("To") + " " + m.Header.Get("Subject") + "\n" + string(orPanic(io.ReadAll(quotedprintable.NewReader(m.Body))))
-			}
-		}
-	}
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			go serve(textproto.NewConn(conn))
-		}
-	}()
-	return l.Addr().String(), mails
-}
 
 func TestMail(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
-	smtp, mails := startSMTP(t)
+	relay, seen := smtp.Start(t), 0
 	tenant := r.cfg.Recovery.Tenant
 	describe := func(mail string) {
 		r.describe("ada, cleo@example.org", testTeams("5000USD/month", "off"))
@@ -64,17 +36,16 @@ func TestMail(t *testing.T) {
 	want := func(patterns ...string) {
 		t.Helper()
 		for len(patterns) > 0 {
-			select {
-			case got := <-mails:
-				t.Log(got)
-				i := slices.IndexFunc(patterns, func(p string) bool { return regexp.MustCompile("(?s)" + p).MatchString(got) })
-				if i < 0 || strings.Contains(got, "secret plan") {
-					t.Fatalf("got the mail above, want one of %q and no reason", patterns)
-				}
-				patterns = slices.Delete(patterns, i, i+1)
-			case <-time.After(time.Minute):
-				t.Fatalf("got no mail, want %q", patterns)
+			r.await(fmt.Sprintf("a mail with one of %q", patterns), func() bool { return len(relay.Mails()) > seen })
+			m := relay.Mails()[seen]
+			seen++
+			got := m.To + " " + m.Subject + "\n" + m.Body
+			t.Log(got)
+			i := slices.IndexFunc(patterns, func(p string) bool { return regexp.MustCompile("(?s)" + p).MatchString(got) })
+			if i < 0 || strings.Contains(got, "secret plan") {
+				t.Fatalf("got the mail above, want one of %q and no reason", patterns)
 			}
+			patterns = slices.Delete(patterns, i, i+1)
 		}
 	}
 
@@ -82,7 +53,7 @@ func TestMail(t *testing.T) {
 	if r.apply("create the tenant"); !strings.Contains(r.printed, "Nobody gets budget alerts") {
 		t.Errorf("got %q, want a line about mail", r.printed)
 	}
-	describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org}\n", smtp))
+	describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org}\n", relay.Addr))
 	r.apply("send mail from creto@example.org")
 	if r.apply(); strings.Contains(r.printed, "Nobody gets") || !strings.Contains(r.printed, "ada gets no mail") || strings.Contains(r.printed, "org gets no mail") {
 		t.Errorf("got %q, want a line only about ada's address", r.printed)
@@ -140,20 +111,20 @@ func TestMail(t *testing.T) {
 	invitations := []string{"invite ada", "invite cleo"} // the first ones have expired
 	for _, password := range []string{"first-password", "second-password"} {
 		writeTestFile(r.dir, "smtp.secret", password+"\n")
-		describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org, username: creto, password_file: smtp.secret}\n", smtp))
+		describe(fmt.Sprintf("mail: {smtp: %q, from: creto@example.org, username: creto, password_file: smtp.secret}\n", relay.Addr))
 		r.apply(append([]string{"send mail"}, invitations...)...)
 		r.apply()
 		if invitations = nil; strings.Contains(string(orPanic(os.ReadFile(TenantStatePath(r.cfg.File.Path)))), password) {
 			t.Error("the state file has the password")
 		}
 	}
-	if got := nodeConfig(r.cfg.File, r.cfg.Recovery, 0, func(name, _ string) string { return name }).Channels; got.SMTPRelay != smtp || got.AllowNetworks != nil {
-		t.Errorf("got %+v, want only the relay %s", got, smtp)
+	if got := nodeConfig(r.cfg.File, r.cfg.Recovery, 0, func(name, _ string) string { return name }).Channels; got.SMTPRelay != relay.Addr || got.AllowNetworks != nil {
+		t.Errorf("got %+v, want only the relay %s", got, relay.Addr)
 	}
 	describe("")
 	r.apply("remove the mail channel")
 	r.apply()
-	if len(mails) > 0 {
-		t.Errorf("got another mail: %s", <-mails)
+	if mails := relay.Mails(); len(mails) > seen {
+		t.Errorf("got another mail: %+v", mails[seen])
 	}
 }

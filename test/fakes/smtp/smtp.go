@@ -1,0 +1,90 @@
+// Package smtp is a mail server on loopback that accepts every mail. Unlike package mailpit, it
+// needs no other program.
+package smtp
+
+import (
+	"io"
+	"mime/quotedprintable"
+	"net"
+	"net/mail"
+	"net/textproto"
+	"slices"
+	"sync"
+	"testing"
+)
+
+// A Mail is a plain-text message, with its body decoded.
+type Mail struct{ To, Subject, Body string }
+
+// Server is a running mail server. Its methods are safe for concurrent use.
+type Server struct {
+	Addr string // HOST:PORT
+
+	mu    sync.Mutex
+	mails []Mail
+}
+
+// Start runs a server until the test ends.
+func Start(t testing.TB) *Server {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	s := &Server{Addr: l.Addr().String()}
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go s.serve(textproto.NewConn(conn))
+		}
+	}()
+	return s
+}
+
+// Mails returns all mails so far, in order of arrival.
+func (s *Server) Mails() []Mail {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.mails)
+}
+
+func (s *Server) serve(c *textproto.Conn) {
+	defer c.Close()
+	for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
+		command, err := c.ReadLine()
+		if err != nil {
+			return
+		}
+		reply = "250 ok"
+		switch command {
+		case "QUIT":
+			reply = "221 bye"
+		case "DATA":
+			if err := s.receive(c); err != nil {
+				reply = "554 " + err.Error()
+			}
+		}
+	}
+}
+
+func (s *Server) receive(c *textproto.Conn) error {
+	if err := c.PrintfLine("354 go on"); err != nil {
+		return err
+	}
+	m, err := mail.ReadMessage(c.DotReader())
+	if err != nil {
+		return err
+	}
+	body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mails = append(s.mails, Mail{To: m.Header.Get("To"), Subject: m.Header.Get("Subject"), Body: string(body)})
+	return nil
+}

@@ -1,0 +1,39 @@
+// Package wiki is an MCP server on loopback, built with the official SDK. Its one tool, whoami,
+// answers with the Authorization header that the server got.
+package wiki
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+// Server is a running MCP server.
+type Server struct {
+	URL string
+
+	calls atomic.Int64
+}
+
+// Start runs a server until the test ends.
+func Start(t testing.TB) *Server {
+	s, tools := new(Server), mcp.NewServer(&mcp.Implementation{Name: "wiki"}, nil)
+	tools.AddTool(&mcp.Tool{Name: "whoami", InputSchema: map[string]any{"type": "object"}}, s.whoami)
+	server := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return tools }, nil))
+	t.Cleanup(server.Close)
+	s.URL = server.URL
+	return s
+}
+
+// Calls returns how often the tool has run.
+func (s *Server) Calls() int { return int(s.calls.Load()) }
+
+func (s *Server) whoami(_ context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+	s.calls.Add(1)
+	text := &mcp.TextContent{Text: req.Extra.Header.Get("Authorization")}
+	return &mcp.CallToolResult{Content: []mcp.Content{text}}, nil
+}
