@@ -46,13 +46,13 @@ var products = map[string]product{
 			scripts + "{amounts,budget,cost,cost_rollups,enforce,forward*,import,load,meter,quota,quotanames,reverse,usage,watch}.txt",
 			guides + "{agents,budgets,enforcer,llm-prices,meters,migrate,usage}.md", "README.md", "test/docs/grpc_guide_test.go",
 			serverPackage + "/{budgets,clients,convert,enforcer,gateway,http,migrate,openapi,usagebatch}_test.go",
-			"test/{cluster/trace,console/overview,console/reports,python/client}_test.go", "test/{clients,inference,typescript}",
+			"test/{cluster/trace,console/overview,console/reports,python/client}_test.go", "test/{clients,company,inference,typescript}",
 		},
 	},
 	"inference": {
 		code: []string{"internal/inference", "internal/evidence/modelcall", "meter/inference", cli + "inference"},
 		tests: []string{
-			scripts + "{inference_proof,run,suite}.txt", "test/docs/inference_guide_test.go", "test/{clients,inference}",
+			scripts + "{inference_proof,run,suite}.txt", "test/docs/inference_guide_test.go", "test/{clients,company,inference}",
 			serverPackage + "/callproof_test.go", "test/{helm/guide,invariants/calls}_test.go",
 		},
 	},
@@ -64,7 +64,7 @@ var products = map[string]product{
 			serverPackage + "/{act,approval*,calltokens,channels*,enforcer,sandboxapprove,signin*}_test.go", cli + "goapprovals_test.go",
 			"test/{cluster/approval,cluster/backlog,docs/calltokens_guide,docs/frameworks_guide,invariants/quota,python/approvals}_test.go",
 			"test/clients/{supervised,written}_test.go", "test/docs/inference_guide_test.go",
-			"test/{approvals,console,mcp,typescript}", "test/inference/{faults,sites}_test.go",
+			"test/{approvals,company,console,mcp,typescript}", "test/inference/{faults,sites}_test.go",
 		},
 	},
 	"sandbox": {
@@ -88,7 +88,7 @@ var products = map[string]product{
 	},
 	"console": {
 		code:  []string{"internal/console"},
-		tests: []string{"test/console", guides + "console.md", serverPackage + "/{approval*,channels*,member_role,signin*}_test.go"},
+		tests: []string{"test/{company,console}", guides + "console.md", serverPackage + "/{approval*,channels*,member_role,signin*}_test.go"},
 	},
 	"timeline": { // its fields also appear in "creto event get" and in forwarded events
 		code: []string{"internal/timeline"},
@@ -99,14 +99,14 @@ var products = map[string]product{
 	"audit": {
 		code: []string{"internal/{audit,ocsf}"},
 		tests: []string{
-			scripts + "{audit,forward*,message_billing}.txt", guides + "{audit,siem}.md", "test/deploy",
+			scripts + "{audit,forward*,message_billing}.txt", guides + "{audit,siem}.md", "test/{company,deploy}",
 			serverPackage + "/audit_test.go", "test/inference/{faults,sites}_test.go",
 		},
 	},
 	"ops": {
 		code: []string{"internal/ops", cli + "update"},
 		tests: []string{
-			scripts + "{backup,suite}.txt", "test/{deploy,ops}", cli + "doctor_test.go",
+			scripts + "{backup,suite}.txt", "test/{company,deploy,ops}", cli + "doctor_test.go",
 			serverPackage + "/{backupschedule,renew,tls}_test.go", "test/{cluster/certificates,docs/airgap}_test.go",
 		},
 	},

@@ -1,0 +1,102 @@
+//go:build linux
+
+package company
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+// monthEnd: finance divides the cost among the teams and checks the providers' bills. The operator
+// archives the log, and the auditor verifies the archive and a pack offline.
+//
+// The cluster runs on the real clock, so the period is the days since the company was founded.
+func monthEnd(t *testing.T, c *company) {
+	from, to := c.founded.UTC().Format(time.DateOnly), time.Now().UTC().AddDate(0, 0, 2).Format(time.DateOnly)
+	finance, auditor := c.invite(t, "finance", "billing"), c.evidence.auditor
+
+	// The statement has every team, and adds up to each provider's bill.
+	query := url.Values{"format": {"csv"}, "table": {"statement"}, "from": {from}, "to": {to}}
+	statement := finance.browser.Get(t, c.console("/spend?"+query.Encode())).Body
+	byTeam, billed := sumCost(t, statement, "team"), map[string]int64{}
+	for _, team := range c.teams {
+		if byTeam[team] == 0 {
+			t.Fatalf("the statement has no cost of %s:\n%s", team, statement)
+		}
+	}
+	for _, call := range c.bills() {
+		billed[call.provider] += call.Cost
+	}
+	if diff := cmp.Diff(billed, sumCost(t, statement, "provider")); diff != "" {
+		t.Fatalf("cost by provider (-bills +statement):\n%s", diff)
+	}
+
+	// Every line of the providers' files matches a call.
+	reconciler := c.handOutToken(t, finance, "billing")
+	for name, p := range c.providers {
+		// The gateway records a probe some time after the provider has billed it.
+		expect.Eventually(t, "the reconciliation with "+name, func() error {
+			lines := billLines(p.Bill(), c.founded)
+			finance.write(t, name+".csv", "request_id,time,model,input_tokens,output_tokens,cost\n"+strings.Join(lines, ""))
+			r := reconciler.try(t, "inference", "reconcile", name+".csv", "--deployment", name,
+				"--from", from, "--to", to, "--fail-on-difference", "-o", "json")
+			var result struct {
+				Matched int
+				Counts  struct {
+					Probes int `json:"probe_lines"`
+				}
+			}
+			err := json.Unmarshal([]byte(r.stdout), &result)
+			if err != nil || r.code != 0 || result.Matched == 0 || result.Matched+result.Counts.Probes != len(lines) {
+				return fmt.Errorf("want all %d lines to match:\n%s", len(lines), r)
+			}
+			return nil
+		})
+	}
+
+	// Without this command, the cluster would archive the last events within an hour.
+	events := find(t, c.operator.authority.creto(t, "ledger", "archive"), `archived to index +([1-9]\d*)`)
+	c.evidence.verify(t, c.archive, "every event of tenant "+c.tenant+" before index "+events+" ")
+
+	c.handOutToken(t, auditor, "auditor").creto(t, "audit", "pack", "--from", from, "--out", "pack")
+	total := provider.Dollars(billed["anthropic"] + billed["openai"])
+	c.evidence.verify(t, "pack", "model calls: "+total+" USD for the period's calls")
+}
+
+// sumCost adds up a statement's cost, in billionths of a dollar, by the values of a column.
+func sumCost(t *testing.T, statement, column string) map[string]int64 {
+	t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(statement)).ReadAll()
+	expect.NoError(t, err)
+	key, cost := slices.Index(rows[0], column), slices.Index(rows[0], "cost")
+	sums := map[string]int64{}
+	for _, row := range rows[1:] {
+		if amount := billionths(t, row[cost]); amount != 0 { // tool calls are free
+			sums[row[key]] += amount
+		}
+	}
+	return sums
+}
+
+// billLines returns the lines of a provider's file, without its free token counts. The fake records
+// no times, so all lines get the same.
+func billLines(bill provider.Bill, at time.Time) (lines []string) {
+	for _, call := range bill.Calls {
+		if call.Cost > 0 {
+			lines = append(lines, fmt.Sprintf("%s,%s,%s,%d,%d,%s\n",
+				call.RequestID, at.UTC().Format(time.RFC3339), call.Model, call.Tokens.Input, call.Tokens.Output, provider.Dollars(call.Cost)))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,88 @@
+//go:build linux
+
+package company
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// chapters run in this order on one cluster. Each story is in its own file, chapter_*_test.go.
+var chapters = []chapter{
+	{name: "an engineer's day", story: engineersDay},
+	{name: "every team", story: everyTeam},
+	{name: "a budget request", story: budgetRequest},
+	{name: "a leaver", story: leaver},
+	{name: "a host stops", story: hostStops, leaves: stoppedHost},
+	{name: "the host returns", story: hostReturns},
+	{name: "a stream breaks", story: streamBreaks, leaves: unresolvedCall},
+	{name: "the call is resolved", story: callIsResolved},
+	{name: "month end", story: monthEnd},
+}
+
+type chapter struct {
+	name  string
+	story func(*testing.T, *company)
+	// leaves is all that is wrong after the story, including what earlier chapters left.
+	leaves fault
+}
+
+// A fault is what a chapter leaves wrong on purpose. The zero value is a healthy cluster.
+type fault struct {
+	stoppedHosts int
+	heldCalls    int // calls that still hold money, besides spares
+	// doctor has patterns for "CHECK: MESSAGE". Each must match a warning or failure, and each
+	// warning or failure must match one.
+	doctor []string
+	// setup is a pattern for its output. If it is empty, the cluster must match the file.
+	setup string
+}
+
+// checks run after every chapter. Each is in its own file, check_*_test.go.
+var checks = []struct {
+	name string
+	run  func(*testing.T, *company, fault)
+}{
+	{"every host serves a call", checkHosts},
+	{"a force-push waits", checkSupervision},
+	{"the ledger equals the bills", checkBills},
+	{"the first evidence verifies", checkEvidence},
+	{"doctor tells the truth", checkDoctor},
+	{"setup tells the truth", checkSetup},
+}
+
+var (
+	peopleFlag = flag.Int("people", 300, "number of people in TestCompany")
+	teamsFlag  = flag.Int("teams", 6, "number of teams in TestCompany")
+
+	transcriptFlag = flag.Bool("transcript", false, "log every command and its output")
+)
+
+func TestCompany(t *testing.T) {
+	lane.E2E(t)
+	runChapters(t, startCompany(t, size{people: *peopleFlag, teams: *teamsFlag}))
+}
+
+func TestLargeCompany(t *testing.T) {
+	lane.Long(t)
+	runChapters(t, startCompany(t, size{people: 3000, teams: 200}))
+}
+
+func runChapters(t *testing.T, c *company) {
+	for _, ch := range chapters {
+		passed := t.Run(ch.name, func(t *testing.T) {
+			ch.story(t, c)
+			for _, check := range checks {
+				if t.Failed() {
+					return
+				}
+				t.Run(check.name, func(t *testing.T) { check.run(t, c, ch.leaves) })
+			}
+		})
+		if !passed {
+			t.Fatalf("the chapter %q failed, so the later ones did not run", ch.name)
+		}
+	}
+}

@@ -1,0 +1,145 @@
+//go:build linux
+
+package company
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/oauth2-proxy/mockoidc"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+// userCookie is a browser's session at the identity provider. Its value is the person's name.
+const userCookie = "user"
+
+type object = map[string]any
+
+// The directory is the company's identity provider. People sign in there with OpenID Connect, and
+// it tells Creto about users and groups with SCIM. Its ID tokens name no groups.
+// User names are e-mail addresses, as in Entra ID and Okta.
+type directory struct {
+	company          *company
+	oidc             *mockoidc.MockOIDC
+	token, tokenFile string // for SCIM
+
+	mu sync.Mutex // mockoidc cannot serve two requests at once
+}
+
+func startDirectory(t *testing.T, c *company) *directory {
+	oidc, err := mockoidc.NewServer(nil)
+	expect.NoError(t, err)
+	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text(), tokenFile: c.path("scim.token")}
+	expect.NoError(t, os.WriteFile(d.tokenFile, []byte(d.token), 0o600))
+	expect.NoError(t, oidc.AddMiddleware(d.identify))
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	expect.NoError(t, err)
+	expect.NoError(t, oidc.Start(l, nil))
+	t.Cleanup(func() { _ = oidc.Server.Close() })
+	return d
+}
+
+// identify makes mockoidc sign in the person whose browser asks.
+func (d *directory) identify(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if r.URL.Path == mockoidc.AuthorizationEndpoint {
+			user, err := r.Cookie(userCookie)
+			if err != nil {
+				http.Error(w, "nobody is signed in at the identity provider", http.StatusUnauthorized)
+				return
+			}
+			name := user.Value
+			d.oidc.QueueUser(&mockoidc.MockUser{Subject: subject(name), PreferredUsername: address(name), Email: address(name), EmailVerified: true})
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// remember gives a person's browser a session at the identity provider.
+func (d *directory) remember(p *person) {
+	issuer, _ := url.Parse(d.oidc.Issuer()) // mockoidc made it from its address
+	p.browser.Client.Jar.SetCookies(issuer, []*http.Cookie{{Name: userCookie, Value: p.name, Path: "/"}})
+}
+
+func subject(name string) string { return "subject-of-" + name }
+func address(name string) string { return name + "@example.com" }
+
+// provision creates every user, several at a time, and then a group for each team.
+func (d *directory) provision(t *testing.T) {
+	t.Helper()
+	var requests errgroup.Group
+	requests.SetLimit(16)
+	for _, p := range d.company.people {
+		requests.Go(func() (err error) {
+			p.id, err = d.scim(http.MethodPost, "/Users", object{
+				"schemas":  []string{"urn:ietf:params:scim:schemas:core:2.0:User"},
+				"userName": address(p.name), "externalId": subject(p.name), "active": true,
+			})
+			return err
+		})
+	}
+	expect.NoError(t, requests.Wait())
+
+	members := map[string][]object{}
+	for _, p := range d.company.people {
+		members[p.team] = append(members[p.team], object{"value": p.id})
+	}
+	for _, team := range d.company.teams {
+		_, err := d.scim(http.MethodPost, "/Groups", object{
+			"schemas":     []string{"urn:ietf:params:scim:schemas:core:2.0:Group"},
+			"displayName": team, "members": members[team],
+		})
+		expect.NoError(t, err)
+	}
+}
+
+// deactivate reports that a person has left. They can still sign in at the identity provider, so
+// that only SCIM can end their access.
+func (d *directory) deactivate(t *testing.T, p *person) {
+	t.Helper()
+	_, err := d.scim(http.MethodPatch, "/Users/"+p.id, object{
+		"schemas":    []string{"urn:ietf:params:scim:api:messages:2.0:PatchOp"},
+		"Operations": []object{{"op": "replace", "path": "active", "value": false}},
+	})
+	expect.NoError(t, err)
+}
+
+// scim sends a request, and returns the ID of its resource.
+func (d *directory) scim(method, path string, resource object) (id string, _ error) {
+	body, err := json.Marshal(resource)
+	if err != nil {
+		return "", err
+	}
+	req, err := http.NewRequest(method, d.company.url+"/scim/v2"+path, bytes.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	req.Header = http.Header{"Authorization": {"Bearer " + d.token}, "Content-Type": {"application/scim+json"}}
+	resp, err := d.company.transport.RoundTrip(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return "", err
+	}
+	var stored struct{ ID string }
+	if resp.StatusCode >= http.StatusBadRequest || json.Unmarshal(answer, &stored) != nil {
+		return "", fmt.Errorf("SCIM %s %s %s: got %s\n%s", method, path, body, resp.Status, answer)
+	}
+	return stored.ID, nil
+}

@@ -1,0 +1,161 @@
+//go:build linux
+
+package company
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"text/template"
+	"time"
+
+	"github.com/creto-systems/creto/test/fakes/guardrail"
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/fakes/smtp"
+	"github.com/creto-systems/creto/test/fakes/wiki"
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/ports"
+)
+
+// maxEnforcedTeams is the most teams whose rules for `supervision: enforce` fit into one policy.
+const maxEnforcedTeams = 18
+
+const wikiKey = "wiki-key"
+
+type size struct{ people, teams int }
+
+// A company is the cluster, the services around it and the people who use it.
+type company struct {
+	root    *testing.T // owns whatever outlasts a chapter
+	bin     string
+	dir     string
+	founded time.Time
+
+	url       string // the one address of the cluster
+	tenant    string
+	hosts     []*host
+	transport *http.Transport // trusts the company's certificate
+
+	directory *directory
+	mail      *smtp.Server
+	providers map[string]*provider.Server // by their names in the set-up file
+	wiki      *wiki.Server
+	archive   string // directory
+
+	teams       []string
+	supervision string             // of every team
+	people      map[string]*person // by name
+	operator    *operator
+	admin       *person
+
+	evidence evidence // of the first chapter
+}
+
+// startCompany follows the deployment guide, and lets the identity provider add everybody.
+func startCompany(t *testing.T, s size) *company {
+	c := &company{
+		root: t, bin: binary(t), dir: t.TempDir(), founded: time.Now(), supervision: "enforce",
+		mail: smtp.Start(t), wiki: wiki.Start(t), archive: t.TempDir(),
+		providers: map[string]*provider.Server{"anthropic": startProvider(t, "anthropic"), "openai": startProvider(t, "openai")},
+	}
+	if s.teams > maxEnforcedTeams {
+		c.supervision = "record"
+	}
+	c.startNetwork(t, ports.Block(t))
+	c.directory = startDirectory(t, c)
+	c.hire(t, s)
+	c.operator = &operator{shell: c.newShell("operator", "CRETO_PASSPHRASE_FILE=passphrase")}
+	c.writeSetupFile(t)
+
+	c.tenant = find(t, c.operator.creto(t, "setup", "creto.yaml"), `/console/oidc/(\w+)/callback`)
+	c.operator.cheapenRecoveryFile(t)
+	for _, h := range c.hosts {
+		h.install(t, filepath.Join(c.operator.home, "cluster", h.name))
+		h.start(t)
+	}
+	for _, h := range c.hosts {
+		h.awaitListener(t)
+	}
+	printed := c.operator.creto(t, "setup", "creto.yaml", "--yes")
+	c.operator.exportKeys(t)
+
+	c.admin = c.newPerson("platform-lead", "")
+	c.admin.acceptInvitation(t, printed)
+	c.directory.provision(t)
+	for _, h := range c.hosts {
+		c.awaitGateway(t, h)
+	}
+	return c
+}
+
+func startProvider(t *testing.T, name string) *provider.Server {
+	p, err := provider.Start(provider.Options{Key: name + "-key", KeepRequests: true})
+	expect.NoError(t, err)
+	t.Cleanup(p.Close)
+	p.SetPlan(proposeCommands)
+	return p
+}
+
+// writeSetupFile writes creto.yaml and the files that it names on the operator's workstation.
+func (c *company) writeSetupFile(t *testing.T) {
+	var hosts []string
+	for _, h := range c.hosts {
+		hosts = append(hosts, fmt.Sprintf("%q", h.addr))
+	}
+	file, err := template.ParseFiles("testdata/creto.yaml")
+	expect.NoError(t, err)
+	var text strings.Builder
+	expect.NoError(t, file.Option("missingkey=error").Execute(&text, map[string]any{
+		"URL": c.url, "Hosts": strings.Join(hosts, ", "), "Teams": c.teams, "Supervision": c.supervision,
+		"Issuer": c.directory.oidc.Issuer(), "ClientID": c.directory.oidc.ClientID, "SCIMTokenFile": c.directory.tokenFile,
+		"Anthropic": c.providers["anthropic"].URL, "OpenAI": c.providers["openai"].URL,
+		"Guardrail": guardrail.Start(t), "Wiki": c.wiki.URL, "SMTP": c.mail.Addr, "Archive": c.archive,
+	}))
+	for name, text := range map[string]string{
+		"creto.yaml":    text.String(),
+		"passphrase":    recoveryPassphrase,
+		"prices.json":   string(provider.CodingPriceList()),
+		"oidc.secret":   c.directory.oidc.ClientSecret,
+		"anthropic.key": "anthropic-key",
+		"openai.key":    "openai-key",
+		"wiki.key":      wikiKey,
+		"tls.crt":       readFile(t, c.path("tls.crt")),
+		"tls.key":       readFile(t, c.path("tls.key")),
+	} {
+		c.operator.write(t, name, text)
+	}
+}
+
+// needEnforcement skips a test of something that only waits under `supervision: enforce`.
+func (c *company) needEnforcement(t *testing.T) {
+	t.Helper()
+	if c.supervision != "enforce" {
+		t.Skipf("not checked: %d teams can only use supervision: record, because at most %d can enforce", len(c.teams), maxEnforcedTeams)
+	}
+}
+
+// console returns the URL of one of the tenant's console pages.
+func (c *company) console(path string) string { return c.url + "/console/t/" + c.tenant + path }
+
+// invite has the admin invite somebody who is in no team, with a role. They accept.
+func (c *company) invite(t *testing.T, name, role string) *person {
+	t.Helper()
+	page := c.admin.browser.Confirm(t, c.console("/people/new"), url.Values{"name": {name}, "role": {role}})
+	p := c.newPerson(name, "")
+	p.acceptInvitation(t, page.Body)
+	return p
+}
+
+func (c *company) path(name string) string { return filepath.Join(c.dir, name) }
+
+// mkdir returns a directory that lasts as long as the company.
+func (c *company) mkdir(name string) string {
+	if err := os.MkdirAll(c.path(name), 0o700); err != nil {
+		panic(err)
+	}
+	return c.path(name)
+}

@@ -1,0 +1,116 @@
+//go:build linux
+
+package company
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+// logLines is how much of each node's log a failed test prints.
+const logLines = 40
+
+// A host is a machine that runs one `creto server` process.
+type host struct {
+	*shell
+	name string
+	addr string // as in the set-up file
+	api  string // where it serves the company's URL
+
+	server *exec.Cmd // nil while the node is stopped
+}
+
+func (c *company) newHost(name, addr, api string) *host {
+	h := &host{shell: c.newShell(name), name: name, addr: addr, api: api}
+	c.root.Cleanup(func() {
+		if h.server != nil {
+			_ = h.server.Process.Kill() // fails only if it has crashed, which the log shows
+			_ = h.server.Wait()
+		}
+		if c.root.Failed() {
+			c.root.Logf("end of the log of %s:\n%s", name, h.logTail())
+		}
+	})
+	return h
+}
+
+// runningHosts returns the hosts that no chapter has stopped.
+func (c *company) runningHosts() (running []*host) {
+	for _, h := range c.hosts {
+		if h.server != nil {
+			running = append(running, h)
+		}
+	}
+	return running
+}
+
+// install moves a node's directory from the operator's workstation to the host.
+func (h *host) install(t *testing.T, dir string) {
+	t.Helper()
+	expect.NoError(t, os.Rename(dir, h.path("data")))
+}
+
+func (h *host) start(t *testing.T) {
+	t.Helper()
+	log, err := os.OpenFile(h.path("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	expect.NoError(t, err)
+	defer log.Close()
+	server := h.command(context.Background(), "server", "--dir", "data") // it outlasts the chapter
+	server.Stdout, server.Stderr = log, log
+	expect.NoError(t, server.Start())
+	h.server = server
+}
+
+func (h *host) awaitListener(t *testing.T) {
+	t.Helper()
+	expect.Eventually(t, h.name+" listens", func() error {
+		conn, err := net.Dial("tcp", h.api)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
+// awaitGateway waits until a host's inference gateway has started, and so refuses an unknown key.
+func (c *company) awaitGateway(t *testing.T, h *host) {
+	t.Helper()
+	h.awaitListener(t)
+	expect.Eventually(t, "the gateway of "+h.name, func() error {
+		if r := c.modelsAt(h, "unknown").claude(t, "Hello."); r.status != http.StatusUnauthorized {
+			return errors.New(r.String())
+		}
+		return nil
+	})
+}
+
+// stop stops the node as systemd would, and expects a clean exit.
+func (h *host) stop(t *testing.T) {
+	t.Helper()
+	server := h.server
+	h.server = nil
+	expect.NoError(t, server.Process.Signal(syscall.SIGTERM))
+	expect.NoError(t, waitOrKill(server))
+}
+
+func (h *host) logTail() string {
+	log, err := os.ReadFile(h.path("log"))
+	if err != nil {
+		return err.Error()
+	}
+	// A leader reports a stopped node several times a second.
+	lines := slices.DeleteFunc(strings.SplitAfter(string(log), "\n"), func(line string) bool {
+		return strings.Contains(line, "part=raft") && strings.Contains(line, `msg="failed to `)
+	})
+	return strings.Join(lines[max(0, len(lines)-logLines):], "")
+}

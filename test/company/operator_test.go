@@ -1,0 +1,47 @@
+//go:build linux
+
+package company
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+const recoveryPassphrase = "the operator's passphrase"
+
+// The operator has the set-up file, the recovery file and its passphrase.
+type operator struct {
+	*shell
+	// These use keys from the recovery file. The checks read with them. A story may use them only
+	// for a task that the set-up reference lists under "Keys for rare tasks".
+	clusterAdmin, authority *shell
+}
+
+// cheapenRecoveryFile encrypts the file again with the lowest cost. Setup runs after every chapter,
+// and would otherwise spend a second and 256 MiB on the passphrase each time.
+func (o *operator) cheapenRecoveryFile(t *testing.T) {
+	t.Helper()
+	ask := func() (string, error) { return recoveryPassphrase, nil }
+	plain, err := passphrase.Decrypt([]byte(readFile(t, o.path("creto.recovery"))), ask)
+	expect.NoError(t, err)
+	cheap, err := passphrase.Encrypt(plain, recoveryPassphrase, 1)
+	expect.NoError(t, err)
+	o.write(t, "creto.recovery", string(cheap))
+}
+
+func (o *operator) exportKeys(t *testing.T) {
+	t.Helper()
+	o.creto(t, "setup", "creto.yaml", "--export", "keys")
+	o.clusterAdmin = o.with("CRETO_CONFIG=keys/admin/config.yaml")
+	o.authority = o.with("CRETO_CONFIG=keys/authority/config.yaml")
+}
+
+// handOutToken gives a person a read token with one role, and returns their shell with it. A login
+// acts only as the person's agent, so finance and auditors need one for the CLI.
+func (c *company) handOutToken(t *testing.T, p *person, role string) *shell {
+	t.Helper()
+	c.operator.authority.creto(t, "token", "create", "--role", role, "--ttl", "24h", "--out", p.path("token"))
+	return p.with("CRETO_ADDR="+c.url, "CRETO_TENANT="+c.tenant, "CRETO_TOKEN_FILE=token")
+}

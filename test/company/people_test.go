@@ -1,0 +1,133 @@
+//go:build linux
+
+package company
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/fakes/smtp"
+	"github.com/creto-systems/creto/test/internal/browser"
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+// cast lists the people whom the chapters name. Everybody else is called like research-7.
+var cast = []struct{ name, team string }{
+	{"ada", "engineering"},  // has the first chapter's day
+	{"ben", "engineering"},  // approves her force-push
+	{"cleo", "engineering"}, // works in the checks
+	{"dan", "engineering"},  // denies her force-pushes
+	{"eve", "research"},     // runs out of budget
+	{"mia", "research"},     // manages her team
+	{"leo", "research"},     // leaves
+}
+
+// A person has a laptop and a browser, and at first no access to Creto.
+type person struct {
+	*shell
+	company    *company
+	name, team string
+	id         string // from SCIM
+	browser    *browser.Browser
+	token      string // of the last login
+}
+
+// hire names the teams and fills them evenly.
+func (c *company) hire(t *testing.T, s size) {
+	if s.teams < 2 || s.people < s.teams+len(cast) {
+		t.Fatalf("want at least 2 teams, and %d more people than teams", len(cast))
+	}
+	c.teams, c.people = []string{"engineering", "research"}, map[string]*person{}
+	for len(c.teams) < s.teams {
+		c.teams = append(c.teams, fmt.Sprint("team", len(c.teams)+1))
+	}
+	for _, member := range cast {
+		c.people[member.name] = c.newPerson(member.name, member.team)
+	}
+	for i := range s.people - len(cast) {
+		team := c.teams[i%s.teams]
+		name := fmt.Sprint(team, "-", i/s.teams+1)
+		c.people[name] = c.newPerson(name, team)
+	}
+}
+
+func (c *company) newPerson(name, team string) *person {
+	p := &person{shell: c.newShell(name), company: c, name: name, team: team, browser: browser.New(name, c.transport)}
+	c.directory.remember(p)
+	return p
+}
+
+// tryLogin runs `creto login`, and opens the URL that it prints in the person's browser.
+func (p *person) tryLogin(t *testing.T) result {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := p.with("BROWSER=/bin/true").command(ctx, "login", p.company.url)
+	cmd.Stdout = &stdout
+	pipe, err := cmd.StderrPipe()
+	expect.NoError(t, err)
+	expect.NoError(t, cmd.Start())
+	for lines := bufio.NewScanner(io.TeeReader(pipe, &stderr)); lines.Scan(); {
+		if page := strings.TrimSpace(lines.Text()); strings.HasPrefix(page, p.company.url) {
+			resp, err := p.browser.Client.Get(page) // the command reports a refusal
+			expect.NoError(t, err)
+			expect.NoError(t, resp.Body.Close())
+		}
+	}
+	_ = cmd.Wait() // the result has the exit code
+	return result{p.name + "$ creto login " + p.company.url, stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+}
+
+func (p *person) login(t *testing.T) {
+	t.Helper()
+	if r := p.tryLogin(t); r.code != 0 {
+		t.Fatal(r)
+	}
+	p.token = strings.TrimSpace(p.creto(t, "auth", "token"))
+}
+
+// signIn starts a console session.
+func (p *person) signIn(t *testing.T) {
+	t.Helper()
+	p.browser.Get(t, p.company.url+"/console/oidc/"+p.company.tenant+"/signin")
+}
+
+// acceptInvitation opens the invitation in a text, and creates a passkey.
+func (p *person) acceptInvitation(t *testing.T, text string) {
+	t.Helper()
+	p.browser.AcceptInvitation(t, find(t, text, `https://[^\s"]+/console/invitation#[^\s"<]+`))
+}
+
+// decide approves or denies a request in the console, and returns the page that the person saw.
+func (p *person) decide(t *testing.T, request, choice string) string {
+	t.Helper()
+	return p.browser.Decide(t, p.company.console("/approvals/"+request), url.Values{"choice": {choice}}).Body
+}
+
+// awaitMail waits for a mail to the person whose subject or body matches a pattern.
+func (p *person) awaitMail(t *testing.T, pattern string) (found smtp.Mail) {
+	t.Helper()
+	matches := regexp.MustCompile(pattern).MatchString
+	expect.Eventually(t, fmt.Sprintf("a mail to %s about %q", p.name, pattern), func() error {
+		var others []string
+		for _, m := range p.company.mail.Mails() {
+			if m.To != "<"+address(p.name)+">" {
+				continue
+			}
+			if matches(m.Subject + "\n" + m.Body) {
+				found = m
+				return nil
+			}
+			others = append(others, m.Subject)
+		}
+		return fmt.Errorf("got only %q", others)
+	})
+	return found
+}

@@ -1,0 +1,35 @@
+# The company's set-up file. The test fills in the addresses and the teams.
+url: {{.URL}}
+hosts: [{{.Hosts}}]
+tls: {cert_file: tls.crt, key_file: tls.key}
+sign_in: {issuer: "{{.Issuer}}", client_id: "{{.ClientID}}", client_secret_file: oidc.secret}
+mail: {smtp: "{{.SMTP}}", from: creto@example.com}
+admins: [platform-lead]
+prices: prices.json
+providers:
+  - name: anthropic
+    provider: anthropic
+    url: {{.Anthropic}}
+    key_file: anthropic.key
+    guardrail: {name: dlp, url: "{{.Guardrail}}", timeout: 1m}
+  - name: openai
+    provider: openai
+    url: {{.OpenAI}}
+    key_file: openai.key
+    guardrail: {name: dlp, url: "{{.Guardrail}}", timeout: 1m}
+mcp_servers:
+  - {name: wiki, url: "{{.Wiki}}", key_file: wiki.key}
+archive: file://{{.Archive}}
+
+# A member's budget is a rolling window, so that the end of a month cannot reset it in mid-story.
+teams:
+{{- range .Teams}}
+  - {name: {{.}}, group: {{.}}, budget: 5000USD/month, member_budget: 5USD/7d, supervision: {{$.Supervision}}}
+{{- end}}
+
+node:
+  console: {oidc: [{scopes: [profile, email, groups], scim_token_file: "{{.SCIMTokenFile}}"}]}
+  # The rest suits a test machine: it may have no time daemon, little disk and a long TMPDIR.
+  time: {max_error: 100ms}
+  disk: {min_free_percent: -1, ballast_bytes: -1}
+  listen: {admin: "off"}
