@@ -90,13 +90,15 @@ func testContinue(t *testing.T, bin, release, mode string) {
 		if a.level() >= 5 {
 			u.continueConnection(mocks, mode == "restored")
 			u.continueSCIM()
-			u.continueSpares()
 		}
 		if a.level() >= 4 {
 			u.continuePayment(payments)
 			u.continueSignIn()
 			u.continuePasskeys()
 			u.continueToolCalls()
+			if a.level() >= 5 {
+				u.continueSpares(mode == "finalized")
+			}
 			u.continueCalls()
 		}
 		u.passDeadlines()
@@ -244,7 +246,11 @@ func (u *user) expect(line, field, value string) {
 func (u *user) await(line, field, value string) {
 	u.t.Helper()
 	check(u.t, cluster.Eventually(u.t.Context(), 2*time.Minute, line, func(context.Context) error {
-		return u.match(line, field, value)
+		err := u.match(line, field, value)
+		if err != nil {
+			time.Sleep(500 * time.Millisecond) // each try starts a process
+		}
+		return err
 	}))
 }
 

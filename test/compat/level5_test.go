@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
@@ -87,12 +86,14 @@ func (u *user) continueSCIM() {
 }
 
 // continueSpares ends the spare that the release's killed gateway held. The current gateway then
-// makes two calls on that data directory, and returns its own spare.
-func (u *user) continueSpares() {
+// makes two calls on that data directory, and returns its own spare. With expire, the gateway starts
+// only after the spare's lease has ended, which takes 25 seconds from the node's election.
+func (u *user) continueSpares(expire bool) {
 	t := u.t
 	const unresolved = "inference calls --unresolved --agent eager"
-	u.Clock.Advance(time.Minute)
-	u.await(unresolved, "id", u.vars["HELD_SPARE"])
+	if expire {
+		u.await(unresolved, "id", u.vars["HELD_SPARE"])
+	}
 	func() {
 		g := u.serveGateway(filepath.Join(u.files, "gateway/ahead.yaml"), u.vars["AHEAD_CLUSTER"])
 		defer g.stop() // waits for the settlements
