@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -61,6 +62,14 @@ func goBreaks(released, current *apidiff.Module) (breaks []string) {
 		"./ledger.SupportedLevel: value changed from 5 to 6",
 		"./ledger/level.Supported: value changed from 5 to 6",
 		"./ledger/verify.MaxFeatureLevel: value changed from 5 to 6",
+	}
+	// Programs outside the module cannot import this package, so its path is not part of the API.
+	const before, after = modulePath + "/internal/segment.", modulePath + "/internal/lib/segment."
+	for _, field := range []struct{ name, typ string }{
+		{"ArchiveStep.Segment", "*%sSegment"}, {"ArchivedSegment.Segment", "%sSegment"},
+		{"SegmentDraft.Parts", "[4]%sPartWriter"}, {"SegmentDraft.Segment", "%sSegment"},
+	} {
+		allowed = append(allowed, fmt.Sprintf("./ledger.%s: changed from "+field.typ+" to "+field.typ, field.name, before, after))
 	}
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
 		if !c.Compatible && !slices.Contains(allowed, c.Message) {
