@@ -20,5 +20,5 @@ func hostStops(t *testing.T, c *company) {
 // checks show.
 func hostReturns(t *testing.T, c *company) {
 	c.hosts[0].start(t)
-	c.awaitGateway(t, c.hosts[0])
+	c.hosts[0].awaitListener(t)
 }

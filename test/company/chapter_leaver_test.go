@@ -3,7 +3,7 @@
 package company
 
 import (
-	"fmt"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -32,14 +32,15 @@ func leaver(t *testing.T, c *company) {
 	for _, h := range c.hosts {
 		expect.Eventually(t, h.name+" refuses him", func() error {
 			if r := c.modelsAt(h, leo.token).claude(t, "Hello."); r.status != http.StatusUnauthorized {
-				return fmt.Errorf("got %s", r)
+				return errors.New(r.String())
 			}
 			return nil
 		})
 		expect.Until(t, h.name+" ends his console session", func() bool { return !leo.hasConsoleAt(t, h) })
 	}
 	session.claude(t, "Are you there?").want(t, http.StatusUnauthorized)
-	if r := session.hook(t, "PreToolUse", object{"id": "toolu_last", "name": "Bash", "input": object{"command": "git status"}}); r.code != 2 {
+	call := object{"id": "toolu_last", "name": "Bash", "input": object{"command": "git status"}}
+	if r := session.hook(t, "PreToolUse", call); r.code != 2 {
 		t.Fatalf("want the hook to block his tool call:\n%s", r)
 	}
 	if r := leo.tryLogin(t); r.code == 0 || !strings.Contains(r.stderr, "deactivated your access") {

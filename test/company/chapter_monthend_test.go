@@ -94,8 +94,8 @@ func sumCost(t *testing.T, statement, column string) map[string]int64 {
 func billLines(bill provider.Bill, at time.Time) (lines []string) {
 	for _, call := range bill.Calls {
 		if call.Cost > 0 {
-			lines = append(lines, fmt.Sprintf("%s,%s,%s,%d,%d,%s\n",
-				call.RequestID, at.UTC().Format(time.RFC3339), call.Model, call.Tokens.Input, call.Tokens.Output, provider.Dollars(call.Cost)))
+			lines = append(lines, fmt.Sprintf("%s,%s,%s,%d,%d,%s\n", call.RequestID, at.UTC().Format(time.RFC3339),
+				call.Model, call.Tokens.Input, call.Tokens.Output, provider.Dollars(call.Cost)))
 		}
 	}
 	return lines

@@ -62,10 +62,12 @@ func compareCalls(t *testing.T, calls []ledgerCall, bills map[string]billedCall,
 		}
 	}
 	for id, billed := range bills {
-		problems = append(problems, fmt.Errorf("the ledger lacks %s, for which %s billed %s USD", id, billed.provider, provider.Dollars(billed.Cost)))
+		problems = append(problems, fmt.Errorf("the ledger lacks %s, for which %s billed %s USD",
+			id, billed.provider, provider.Dollars(billed.Cost)))
 	}
 	if matched == 0 || unresolved != wantUnresolved {
-		problems = append(problems, fmt.Errorf("%d calls match and %d are unresolved, want some and %d", matched, unresolved, wantUnresolved))
+		problems = append(problems, fmt.Errorf("%d calls match and %d are unresolved, want some and %d",
+			matched, unresolved, wantUnresolved))
 	}
 	return errors.Join(problems...)
 }

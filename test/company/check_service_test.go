@@ -2,13 +2,7 @@
 
 package company
 
-import (
-	"fmt"
-	"net/http"
-	"testing"
-
-	"github.com/creto-systems/creto/test/internal/expect"
-)
+import "testing"
 
 // checkHosts has Cleo call both providers through each host that runs.
 func checkHosts(t *testing.T, c *company, left fault) {
@@ -19,15 +13,7 @@ func checkHosts(t *testing.T, c *company, left fault) {
 	cleo := c.people["cleo"]
 	cleo.login(t)
 	for _, h := range running {
-		// A node without a leader asks its clients to retry.
-		expect.Eventually(t, "a call through "+h.name, func() error {
-			r := c.modelsAt(h, cleo.token).claude(t, "Hello.")
-			if r.status == http.StatusServiceUnavailable {
-				return fmt.Errorf("got %s", r)
-			}
-			r.wantAnswer(t)
-			return nil
-		})
+		c.modelsAt(h, cleo.token).claude(t, "Hello.").wantAnswer(t)
 		c.modelsAt(h, cleo.token).gpt(t, "Hello.").wantAnswer(t)
 	}
 }

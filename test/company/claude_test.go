@@ -174,7 +174,8 @@ func (s *claudeSession) hook(t *testing.T, event string, call object) result {
 	}
 	command := settings.Hooks[event][0].Hooks[0].Command
 	input := marshal(t, object{
-		"hook_event_name": event, "session_id": s.session, "tool_use_id": call["id"], "tool_name": call["name"], "tool_input": call["input"],
+		"hook_event_name": event, "session_id": s.session,
+		"tool_use_id": call["id"], "tool_name": call["name"], "tool_input": call["input"],
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -28,7 +28,7 @@ type object = map[string]any
 
 // The directory is the company's identity provider. People sign in there with OpenID Connect, and
 // it tells Creto about users and groups with SCIM. Its ID tokens name no groups.
-// User names are e-mail addresses, as in Entra ID and Okta.
+// User names are e-mail addresses, as in Entra ID and Okta. Creto sends a SCIM user's mail there.
 type directory struct {
 	company          *company
 	oidc             *mockoidc.MockOIDC
@@ -61,8 +61,9 @@ func (d *directory) identify(next http.Handler) http.Handler {
 				http.Error(w, "nobody is signed in at the identity provider", http.StatusUnauthorized)
 				return
 			}
-			name := user.Value
-			d.oidc.QueueUser(&mockoidc.MockUser{Subject: subject(name), PreferredUsername: address(name), Email: address(name), EmailVerified: true})
+			d.oidc.QueueUser(&mockoidc.MockUser{
+				Subject: subject(user.Value), PreferredUsername: address(user.Value), Email: address(user.Value), EmailVerified: true,
+			})
 		}
 		next.ServeHTTP(w, r)
 	})

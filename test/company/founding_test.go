@@ -86,9 +86,6 @@ func startCompany(t *testing.T, s size) *company {
 	c.admin = c.newPerson("platform-lead", "")
 	c.admin.acceptInvitation(t, printed)
 	c.directory.provision(t)
-	for _, h := range c.hosts {
-		c.awaitGateway(t, h)
-	}
 	return c
 }
 
@@ -134,7 +131,8 @@ func (c *company) writeSetupFile(t *testing.T) {
 func (c *company) needEnforcement(t *testing.T) {
 	t.Helper()
 	if c.supervision != "enforce" {
-		t.Skipf("not checked: %d teams can only use supervision: record, because at most %d can enforce", len(c.teams), maxEnforcedTeams)
+		t.Skipf("not checked: %d teams can only use supervision: record, because at most %d can enforce",
+			len(c.teams), maxEnforcedTeams)
 	}
 }
 

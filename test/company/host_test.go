@@ -4,9 +4,7 @@ package company
 
 import (
 	"context"
-	"errors"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -79,18 +77,6 @@ func (h *host) awaitListener(t *testing.T) {
 			return err
 		}
 		return conn.Close()
-	})
-}
-
-// awaitGateway waits until a host's inference gateway has started, and so refuses an unknown key.
-func (c *company) awaitGateway(t *testing.T, h *host) {
-	t.Helper()
-	h.awaitListener(t)
-	expect.Eventually(t, "the gateway of "+h.name, func() error {
-		if r := c.modelsAt(h, "unknown").claude(t, "Hello."); r.status != http.StatusUnauthorized {
-			return errors.New(r.String())
-		}
-		return nil
 	})
 }
 

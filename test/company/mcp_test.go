@@ -27,7 +27,8 @@ func (s *claudeSession) startMCPCall(t *testing.T, server, tool string) (wait fu
 	}
 	expect.NoError(t, json.Unmarshal([]byte(s.expand(s.flag("--mcp-config"))), &config))
 	entry := config.MCPServers["creto-"+server]
-	transport := &mcp.StreamableClientTransport{Endpoint: entry.URL, HTTPClient: &http.Client{Transport: withHeaders(entry.Headers)}}
+	client := &http.Client{Transport: withHeaders(entry.Headers)}
+	transport := &mcp.StreamableClientTransport{Endpoint: entry.URL, HTTPClient: client}
 
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	var text string

@@ -5,6 +5,7 @@ package company
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -78,7 +79,20 @@ func request(model, prompt string, options []object) object {
 	return body
 }
 
-func (m modelClient) post(t *testing.T, path string, request object) reply {
+// post repeats a request after status 503, as the libraries do. A node answers so while it starts,
+// and on a busy machine while the cluster elects a leader or cannot certify the time.
+func (m modelClient) post(t *testing.T, path string, request object) (r reply) {
+	t.Helper()
+	expect.Eventually(t, "an available gateway", func() error {
+		if r = m.postOnce(t, path, request); r.status == http.StatusServiceUnavailable {
+			return errors.New(r.String())
+		}
+		return nil
+	})
+	return r
+}
+
+func (m modelClient) postOnce(t *testing.T, path string, request object) reply {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, m.url+path, bytes.NewReader(marshal(t, request)))
 	expect.NoError(t, err)
@@ -90,7 +104,10 @@ func (m modelClient) post(t *testing.T, path string, request object) reply {
 	expect.NoError(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	return reply{url: m.url + path, status: resp.StatusCode, callID: resp.Header.Get("Creto-Call-Id"), body: string(body), err: err}
+	return reply{
+		url: m.url + path, status: resp.StatusCode, callID: resp.Header.Get("Creto-Call-Id"),
+		body: string(body), err: err,
+	}
 }
 
 func marshal(t *testing.T, v any) []byte {

@@ -20,11 +20,11 @@ import (
 // cast lists the people whom the chapters name. Everybody else is called like research-7.
 var cast = []struct{ name, team string }{
 	{"ada", "engineering"},  // has the first chapter's day
-	{"ben", "engineering"},  // approves her force-push
+	{"ben", "engineering"},  // approves Ada's force-push
 	{"cleo", "engineering"}, // works in the checks
-	{"dan", "engineering"},  // denies her force-pushes
+	{"dan", "engineering"},  // denies Cleo's force-pushes
 	{"eve", "research"},     // runs out of budget
-	{"mia", "research"},     // manages her team
+	{"mia", "research"},     // manages Eve's team
 	{"leo", "research"},     // leaves
 }
 

@@ -124,7 +124,8 @@ func binary(t *testing.T) string {
 		return bin
 	}
 	bin := filepath.Join(t.TempDir(), "creto")
-	if r := runCommand(t, "$ go build", exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../../cmd/creto")); r.code != 0 {
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../../cmd/creto")
+	if r := runCommand(t, "$ go build", build); r.code != 0 {
 		t.Fatal(r)
 	}
 	return bin
