@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/oauth2-proxy/mockoidc"
 	"golang.org/x/sync/errgroup"
@@ -118,8 +120,22 @@ func (d *directory) deactivate(t *testing.T, p *person) {
 	expect.NoError(t, err)
 }
 
-// scim sends a request, and returns the ID of its resource.
-func (d *directory) scim(method, path string, resource object) (id string, _ error) {
+// errSCIMFailure is a failure of the cluster, such as an election, after which a request is repeated.
+var errSCIMFailure = errors.New("the cluster failed")
+
+// scim sends a request, and returns the ID of its resource. It retries as identity providers do.
+func (d *directory) scim(method, path string, resource object) (id string, err error) {
+	retry := time.NewTicker(100 * time.Millisecond)
+	defer retry.Stop()
+	for deadline := time.Now().Add(patience); ; <-retry.C {
+		id, err = d.scimOnce(method, path, resource)
+		if !errors.Is(err, errSCIMFailure) || time.Now().After(deadline) {
+			return id, err
+		}
+	}
+}
+
+func (d *directory) scimOnce(method, path string, resource object) (id string, _ error) {
 	body, err := json.Marshal(resource)
 	if err != nil {
 		return "", err
@@ -139,7 +155,10 @@ func (d *directory) scim(method, path string, resource object) (id string, _ err
 		return "", err
 	}
 	var stored struct{ ID string }
-	if resp.StatusCode >= http.StatusBadRequest || json.Unmarshal(answer, &stored) != nil {
+	switch {
+	case resp.StatusCode >= http.StatusInternalServerError:
+		return "", fmt.Errorf("SCIM %s %s: %w: %s", method, path, errSCIMFailure, answer)
+	case resp.StatusCode >= http.StatusBadRequest, json.Unmarshal(answer, &stored) != nil:
 		return "", fmt.Errorf("SCIM %s %s %s: got %s\n%s", method, path, body, resp.Status, answer)
 	}
 	return stored.ID, nil

@@ -29,7 +29,8 @@ teams:
 
 node:
   console: {oidc: [{scopes: [profile, email, groups], scim_token_file: "{{.SCIMTokenFile}}"}]}
-  # The rest suits a test machine: it may have no time daemon, little disk and a long TMPDIR.
-  time: {max_error: 100ms}
+  # The hosts share one clock. A small error leaves a busy machine more time to certify it.
+  time: {max_error: 1ms}
+  # A test machine may have little disk, and a TMPDIR that is too long for a socket.
   disk: {min_free_percent: -1, ballast_bytes: -1}
   listen: {admin: "off"}
