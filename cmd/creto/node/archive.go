@@ -34,11 +34,7 @@ func (c archiveCluster) Anchor(ctx context.Context, tenant nhi.ID, index uint64)
 	if err := c.s.waitPublished(ctx, tenant, index); err != nil {
 		return ledger.Anchor{}, err
 	}
-	head, note := c.s.checkpoint()
-	if note == nil {
-		return ledger.Anchor{}, errNotPublished
-	}
-	return ledger.Anchor{Size: head.Size, Note: note}, nil
+	return c.s.anchor()
 }
 
 // archiveService implements ArchiveService.

@@ -67,11 +67,11 @@ func TestSlowExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	open := func() *export {
-		snap, err := s.ledger.Read()
+		snap, at, err := readAnchored(s.ledger, s.anchor)
 		if err != nil {
 			t.Fatal(err)
 		}
-		e, err := s.openExport(snap, &cretov1.ExportRequest{Tenant: c.Tenant[:], WithPayloads: true})
+		e, err := s.openExport(snap, at, &cretov1.ExportRequest{Tenant: c.Tenant[:], WithPayloads: true})
 		if err != nil {
 			t.Fatal(err)
 		}

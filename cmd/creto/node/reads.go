@@ -289,13 +289,30 @@ func (s *Server) sealedEpoch(tenant nhi.ID, index uint64) (uint64, error) {
 	return epoch, err
 }
 
-// anchor is the published checkpoint that proofs end in, as far as a snapshot reaches.
-func (s *Server) anchor(snap *ledger.Snapshot) (ledger.Anchor, error) {
+// anchor returns the newest published checkpoint, which proofs end in.
+func (s *Server) anchor() (ledger.Anchor, error) {
 	h, note := s.checkpoint()
-	if note == nil || h.Size > snap.Epoch() {
+	if note == nil {
 		return ledger.Anchor{}, errNotPublished
 	}
 	return ledger.Anchor{Size: h.Size, Note: note}, nil
+}
+
+// readAnchored returns a checkpoint and a snapshot that covers it. The checkpoint is read first,
+// because one that is published after the snapshot lies beyond it.
+func readAnchored(log *ledger.Log, newest func() (ledger.Anchor, error)) (*ledger.Snapshot, ledger.Anchor, error) {
+	at, err := newest()
+	if err != nil {
+		return nil, at, err
+	}
+	snap, err := log.Read()
+	if err != nil {
+		return nil, at, err
+	}
+	if at.Size > snap.Epoch() { // the node is still catching up
+		return nil, at, errors.Join(errNotPublished, snap.Close())
+	}
+	return snap, at, nil
 }
 
 // errNotPublished: what is asked for is sequenced and not yet under a checkpoint.

@@ -161,8 +161,8 @@ type viewOptions struct{ payload, evidence bool }
 func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.StoredEvent, o viewOptions) (*cretov1.EventView, error) {
 	hash := verify.LeafHash(e.Raw)
 	v := &cretov1.EventView{Index: e.Index, Leaf: e.Raw, LeafHash: hash[:], Height: heightSequenced}
-	if h := s.publisher.Published(); h.Epoch > 0 && h.Epoch <= snap.Epoch() {
-		if _, head, err := snap.SealedHead(t.Slot, h.Epoch); err == nil && e.Index < head.Size {
+	if epoch := min(s.publisher.Published().Epoch, snap.Epoch()); epoch > 0 {
+		if _, head, err := snap.SealedHead(t.Slot, epoch); err == nil && e.Index < head.Size {
 			v.Height = heightPublished
 		}
 	}

@@ -34,19 +34,23 @@ type ledgerService struct {
 // GetHeads returns the heights of the ledger and of one log.
 func (l *ledgerService) GetHeads(ctx context.Context, req *cretov1.GetHeadsRequest) (*cretov1.GetHeadsResponse, error) {
 	s := l.s
-	snap, err := s.snapshot(ctx, cretov1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err := s.fresh(ctx, cretov1.Consistency_CONSISTENCY_LINEARIZABLE); err != nil {
+		return nil, err
+	}
+	h, note := s.checkpoint() // before the snapshot, as in readAnchored
+	witnessed := s.witnessed()
+	snap, err := s.ledger.Read()
 	if err != nil {
 		return nil, err
 	}
 	defer snap.Close()
 	resp := &cretov1.GetHeadsResponse{Epoch: snap.Epoch(), SpineSize: snap.Epoch()}
-	h, note := s.checkpoint()
 	if h.Size > snap.Epoch() {
 		h, note = publishedNothing, nil
 	}
 	resp.PublishedEpoch, resp.PublishedSpineSize, resp.SpineCheckpoint = h.Epoch, h.Size, note
-	if h := s.witnessed(); h.Size <= snap.Epoch() {
-		resp.WitnessedSpineSize, resp.WitnessedCheckpoint = h.Size, h.Note
+	if witnessed.Size <= snap.Epoch() {
+		resp.WitnessedSpineSize, resp.WitnessedCheckpoint = witnessed.Size, witnessed.Note
 	}
 	resp.Audit = s.audit.Statement()
 	hash := snap.StateHash()
@@ -102,16 +106,12 @@ func (l *ledgerService) GetProof(ctx context.Context, req *cretov1.GetProofReque
 			return nil, err
 		}
 	}
-	snap, err := s.ledger.Read()
+	snap, at, err := readAnchored(s.ledger, anchor)
 	if err != nil {
 		return nil, err
 	}
 	defer snap.Close()
 	t, err := snap.Tenant(tenant)
-	if err != nil {
-		return nil, err
-	}
-	at, err := anchor(snap)
 	if err != nil {
 		return nil, err
 	}
@@ -200,11 +200,11 @@ func (l *ledgerService) Export(req *cretov1.ExportRequest, stream grpc.ServerStr
 	} else if err := s.sealAfter(ctx, req.GetToTimeNs()); err != nil {
 		return err
 	}
-	snap, err := s.ledger.Read()
+	snap, at, err := readAnchored(s.ledger, s.anchor)
 	if err != nil {
 		return err
 	}
-	e, err := s.openExport(snap, req)
+	e, err := s.openExport(snap, at, req)
 	if err != nil {
 		return errors.Join(err, snap.Close())
 	}
@@ -242,15 +242,11 @@ func (l *ledgerService) Published(ctx context.Context, tenant nhi.ID) (at int64,
 	if err := l.awaitHead(ctx, tenant); err != nil {
 		return 0, err
 	}
-	snap, err := l.s.ledger.Read()
+	snap, anchor, err := readAnchored(l.s.ledger, l.s.anchor)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, snap.Close()) }()
-	anchor, err := l.s.anchor(snap)
-	if err != nil {
-		return 0, err
-	}
 	_, last, err := snap.SpineLeaf(anchor.Size)
 	if err != nil {
 		return 0, err
@@ -272,13 +268,10 @@ type export struct {
 	done, total atomic.Uint64 // leaves of the file
 }
 
-func (s *Server) openExport(snap *ledger.Snapshot, req *cretov1.ExportRequest) (*export, error) {
-	e := &export{snap: snap, close: snap.Close, chunk: exportChunk, from: req.GetFromTimeNs(), to: req.GetToTimeNs(), payloads: req.GetWithPayloads()}
+func (s *Server) openExport(snap *ledger.Snapshot, at ledger.Anchor, req *cretov1.ExportRequest) (*export, error) {
+	e := &export{snap: snap, close: snap.Close, chunk: exportChunk, at: at, from: req.GetFromTimeNs(), to: req.GetToTimeNs(), payloads: req.GetWithPayloads()}
 	var err error
 	if e.tenant, err = snap.Tenant(nhi.ID(req.GetTenant())); err != nil {
-		return nil, err
-	}
-	if e.at, err = s.anchor(snap); err != nil {
 		return nil, err
 	}
 	_, last, err := snap.SpineLeaf(e.at.Size)

@@ -162,13 +162,13 @@ func (s *Server) waitWitnessed(ctx context.Context, tenant nhi.ID, index uint64)
 	return s.witness.WaitWitnessed(ctx, epoch)
 }
 
-// witnessedAnchor is the checkpoint that witnessed proofs end in, as far as a snapshot reaches.
-func (s *Server) witnessedAnchor(snap *ledger.Snapshot) (ledger.Anchor, error) {
+// witnessedAnchor returns the checkpoint that witnessed proofs end in.
+func (s *Server) witnessedAnchor() (ledger.Anchor, error) {
 	if s.witness == nil {
 		return ledger.Anchor{}, errNoWitnesses
 	}
 	h := s.witnessed()
-	if h.Note == nil || h.Size > snap.Epoch() {
+	if h.Note == nil {
 		return ledger.Anchor{}, errNotPublished
 	}
 	return ledger.Anchor{Size: h.Size, Note: h.Note}, nil

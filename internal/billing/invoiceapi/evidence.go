@@ -46,11 +46,8 @@ type evidenceFile struct {
 }
 
 // proveAll sends the evidence of each invoice. book is nil unless the request has one.
-func (s *session) proveAll(ctx context.Context, invoices []*invoice.Invoice, book *price.Book, send func(*cretov1.EvidenceChunk) error) (err error) {
-	p := &prover{session: s, send: send, packed: make(map[*price.Book][]byte), funds: make(map[nhi.ID][]*billing.Fund)}
-	if p.anchor, err = s.Anchor(s.snap); err != nil {
-		return err
-	}
+func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices []*invoice.Invoice, book *price.Book, send func(*cretov1.EvidenceChunk) error) (err error) {
+	p := &prover{session: s, send: send, anchor: anchor, packed: make(map[*price.Book][]byte), funds: make(map[nhi.ID][]*billing.Fund)}
 	if p.published, err = s.sealedSize(p.anchor.Size); err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func newWorld(t *testing.T) *world {
 		Logs: w, Meter: m, Scans: scan.NewQueue(1), Now: func() int64 { return w.Now },
 		Seal:    func(context.Context, int64) error { return w.forceSeal() },
 		Publish: func(context.Context, nhi.ID) error { w.Seal(); return nil },
-		Anchor:  func(*ledger.Snapshot) (ledger.Anchor, error) { return w.Anchor(), nil },
+		Anchor:  func() (ledger.Anchor, error) { return w.Anchor(), nil },
 		OpenAddendum: func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
 			return keyring.OpenAddendum(w.kek, ledgerID, tenant, sealed)
 		},

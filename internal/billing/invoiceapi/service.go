@@ -33,8 +33,8 @@ type Config struct {
 	Seal func(ctx context.Context, until int64) error
 	// Publish returns once all leaves that a tenant has now are under a published checkpoint.
 	Publish func(ctx context.Context, tenant nhi.ID) error
-	// Anchor returns the latest published checkpoint that a snapshot covers.
-	Anchor       func(*ledger.Snapshot) (ledger.Anchor, error)
+	// Anchor returns the latest published checkpoint. Every later linearizable snapshot covers it.
+	Anchor       func() (ledger.Anchor, error)
 	OpenAddendum func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error)
 	// Issuer returns the signer for the caller's token, or an error if that cannot issue invoices.
 	Issuer func(ctx context.Context, tenant nhi.ID) (Issuer, error)
@@ -216,12 +216,16 @@ func (s *service) StreamEvidence(req *cretov1.StreamEvidenceRequest, stream grpc
 	if err := s.Publish(ctx, nhi.ID(req.GetTenant())); err != nil {
 		return err
 	}
+	anchor, err := s.Anchor()
+	if err != nil {
+		return err
+	}
 	news := func(done, total uint64) *cretov1.EvidenceChunk {
 		return &cretov1.EvidenceChunk{Progress: &cretov1.Progress{Done: done, Total: total}}
 	}
 	_, err = scan.Run(s.Scans, stream, req.GetTenant(), news, func(p scan.Progress) (any, error) {
 		return nil, s.withSession(ctx, req.GetTenant(), p, func(x *session) error {
-			return x.proveAll(ctx, invoices, book, func(chunk *cretov1.EvidenceChunk) error {
+			return x.proveAll(ctx, anchor, invoices, book, func(chunk *cretov1.EvidenceChunk) error {
 				if chunk.GetLast() {
 					chunk.Read = x.info
 				}
