@@ -217,6 +217,9 @@ func (r *runner) runBatch(test2json, binary string, b batch) ([]result, cost, st
 		label = fmt.Sprintf("%s and %d shorter tests", slowest.name, len(b)-1)
 	}
 	spent := measure(cmd, start, cost{lane: laneName, dir: dir, name: label, race: b[0].race})
+	if i := slices.IndexFunc(results, func(res result) bool { return res.name == label }); i >= 0 {
+		results[i].seconds = spent.wall.Seconds() // a test's own time omits its parallel subtests
+	}
 	line := fmt.Sprintf("%6.1fs %6.1fs CPU %s %s\n", spent.wall.Seconds(), spent.cpu.Seconds(), dir, label)
 	if slices.ContainsFunc(results, result.failed) {
 		return results, spent, output + "FAIL " + line
