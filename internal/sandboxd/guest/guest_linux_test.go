@@ -385,7 +385,7 @@ func TestInitImportsFewPackages(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", module+"cmd/creto-sandbox-init").Output()
 	check(t, err)
 	want := []string{
-		module + "cmd/creto-sandbox-init", module + "internal/sandboxd/guest", module + "internal/lib/tartree",
+		module + "cmd/creto-sandbox-init", module + "internal/lib/tartree", module + "internal/sandboxd/guest",
 		"github.com/hashicorp/yamux", "golang.org/x/net/dns/dnsmessage", "golang.org/x/sys/unix",
 	}
 	if got := slices.Sorted(strings.FieldsSeq(string(out))); !slices.Equal(got, want) {
