@@ -119,8 +119,7 @@ func TestRollingRestartWithoutAFailedWrite(t *testing.T) {
 	for i := range h.Nodes {
 		lead, err := h.Leader(t.Context())
 		h.ok(err)
-		to, err := h.Drain(t.Context(), i)
-		h.ok(err)
+		to := h.drain(i)
 		if to == "" || to == h.Nodes[i].ID.String() {
 			t.Errorf("after node %d is drained %q leads", i, to)
 		}

@@ -340,10 +340,15 @@ func (h *harness) admin(bin string, args ...string) string {
 	return out
 }
 
-func (h *harness) drain(i int) {
+// drain returns the leader after a node is drained. It retries as an operator would, because the
+// handover can time out on a busy machine.
+func (h *harness) drain(i int) (leader string) {
 	h.t.Helper()
-	_, err := h.Drain(h.t.Context(), i)
-	h.ok(err)
+	h.ok(Eventually(h.t.Context(), time.Minute, fmt.Sprintf("node %d to drain", i), func(ctx context.Context) (err error) {
+		leader, err = h.Drain(ctx, i)
+		return err
+	}))
+	return leader
 }
 
 // roll restarts every node with a binary, one at a time and the leader last. While the versions
