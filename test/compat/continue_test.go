@@ -31,21 +31,30 @@ import (
 // directory finalized to the current level, and on a cluster restored from its backup.
 func TestContinue(t *testing.T) {
 	lane.E2E(t)
-	continueReleases(t, level2, level3, level5)
+	continueRelease(t, level5)
 }
 
-// TestContinueLevel4 is outside the gate, because the level-5 fixture has the same open work.
+// The earlier releases have a test each, so that they can take turns in the gate.
+
+func TestContinueLevel2(t *testing.T) {
+	lane.E2E(t)
+	continueRelease(t, level2)
+}
+
+func TestContinueLevel3(t *testing.T) {
+	lane.E2E(t)
+	continueRelease(t, level3)
+}
+
 func TestContinueLevel4(t *testing.T) {
-	lane.Long(t)
-	continueReleases(t, level4)
+	lane.E2E(t)
+	continueRelease(t, level4)
 }
 
-func continueReleases(t *testing.T, releases ...string) {
+func continueRelease(t *testing.T, release string) {
 	bin := currentBinary(t)
-	for _, release := range releases {
-		for _, mode := range []string{"opened", "finalized", "restored"} {
-			t.Run(release+"/"+mode, func(t *testing.T) { testContinue(t, bin, release, mode) })
-		}
+	for _, mode := range []string{"opened", "finalized", "restored"} {
+		t.Run(mode, func(t *testing.T) { testContinue(t, bin, release, mode) })
 	}
 }
 
