@@ -19,7 +19,7 @@ import (
 )
 
 // The addresses are fixed, because connections are bound to them and recovery files contain them.
-// They lie below the range of package ports. Whoever listens at address also owns Host's five ports.
+// They lie below the range of package ports. The listener on address also reserves Host's five ports.
 const (
 	address = "127.0.0.1:11900"
 
