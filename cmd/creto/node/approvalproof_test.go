@@ -462,11 +462,15 @@ func TestOversight28AlteredEvidenceFails(t *testing.T) {
 	// The forger repairs every checksum.
 	mutate(reflect.ValueOf(ev), "", func(path string) {
 		switch {
-		case path == ".AnyMember" || path == ".ProviderData":
-			// No digest covers these two flags. Setting one must not change the outcome.
+		case path == ".AnyMember":
+			// Released clients compute the request's digest to vote, so it cannot cover this flag.
 			altered, err := ev.Encode()
 			e.check(err)
-			e.contains(e.text(altered), "outcome executed")
+			report, _, err := approval.Verify(bytes.NewReader(altered), e.keys, verify.Options{})
+			e.check(err)
+			e.contains(strings.Join(report.NotProved, "\n"), "members whom the request does not list")
+		case path == ".ProviderData":
+			expect(path, approval.StepIdentities)
 		case strings.Contains(path, ".Addenda"):
 			expect(path, approval.StepTexts)
 		case strings.HasPrefix(path, ".Entries"):

@@ -41,7 +41,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 		return nil, err
 	}
 	a := d.GetApproval()
-	e := &Evidence{Request: request, Chains: []Chain{}, Policies: a.GetPolicies(), AnyMember: a.GetAnyMember(), ProviderData: f.providerData}
+	e := &Evidence{Request: request, Chains: []Chain{}, Policies: a.GetPolicies(), AnyMember: a.GetAnyMember()}
 	copy(e.Owner[:], a.GetOwner())
 	if e.Proposal, err = modelcall.FetchProposal(ctx, conn, f.records[request].toolCall(tenant), o.Witnessed); err != nil {
 		return nil, fmt.Errorf("find the model call that proposed the action: %w", err)
@@ -59,6 +59,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	}
 	for _, index := range slices.Sorted(maps.Keys(f.records)) {
 		e.Entries = append(e.Entries, f.records[index].Entry)
+		e.ProviderData = e.ProviderData || f.records[index].hasProviderData()
 	}
 	return e.Encode()
 }
@@ -74,8 +75,6 @@ type fetcher struct {
 	detail     *cretov1.ApprovalDetail
 	records    map[uint64]*record
 	registered map[nhi.ID]bool
-
-	providerData bool // see Evidence
 }
 
 // addRequest adds all leaves about a request.
@@ -317,7 +316,7 @@ func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventVi
 	}
 	if named && len(r.Entry.Addenda) > 0 { // one name is enough, if possible without other data
 		i := slices.IndexFunc(r.Entry.Addenda, func(a nhi.Addendum) bool { _, alone := nameIn(a); return alone })
-		r.Entry.Addenda, f.providerData = []nhi.Addendum{r.Entry.Addenda[max(i, 0)]}, f.providerData || i < 0
+		r.Entry.Addenda = []nhi.Addendum{r.Entry.Addenda[max(i, 0)]}
 	}
 	var erasure uint64
 	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0 || r.lacksArguments()) {

@@ -2,6 +2,7 @@ package approval
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,6 +86,9 @@ func (v *verifier) checkIdentities() (string, error) {
 		if id, _, ok := r.registers(); ok && registrations[id] == nil {
 			registrations[id] = r
 		}
+	}
+	if v.file.ProviderData != slices.ContainsFunc(v.records, (*record).hasProviderData) {
+		return "", errors.New("the file misstates whether its names come with the identity provider's data")
 	}
 	v.identities = map[nhi.ID]*identity{}
 	for _, r := range v.records {

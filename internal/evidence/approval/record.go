@@ -264,6 +264,15 @@ func nameIn(a nhi.Addendum) (name string, alone bool) {
 	return name, len(fields) == 1
 }
 
+// hasProviderData reports whether the entry discloses a name together with the provider's data.
+func (r *record) hasProviderData() bool {
+	_, _, named := r.registers()
+	return named && slices.ContainsFunc(r.Entry.Addenda, func(a nhi.Addendum) bool {
+		_, alone := nameIn(a)
+		return !alone
+	})
+}
+
 // prunesReport reports whether a decoded body prunes the delivery reports of a range with an index.
 func prunesReport(body any, index uint64) bool {
 	b, ok := body.(*ledgerbody.PrunedBody)

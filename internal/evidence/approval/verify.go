@@ -335,6 +335,9 @@ func (v *verifier) conclude() {
 	if s.Team != nil {
 		doesNotProve("that the agent was in this team, or that the record was its latest: the signers of the checkpoints vouch only that its team asked each voter")
 	}
+	if v.file.AnyMember && s.Team == nil {
+		doesNotProve("that members whom the request does not list could vote: the file says so, but no digest covers that")
+	}
 	if s.Owner != nil {
 		doesNotProve("that a second person approved: the policy left the action to the agent's owner")
 	}

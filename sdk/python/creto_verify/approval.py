@@ -161,6 +161,7 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         "that a voter without a passkey or key acted: only a node vouches for that": any(v["assurance"] not in ("passkey", "key") for v in cast),
         "who holds a passkey: a node recorded the enrollment, for whoever had the invitation": request.of("approver.enroll"),
         "that the agent was in the team whose record the file has, or that the record was its latest": request.of("team.set"),
+        "that members whom the request does not list could vote: no digest covers that": request.file.any_member and not request.of("team.set"),
         "that the owner saw or accepted the client's prompt": decided_by == "owner_prompt",
         "what the arguments were, or that they met a standing grant's conditions": gone,
         "why a step ended early: the delivery report was pruned": request.of("system.pruned"),

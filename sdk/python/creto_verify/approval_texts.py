@@ -83,18 +83,22 @@ def check_texts(request: Request) -> None:
 
 def check_identities(request: Request) -> None:
     """Step identities. It fills in request.people."""
+    provider_data = False
     for who in dict.fromkeys(request.actors()):
         entry, kind = request.registration(who)
         entry.used = True
         person: dict[str, Any] = {"id": id_text(who), "type": kind}
         for data in entry.texts.values():
             try:
-                person["name"] = json.loads(data.decode())["name"] + ""
+                fields = json.loads(data.decode())
+                person["name"] = fields["name"] + ""
+                provider_data |= len(fields) > 1
             except (ValueError, LookupError, TypeError, RecursionError):
                 raise Mismatch(f"the addendum of {entry} is not a name") from None
         if entry.leaf.addenda and not entry.texts:
             person["name_state"] = _explain(request, entry) or "withheld"
         request.people[who] = person
+    require(bool(request.file.provider_data) == provider_data, "the file misstates whether its names come with the identity provider's data")
 
 
 def check_arguments(request: Request) -> str:

@@ -151,6 +151,8 @@ func (m *manifest) alterApprovals() {
 	}{
 		{"teams/team", "only listed people can vote", "eligibility", func(e *request) { e.AnyMember = false }},
 		{"teams/large-group", "only listed people can vote", "eligibility", func(e *request) { e.AnyMember = false }},
+		{"teams/team", "claims provider data", "identities", func(e *request) { e.ProviderData = true }},
+		{"teams/large-group", "hides provider data", "identities", func(e *request) { e.ProviderData = false }},
 		{"cluster/budget", "any member can vote", "request", func(e *request) { e.AnyMember = true }},
 		{"cluster/owner", "any member can vote", "request", func(e *request) { e.AnyMember = true }},
 	} {
