@@ -352,6 +352,7 @@ func TestRefusalsOnCloudRoutes(t *testing.T) {
 		want       string
 	}{
 		{invoke, body, []string{"Authorization", "AWS4-HMAC-SHA256 Credential=AKID"}, "Set AWS_BEARER_TOKEN_BEDROCK"},
+		{invoke, body, []string{"Authorization", "Bearer creto-access-abc"}, "only at its MCP server"},
 		{invoke, body, []string{"X-Amzn-Bedrock-GuardrailIdentifier", "g"}, "cannot apply a guardrail"},
 		{invoke, `{"prompt":"Hi","max_gen_len":5}`, nil, "Use Converse"},
 		{invoke, `{"anthropic_version":"a","anthropic_version":"b"}`, nil, "duplicate key"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -211,6 +212,9 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 	if !ok && strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-") {
 		return nil, permanent(http.StatusUnauthorized, "invalid_api_key",
 			"The request is signed with AWS credentials, which the gateway does not accept. Set AWS_BEARER_TOKEN_BEDROCK to an agent's Creto token.")
+	}
+	if !ok && strings.Contains(r.Header.Get("Authorization")+r.Header.Get("X-Api-Key"), tokentext.AccessPrefix) {
+		return nil, invalidKey("an MCP client's token, which works only at its MCP server. Use an agent's Creto token")
 	}
 	if !ok || tenant != g.tenant {
 		return nil, invalidKey(unknownKey)

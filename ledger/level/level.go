@@ -123,6 +123,5 @@ const (
 	MCPAuthority  = V6 // tool calls count without the usage action, and an MCP client's token is for one server
 	SandboxHooks  = V6 // a supervised agent's sandbox gets no token for model calls
 	RequestFloods = V6 // a login can make few budget requests in an hour, and a request records that one made it
-	GuardrailGaps = V6 // a call's record says what a guardrail could not read
 	SCIMLinks     = V6 // SCIM follows a renamed person, and an admin's suspension outlasts a reactivation
 )

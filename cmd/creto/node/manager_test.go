@@ -40,6 +40,7 @@ func TestManagerSeesTeam(t *testing.T) {
 	t.Run("Cost", s.testCost)
 	t.Run("EarlierTeam", s.testEarlierTeam)
 	t.Run("OtherRole", s.testOtherRole)
+	t.Run("NoRole", s.testNoRole)
 	t.Run("Removed", s.testRemoved)
 }
 
@@ -134,6 +135,15 @@ func (s *managerTenant) testOtherRole(t *testing.T) {
 	if page := get(403, fmt.Sprint("approvals/", s.bob.agent.approval), nil); !strings.Contains(page, "only the requests that ask you") {
 		t.Errorf("the request's page does not say why it is hidden:\n%s", page)
 	}
+}
+
+// A person whom no sign-in rule matches any more has no role, but can still be named as a manager.
+func (s *managerTenant) testNoRole(t *testing.T) {
+	get, page := s.console(t, s.sam), "timeline?agent="+s.bob.agent.id.String()
+	get(200, page, nil)
+	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: s.sam.id})
+	get(403, page, nil)
+	get(403, "spend?agent="+s.bob.agent.id.String(), nil)
 }
 
 func (s *managerTenant) testRemoved(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -88,6 +89,26 @@ func (a *approvalTest) boundSandbox(token string, node *grpc.ClientConn, key nhi
 		a.t.Fatal(err)
 	}
 	return assignment.Claim
+}
+
+func TestSupervisedSandboxGetsNoModelSecret(t *testing.T) {
+	lane.Integration(t)
+	a := newApprovalTest(t, 1)
+	actions := []string{"inference.*", "sandbox.*", authn.ToolActions}
+	create := func(token string, secrets ...string) error {
+		request := &cretov1.CreateSandboxRequest{Tenant: a.Tenant[:], Template: "missing", Secrets: secrets}
+		_, err := cretov1.NewSandboxSessionServiceClient(a.dial(0, token, false)).CreateSandbox(t.Context(), request)
+		return err
+	}
+	refused := func(err error) bool { return status.Convert(err).Message() == authn.NoSandboxHook }
+	plain := a.holder(registry.Agent, nhi.ID{3}, actions)
+	supervised := a.holder(registry.Agent, nhi.ID{4}, append(actions, authn.SupervisedAction))
+	if err := create(supervised.token, kind.InferenceSecret); !refused(err) || status.Code(err) != codes.PermissionDenied {
+		t.Errorf("a supervised agent with the secret: got %v, want the refusal", err)
+	}
+	if refused(create(supervised.token)) || refused(create(plain.token, kind.InferenceSecret)) {
+		t.Error("a sandbox without the secret, or of an agent without supervision, was refused too")
+	}
 }
 
 func TestApproveEgress(t *testing.T) {
