@@ -8,6 +8,8 @@ import (
 	"io"
 	"io/fs"
 	"regexp"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -23,6 +25,9 @@ type Bucket interface {
 	// Get returns an object of at most maxBytes. The error matches fs.ErrNotExist only for a missing
 	// object, not for a missing bucket or directory.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	// List returns the objects whose names start with a directory and a slash, in the order of
+	// their names. The directory "" lists all. A missing bucket is an error, not an empty list.
+	List(ctx context.Context, dir string) ([]Object, error)
 	// Delete removes every version of an object. A missing object is no error; a locked one is.
 	Delete(ctx context.Context, name string) error
 	// LockDays returns the bucket's default Object Lock retention, or 0. A year counts as 365 days.
@@ -31,10 +36,19 @@ type Bucket interface {
 	String() string
 }
 
+// Object is an entry of a list.
+type Object struct {
+	Name string
+	Size int64
+}
+
 // store is one kind of bucket. It gets valid names, and its errors give only the cause.
 type store interface {
 	create(ctx context.Context, name string, data []byte, lockFrom time.Time) error
 	get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	// list returns the objects below a prefix, which is empty or ends with a slash. A page is what
+	// one call can read; next is "" after the last one.
+	list(ctx context.Context, prefix, page string) (objects []Object, next string, err error)
 	delete(ctx context.Context, name string) error
 	lockDays(ctx context.Context) (uint64, error)
 }
@@ -76,6 +90,29 @@ func (b *bucket) Get(ctx context.Context, name string, maxBytes int64) (data []b
 		return err
 	})
 	return data, err
+}
+
+func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
+	prefix := ""
+	if dir != "" {
+		if prefix = dir + "/"; !validName.MatchString(dir) {
+			return nil, fmt.Errorf("bucket %s: list %q: invalid name", b.url, dir)
+		}
+	}
+	var all []Object
+	for page, more := "", true; more; more = page != "" {
+		err := b.call(ctx, "list /"+prefix, func(ctx context.Context) error {
+			objects, next, err := b.store.list(ctx, prefix, page)
+			all, page = append(all, objects...), next
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	all = slices.DeleteFunc(all, func(o Object) bool { return !validName.MatchString(o.Name) })
+	slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,6 +101,30 @@ func (d dirStore) get(_ context.Context, name string, maxBytes int64) ([]byte, e
 	}
 	defer f.Close()
 	return readObject(f, info.Size(), maxBytes)
+}
+
+func (d dirStore) list(_ context.Context, prefix, _ string) (objects []Object, _ string, err error) {
+	root := cmp.Or(strings.TrimSuffix(prefix, "/"), ".")
+	err = fs.WalkDir(os.DirFS(string(d)), root, func(name string, e fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrPermission) && name == "lost+found" { // the directory is a mount point
+			return fs.SkipDir
+		}
+		if err != nil || !e.Type().IsRegular() {
+			return err
+		}
+		info, err := e.Info()
+		if errors.Is(err, fs.ErrNotExist) { // deleted meanwhile
+			return nil
+		} else if err != nil {
+			return err
+		}
+		objects = append(objects, Object{name, info.Size()})
+		return nil
+	})
+	if err = d.explain(err); err == errMissing && len(objects) == 0 { // nothing has this prefix
+		err = nil
+	}
+	return objects, "", err
 }
 
 func (d dirStore) delete(_ context.Context, name string) error {

@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -78,6 +80,31 @@ func (s *s3Store) get(ctx context.Context, name string, maxBytes int64) ([]byte,
 	}
 	defer out.Body.Close()
 	return readObject(out.Body, aws.ToInt64(out.ContentLength), maxBytes)
+}
+
+func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Object, next string, err error) {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
+	if page != "" {
+		in.ContinuationToken = &page
+	}
+	out, err := client.ListObjectsV2(ctx, in)
+	if err != nil {
+		return nil, "", s.explain(err, "s3:ListBucket")
+	}
+	for _, o := range out.Contents {
+		objects = append(objects, Object{strings.TrimPrefix(aws.ToString(o.Key), s.prefix), aws.ToInt64(o.Size)})
+	}
+	if !aws.ToBool(out.IsTruncated) {
+		return objects, "", nil
+	}
+	if next = aws.ToString(out.NextContinuationToken); next == "" || next == page {
+		return nil, "", errors.New("the store cut the list short without a token for the next page")
+	}
+	return objects, next, nil
 }
 
 // delete names each version, because a plain delete only hides a versioned object, even a locked one.
