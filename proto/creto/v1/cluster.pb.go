@@ -341,7 +341,13 @@ type StatusResponse struct {
 	// The tokens of the node's key-encryption keys in Vault.
 	VaultTokens []*VaultTokenStatus `protobuf:"bytes,77,rep,name=vault_tokens,json=vaultTokens,proto3" json:"vault_tokens,omitempty"`
 	// Unset if the node has no archive setting.
-	Archive       *ArchiveStatus `protobuf:"bytes,78,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive *ArchiveStatus `protobuf:"bytes,78,opt,name=archive,proto3" json:"archive,omitempty"`
+	// The gateways that run in this node. Binaries without feature level 6 report none.
+	Gateways []*GatewayStatus `protobuf:"bytes,79,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	// Unset if the node has no backups setting.
+	RemoteBackup *RemoteBackupStatus `protobuf:"bytes,80,opt,name=remote_backup,json=remoteBackup,proto3" json:"remote_backup,omitempty"`
+	// Unset if the node sends no mail about the cluster's failures.
+	Alerts        *AlertStatus `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -677,7 +683,338 @@ func (x *StatusResponse) GetArchive() *ArchiveStatus {
 	return nil
 }
 
-// ArchiveStatus is a node's archive setting. Only the leader reports a lag or an error.
+func (x *StatusResponse) GetGateways() []*GatewayStatus {
+	if x != nil {
+		return x.Gateways
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetRemoteBackup() *RemoteBackupStatus {
+	if x != nil {
+		return x.RemoteBackup
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetAlerts() *AlertStatus {
+	if x != nil {
+		return x.Alerts
+	}
+	return nil
+}
+
+// GatewayStatus is the state of a gateway in a node.
+type GatewayStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "inference" or "mcp".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Why the gateway cannot serve calls. Empty if it can.
+	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GatewayStatus) Reset() {
+	*x = GatewayStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GatewayStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GatewayStatus) ProtoMessage() {}
+
+func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GatewayStatus.ProtoReflect.Descriptor instead.
+func (*GatewayStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GatewayStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *GatewayStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// RemoteBackupStatus is the state of the backups that leave the hosts. Only the leader writes them,
+// and only it reports more than the settings.
+type RemoteBackupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// Current interval between backups.
+	EveryNs int64 `protobuf:"varint,2,opt,name=every_ns,json=everyNs,proto3" json:"every_ns,omitempty"`
+	// Number of backups that are kept.
+	Keep uint32 `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
+	// Time of the newest complete backup at the URL. 0 if there is none, or if listed_ns is 0.
+	LastNs int64 `protobuf:"varint,4,opt,name=last_ns,json=lastNs,proto3" json:"last_ns,omitempty"`
+	// Name of that backup.
+	LastName string `protobuf:"bytes,5,opt,name=last_name,json=lastName,proto3" json:"last_name,omitempty"`
+	// Why the last attempt to list, write or delete failed. Empty if it succeeded.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// Number of keyrings at the URL that are older than the erasure deadline allows.
+	OverdueKeyrings uint32 `protobuf:"varint,7,opt,name=overdue_keyrings,json=overdueKeyrings,proto3" json:"overdue_keyrings,omitempty"`
+	// When this node last listed the backups. 0 if it has not since it became the leader.
+	ListedNs int64 `protobuf:"varint,8,opt,name=listed_ns,json=listedNs,proto3" json:"listed_ns,omitempty"`
+	// True if the URL is a directory on the file system of this node's data.
+	OnDataDisk    bool `protobuf:"varint,9,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoteBackupStatus) Reset() {
+	*x = RemoteBackupStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoteBackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoteBackupStatus) ProtoMessage() {}
+
+func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoteBackupStatus.ProtoReflect.Descriptor instead.
+func (*RemoteBackupStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RemoteBackupStatus) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *RemoteBackupStatus) GetEveryNs() int64 {
+	if x != nil {
+		return x.EveryNs
+	}
+	return 0
+}
+
+func (x *RemoteBackupStatus) GetKeep() uint32 {
+	if x != nil {
+		return x.Keep
+	}
+	return 0
+}
+
+func (x *RemoteBackupStatus) GetLastNs() int64 {
+	if x != nil {
+		return x.LastNs
+	}
+	return 0
+}
+
+func (x *RemoteBackupStatus) GetLastName() string {
+	if x != nil {
+		return x.LastName
+	}
+	return ""
+}
+
+func (x *RemoteBackupStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RemoteBackupStatus) GetOverdueKeyrings() uint32 {
+	if x != nil {
+		return x.OverdueKeyrings
+	}
+	return 0
+}
+
+func (x *RemoteBackupStatus) GetListedNs() int64 {
+	if x != nil {
+		return x.ListedNs
+	}
+	return 0
+}
+
+func (x *RemoteBackupStatus) GetOnDataDisk() bool {
+	if x != nil {
+		return x.OnDataDisk
+	}
+	return false
+}
+
+// AlertStatus is what a node knows about the mail that tells the admins of failures.
+type AlertStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of admins who have an e-mail address.
+	Recipients uint32 `protobuf:"varint,1,opt,name=recipients,proto3" json:"recipients,omitempty"`
+	// Why this node's last attempt to send failed. Empty if it succeeded.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The failures that were announced, including some that have ended since.
+	Alerts        []*Alert `protobuf:"bytes,3,rep,name=alerts,proto3" json:"alerts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AlertStatus) Reset() {
+	*x = AlertStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AlertStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AlertStatus) ProtoMessage() {}
+
+func (x *AlertStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AlertStatus.ProtoReflect.Descriptor instead.
+func (*AlertStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AlertStatus) GetRecipients() uint32 {
+	if x != nil {
+		return x.Recipients
+	}
+	return 0
+}
+
+func (x *AlertStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *AlertStatus) GetAlerts() []*Alert {
+	if x != nil {
+		return x.Alerts
+	}
+	return nil
+}
+
+// Alert is a failure that the admins were told about.
+type Alert struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the failure on all nodes.
+	Key     string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Summary string `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	// When the last message about it was sent.
+	SentNs int64 `protobuf:"varint,3,opt,name=sent_ns,json=sentNs,proto3" json:"sent_ns,omitempty"`
+	// True if that message said that the failure has ended.
+	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Alert) Reset() {
+	*x = Alert{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Alert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Alert) ProtoMessage() {}
+
+func (x *Alert) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Alert.ProtoReflect.Descriptor instead.
+func (*Alert) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Alert) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Alert) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *Alert) GetSentNs() int64 {
+	if x != nil {
+		return x.SentNs
+	}
+	return 0
+}
+
+func (x *Alert) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+// ArchiveStatus is a node's archive setting. Only the leader reports more than the settings and
+// read_error.
 type ArchiveStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -686,14 +1023,22 @@ type ArchiveStatus struct {
 	// Age of the oldest event that is not archived.
 	LagNs int64 `protobuf:"varint,3,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
 	// Why the last attempt to write, verify or delete an object failed. Empty if it succeeded.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// When the leader last checked that every archived object exists. 0 if it has not yet.
+	CheckedNs int64 `protobuf:"varint,5,opt,name=checked_ns,json=checkedNs,proto3" json:"checked_ns,omitempty"`
+	// Number of objects that this check did not find.
+	MissingObjects uint64 `protobuf:"varint,6,opt,name=missing_objects,json=missingObjects,proto3" json:"missing_objects,omitempty"`
+	// Name of the first of them.
+	FirstMissing string `protobuf:"bytes,7,opt,name=first_missing,json=firstMissing,proto3" json:"first_missing,omitempty"`
+	// Why this node could not read an object for a query. Empty once it can.
+	ReadError     string `protobuf:"bytes,8,opt,name=read_error,json=readError,proto3" json:"read_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -705,7 +1050,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -718,7 +1063,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ArchiveStatus) GetUrl() string {
@@ -749,6 +1094,34 @@ func (x *ArchiveStatus) GetError() string {
 	return ""
 }
 
+func (x *ArchiveStatus) GetCheckedNs() int64 {
+	if x != nil {
+		return x.CheckedNs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetMissingObjects() uint64 {
+	if x != nil {
+		return x.MissingObjects
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetFirstMissing() string {
+	if x != nil {
+		return x.FirstMissing
+	}
+	return ""
+}
+
+func (x *ArchiveStatus) GetReadError() string {
+	if x != nil {
+		return x.ReadError
+	}
+	return ""
+}
+
 // VaultTokenStatus is the result of a node's last attempt to renew a Vault token.
 type VaultTokenStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -768,7 +1141,7 @@ type VaultTokenStatus struct {
 
 func (x *VaultTokenStatus) Reset() {
 	*x = VaultTokenStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -780,7 +1153,7 @@ func (x *VaultTokenStatus) String() string {
 func (*VaultTokenStatus) ProtoMessage() {}
 
 func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -793,7 +1166,7 @@ func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultTokenStatus.ProtoReflect.Descriptor instead.
 func (*VaultTokenStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VaultTokenStatus) GetFile() string {
@@ -846,13 +1219,15 @@ type BackupStatus struct {
 	Keyring bool `protobuf:"varint,5,opt,name=keyring,proto3" json:"keyring,omitempty"`
 	// Number of files in the keyring directory that are older than the erasure deadline allows.
 	OverdueKeyrings uint32 `protobuf:"varint,6,opt,name=overdue_keyrings,json=overdueKeyrings,proto3" json:"overdue_keyrings,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True if the backups are on the file system of the node's data.
+	OnDataDisk    bool `protobuf:"varint,7,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1239,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1252,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BackupStatus) GetEveryNs() int64 {
@@ -922,6 +1297,13 @@ func (x *BackupStatus) GetOverdueKeyrings() uint32 {
 	return 0
 }
 
+func (x *BackupStatus) GetOnDataDisk() bool {
+	if x != nil {
+		return x.OnDataDisk
+	}
+	return false
+}
+
 // TimeStatus describes the reliability of consensus time.
 type TimeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -953,7 +1335,7 @@ type TimeStatus struct {
 
 func (x *TimeStatus) Reset() {
 	*x = TimeStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1347,7 @@ func (x *TimeStatus) String() string {
 func (*TimeStatus) ProtoMessage() {}
 
 func (x *TimeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1360,7 @@ func (x *TimeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeStatus.ProtoReflect.Descriptor instead.
 func (*TimeStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TimeStatus) GetQuality() string {
@@ -1085,7 +1467,7 @@ type Taint struct {
 
 func (x *Taint) Reset() {
 	*x = Taint{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1479,7 @@ func (x *Taint) String() string {
 func (*Taint) ProtoMessage() {}
 
 func (x *Taint) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1492,7 @@ func (x *Taint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taint.ProtoReflect.Descriptor instead.
 func (*Taint) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Taint) GetIndex() uint64 {
@@ -1176,7 +1558,7 @@ type ClockState struct {
 
 func (x *ClockState) Reset() {
 	*x = ClockState{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1570,7 @@ func (x *ClockState) String() string {
 func (*ClockState) ProtoMessage() {}
 
 func (x *ClockState) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1583,7 @@ func (x *ClockState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockState.ProtoReflect.Descriptor instead.
 func (*ClockState) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClockState) GetNodeId() string {
@@ -1240,7 +1622,7 @@ type AuditStatus struct {
 
 func (x *AuditStatus) Reset() {
 	*x = AuditStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1634,7 @@ func (x *AuditStatus) String() string {
 func (*AuditStatus) ProtoMessage() {}
 
 func (x *AuditStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1647,7 @@ func (x *AuditStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditStatus.ProtoReflect.Descriptor instead.
 func (*AuditStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AuditStatus) GetFromEpoch() uint64 {
@@ -1311,7 +1693,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1705,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1718,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -1387,7 +1769,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1781,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1794,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinRequest) GetToken() string {
@@ -1506,7 +1888,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1900,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1913,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinResponse) GetSvidChain() []byte {
@@ -1607,7 +1989,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +2001,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +2014,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -1652,7 +2034,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +2046,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +2059,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RenewResponse) GetSvidChain() []byte {
@@ -1705,7 +2087,7 @@ type PeerAddress struct {
 
 func (x *PeerAddress) Reset() {
 	*x = PeerAddress{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +2099,7 @@ func (x *PeerAddress) String() string {
 func (*PeerAddress) ProtoMessage() {}
 
 func (x *PeerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +2112,7 @@ func (x *PeerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAddress.ProtoReflect.Descriptor instead.
 func (*PeerAddress) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PeerAddress) GetNodeId() string {
@@ -1765,7 +2147,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +2159,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +2172,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeMemberRequest) GetEnvelope() *Envelope {
@@ -1817,7 +2199,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +2211,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +2224,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeMemberResponse) GetResult() *Result {
@@ -1867,7 +2249,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +2261,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +2274,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 type TransferLeadershipResponse struct {
@@ -1904,7 +2286,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +2298,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +2311,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -1947,7 +2329,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2341,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2354,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 type DrainResponse struct {
@@ -1985,7 +2367,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2379,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2392,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainResponse) GetLeaderId() string {
@@ -2035,7 +2417,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2429,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2442,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetClockRequest) GetAdvanceNs() int64 {
@@ -2101,7 +2483,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2495,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2508,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetClockResponse) GetTimeNs() int64 {
@@ -2151,7 +2533,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2545,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2558,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type ReadIndexResponse struct {
@@ -2188,7 +2570,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2582,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2595,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadIndexResponse) GetRaftIndex() uint64 {
@@ -2237,7 +2619,7 @@ type CosignRequest struct {
 
 func (x *CosignRequest) Reset() {
 	*x = CosignRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2631,7 @@ func (x *CosignRequest) String() string {
 func (*CosignRequest) ProtoMessage() {}
 
 func (x *CosignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2644,7 @@ func (x *CosignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignRequest.ProtoReflect.Descriptor instead.
 func (*CosignRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CosignRequest) GetNodeId() string {
@@ -2313,7 +2695,7 @@ type CosignResponse struct {
 
 func (x *CosignResponse) Reset() {
 	*x = CosignResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2707,7 @@ func (x *CosignResponse) String() string {
 func (*CosignResponse) ProtoMessage() {}
 
 func (x *CosignResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2720,7 @@ func (x *CosignResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignResponse.ProtoReflect.Descriptor instead.
 func (*CosignResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CosignResponse) GetEpoch() uint64 {
@@ -2380,7 +2762,7 @@ type ObserveClockRequest struct {
 
 func (x *ObserveClockRequest) Reset() {
 	*x = ObserveClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2774,7 @@ func (x *ObserveClockRequest) String() string {
 func (*ObserveClockRequest) ProtoMessage() {}
 
 func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2787,7 @@ func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockRequest.ProtoReflect.Descriptor instead.
 func (*ObserveClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ObserveClockRequest) GetNonce() []byte {
@@ -2433,7 +2815,7 @@ type ObserveClockResponse struct {
 
 func (x *ObserveClockResponse) Reset() {
 	*x = ObserveClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2827,7 @@ func (x *ObserveClockResponse) String() string {
 func (*ObserveClockResponse) ProtoMessage() {}
 
 func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2840,7 @@ func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockResponse.ProtoReflect.Descriptor instead.
 func (*ObserveClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ObserveClockResponse) GetStatement() []byte {
@@ -2485,7 +2867,7 @@ type WitnessedRequest struct {
 
 func (x *WitnessedRequest) Reset() {
 	*x = WitnessedRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2879,7 @@ func (x *WitnessedRequest) String() string {
 func (*WitnessedRequest) ProtoMessage() {}
 
 func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2892,7 @@ func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedRequest.ProtoReflect.Descriptor instead.
 func (*WitnessedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WitnessedRequest) GetNote() []byte {
@@ -2528,7 +2910,7 @@ type WitnessedResponse struct {
 
 func (x *WitnessedResponse) Reset() {
 	*x = WitnessedResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2922,7 @@ func (x *WitnessedResponse) String() string {
 func (*WitnessedResponse) ProtoMessage() {}
 
 func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2935,7 @@ func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedResponse.ProtoReflect.Descriptor instead.
 func (*WitnessedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type PinStateRequest struct {
@@ -2566,7 +2948,7 @@ type PinStateRequest struct {
 
 func (x *PinStateRequest) Reset() {
 	*x = PinStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2960,7 @@ func (x *PinStateRequest) String() string {
 func (*PinStateRequest) ProtoMessage() {}
 
 func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2973,7 @@ func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateRequest.ProtoReflect.Descriptor instead.
 func (*PinStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PinStateRequest) GetMinIndex() uint64 {
@@ -2610,7 +2992,7 @@ type PinStateResponse struct {
 
 func (x *PinStateResponse) Reset() {
 	*x = PinStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +3004,7 @@ func (x *PinStateResponse) String() string {
 func (*PinStateResponse) ProtoMessage() {}
 
 func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +3017,7 @@ func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateResponse.ProtoReflect.Descriptor instead.
 func (*PinStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PinStateResponse) GetManifest() []byte {
@@ -2657,7 +3039,7 @@ type StateChunkRequest struct {
 
 func (x *StateChunkRequest) Reset() {
 	*x = StateChunkRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +3051,7 @@ func (x *StateChunkRequest) String() string {
 func (*StateChunkRequest) ProtoMessage() {}
 
 func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +3064,7 @@ func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkRequest.ProtoReflect.Descriptor instead.
 func (*StateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StateChunkRequest) GetPin() []byte {
@@ -2715,7 +3097,7 @@ type StateChunkResponse struct {
 
 func (x *StateChunkResponse) Reset() {
 	*x = StateChunkResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +3109,7 @@ func (x *StateChunkResponse) String() string {
 func (*StateChunkResponse) ProtoMessage() {}
 
 func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +3122,7 @@ func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkResponse.ProtoReflect.Descriptor instead.
 func (*StateChunkResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StateChunkResponse) GetData() []byte {
@@ -2759,7 +3141,7 @@ type ReleaseStateRequest struct {
 
 func (x *ReleaseStateRequest) Reset() {
 	*x = ReleaseStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +3153,7 @@ func (x *ReleaseStateRequest) String() string {
 func (*ReleaseStateRequest) ProtoMessage() {}
 
 func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +3166,7 @@ func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReleaseStateRequest) GetPin() []byte {
@@ -2802,7 +3184,7 @@ type ReleaseStateResponse struct {
 
 func (x *ReleaseStateResponse) Reset() {
 	*x = ReleaseStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2814,7 +3196,7 @@ func (x *ReleaseStateResponse) String() string {
 func (*ReleaseStateResponse) ProtoMessage() {}
 
 func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2827,7 +3209,7 @@ func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 type DisputeRequest struct {
@@ -2841,7 +3223,7 @@ type DisputeRequest struct {
 
 func (x *DisputeRequest) Reset() {
 	*x = DisputeRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +3235,7 @@ func (x *DisputeRequest) String() string {
 func (*DisputeRequest) ProtoMessage() {}
 
 func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +3248,7 @@ func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeRequest.ProtoReflect.Descriptor instead.
 func (*DisputeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DisputeRequest) GetTenant() []byte {
@@ -2894,7 +3276,7 @@ type DisputeResponse struct {
 
 func (x *DisputeResponse) Reset() {
 	*x = DisputeResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +3288,7 @@ func (x *DisputeResponse) String() string {
 func (*DisputeResponse) ProtoMessage() {}
 
 func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +3301,7 @@ func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeResponse.ProtoReflect.Descriptor instead.
 func (*DisputeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DisputeResponse) GetVoid() bool {
@@ -2966,7 +3348,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xc2\f\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xe9\r\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3016,26 +3398,62 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x06has_ca\x18K \x01(\bR\x05hasCa\x12;\n" +
 	"\x1aapi_certificate_expires_ns\x18L \x01(\x03R\x17apiCertificateExpiresNs\x12=\n" +
 	"\fvault_tokens\x18M \x03(\v2\x1a.creto.v1.VaultTokenStatusR\vvaultTokens\x121\n" +
-	"\aarchive\x18N \x01(\v2\x17.creto.v1.ArchiveStatusR\aarchive\"r\n" +
+	"\aarchive\x18N \x01(\v2\x17.creto.v1.ArchiveStatusR\aarchive\x123\n" +
+	"\bgateways\x18O \x03(\v2\x17.creto.v1.GatewayStatusR\bgateways\x12A\n" +
+	"\rremote_backup\x18P \x01(\v2\x1c.creto.v1.RemoteBackupStatusR\fremoteBackup\x12-\n" +
+	"\x06alerts\x18Q \x01(\v2\x15.creto.v1.AlertStatusR\x06alerts\"9\n" +
+	"\rGatewayStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\x8b\x02\n" +
+	"\x12RemoteBackupStatus\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
+	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12\x12\n" +
+	"\x04keep\x18\x03 \x01(\rR\x04keep\x12\x17\n" +
+	"\alast_ns\x18\x04 \x01(\x03R\x06lastNs\x12\x1b\n" +
+	"\tlast_name\x18\x05 \x01(\tR\blastName\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12)\n" +
+	"\x10overdue_keyrings\x18\a \x01(\rR\x0foverdueKeyrings\x12\x1b\n" +
+	"\tlisted_ns\x18\b \x01(\x03R\blistedNs\x12 \n" +
+	"\fon_data_disk\x18\t \x01(\bR\n" +
+	"onDataDisk\"l\n" +
+	"\vAlertStatus\x12\x1e\n" +
+	"\n" +
+	"recipients\x18\x01 \x01(\rR\n" +
+	"recipients\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
+	"\x06alerts\x18\x03 \x03(\v2\x0f.creto.v1.AlertR\x06alerts\"b\n" +
+	"\x05Alert\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x17\n" +
+	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xfe\x01\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\"\n" +
 	"\rkeep_local_ns\x18\x02 \x01(\x03R\vkeepLocalNs\x12\x15\n" +
 	"\x06lag_ns\x18\x03 \x01(\x03R\x05lagNs\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x8a\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"checked_ns\x18\x05 \x01(\x03R\tcheckedNs\x12'\n" +
+	"\x0fmissing_objects\x18\x06 \x01(\x04R\x0emissingObjects\x12#\n" +
+	"\rfirst_missing\x18\a \x01(\tR\ffirstMissing\x12\x1d\n" +
+	"\n" +
+	"read_error\x18\b \x01(\tR\treadError\"\x8a\x01\n" +
 	"\x10VaultTokenStatus\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x1d\n" +
 	"\n" +
 	"expires_ns\x18\x02 \x01(\x03R\texpiresNs\x12\x15\n" +
 	"\x06end_ns\x18\x03 \x01(\x03R\x05endNs\x12\x16\n" +
 	"\x06ending\x18\x04 \x01(\bR\x06ending\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\"\xba\x01\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\xdc\x01\n" +
 	"\fBackupStatus\x12\x19\n" +
 	"\bevery_ns\x18\x01 \x01(\x03R\aeveryNs\x12\x17\n" +
 	"\alast_ns\x18\x02 \x01(\x03R\x06lastNs\x12\x1b\n" +
 	"\tlast_file\x18\x03 \x01(\tR\blastFile\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x18\n" +
 	"\akeyring\x18\x05 \x01(\bR\akeyring\x12)\n" +
-	"\x10overdue_keyrings\x18\x06 \x01(\rR\x0foverdueKeyrings\"\x90\x03\n" +
+	"\x10overdue_keyrings\x18\x06 \x01(\rR\x0foverdueKeyrings\x12 \n" +
+	"\fon_data_disk\x18\a \x01(\bR\n" +
+	"onDataDisk\"\x90\x03\n" +
 	"\n" +
 	"TimeStatus\x12\x18\n" +
 	"\aquality\x18\x01 \x01(\tR\aquality\x12 \n" +
@@ -3213,107 +3631,115 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
 	(*StateTransfer)(nil),              // 2: creto.v1.StateTransfer
 	(*StatusResponse)(nil),             // 3: creto.v1.StatusResponse
-	(*ArchiveStatus)(nil),              // 4: creto.v1.ArchiveStatus
-	(*VaultTokenStatus)(nil),           // 5: creto.v1.VaultTokenStatus
-	(*BackupStatus)(nil),               // 6: creto.v1.BackupStatus
-	(*TimeStatus)(nil),                 // 7: creto.v1.TimeStatus
-	(*Taint)(nil),                      // 8: creto.v1.Taint
-	(*ClockState)(nil),                 // 9: creto.v1.ClockState
-	(*AuditStatus)(nil),                // 10: creto.v1.AuditStatus
-	(*WitnessStatus)(nil),              // 11: creto.v1.WitnessStatus
-	(*JoinRequest)(nil),                // 12: creto.v1.JoinRequest
-	(*JoinResponse)(nil),               // 13: creto.v1.JoinResponse
-	(*RenewRequest)(nil),               // 14: creto.v1.RenewRequest
-	(*RenewResponse)(nil),              // 15: creto.v1.RenewResponse
-	(*PeerAddress)(nil),                // 16: creto.v1.PeerAddress
-	(*ChangeMemberRequest)(nil),        // 17: creto.v1.ChangeMemberRequest
-	(*ChangeMemberResponse)(nil),       // 18: creto.v1.ChangeMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 19: creto.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 20: creto.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 21: creto.v1.DrainRequest
-	(*DrainResponse)(nil),              // 22: creto.v1.DrainResponse
-	(*SetClockRequest)(nil),            // 23: creto.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 24: creto.v1.SetClockResponse
-	(*ReadIndexRequest)(nil),           // 25: creto.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),          // 26: creto.v1.ReadIndexResponse
-	(*CosignRequest)(nil),              // 27: creto.v1.CosignRequest
-	(*CosignResponse)(nil),             // 28: creto.v1.CosignResponse
-	(*ObserveClockRequest)(nil),        // 29: creto.v1.ObserveClockRequest
-	(*ObserveClockResponse)(nil),       // 30: creto.v1.ObserveClockResponse
-	(*WitnessedRequest)(nil),           // 31: creto.v1.WitnessedRequest
-	(*WitnessedResponse)(nil),          // 32: creto.v1.WitnessedResponse
-	(*PinStateRequest)(nil),            // 33: creto.v1.PinStateRequest
-	(*PinStateResponse)(nil),           // 34: creto.v1.PinStateResponse
-	(*StateChunkRequest)(nil),          // 35: creto.v1.StateChunkRequest
-	(*StateChunkResponse)(nil),         // 36: creto.v1.StateChunkResponse
-	(*ReleaseStateRequest)(nil),        // 37: creto.v1.ReleaseStateRequest
-	(*ReleaseStateResponse)(nil),       // 38: creto.v1.ReleaseStateResponse
-	(*DisputeRequest)(nil),             // 39: creto.v1.DisputeRequest
-	(*DisputeResponse)(nil),            // 40: creto.v1.DisputeResponse
-	(*ReadInfo)(nil),                   // 41: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 42: creto.v1.Envelope
-	(*Result)(nil),                     // 43: creto.v1.Result
-	(*SubmitRequest)(nil),              // 44: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 45: creto.v1.SubmitResponse
+	(*GatewayStatus)(nil),              // 4: creto.v1.GatewayStatus
+	(*RemoteBackupStatus)(nil),         // 5: creto.v1.RemoteBackupStatus
+	(*AlertStatus)(nil),                // 6: creto.v1.AlertStatus
+	(*Alert)(nil),                      // 7: creto.v1.Alert
+	(*ArchiveStatus)(nil),              // 8: creto.v1.ArchiveStatus
+	(*VaultTokenStatus)(nil),           // 9: creto.v1.VaultTokenStatus
+	(*BackupStatus)(nil),               // 10: creto.v1.BackupStatus
+	(*TimeStatus)(nil),                 // 11: creto.v1.TimeStatus
+	(*Taint)(nil),                      // 12: creto.v1.Taint
+	(*ClockState)(nil),                 // 13: creto.v1.ClockState
+	(*AuditStatus)(nil),                // 14: creto.v1.AuditStatus
+	(*WitnessStatus)(nil),              // 15: creto.v1.WitnessStatus
+	(*JoinRequest)(nil),                // 16: creto.v1.JoinRequest
+	(*JoinResponse)(nil),               // 17: creto.v1.JoinResponse
+	(*RenewRequest)(nil),               // 18: creto.v1.RenewRequest
+	(*RenewResponse)(nil),              // 19: creto.v1.RenewResponse
+	(*PeerAddress)(nil),                // 20: creto.v1.PeerAddress
+	(*ChangeMemberRequest)(nil),        // 21: creto.v1.ChangeMemberRequest
+	(*ChangeMemberResponse)(nil),       // 22: creto.v1.ChangeMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 23: creto.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 24: creto.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 25: creto.v1.DrainRequest
+	(*DrainResponse)(nil),              // 26: creto.v1.DrainResponse
+	(*SetClockRequest)(nil),            // 27: creto.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 28: creto.v1.SetClockResponse
+	(*ReadIndexRequest)(nil),           // 29: creto.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),          // 30: creto.v1.ReadIndexResponse
+	(*CosignRequest)(nil),              // 31: creto.v1.CosignRequest
+	(*CosignResponse)(nil),             // 32: creto.v1.CosignResponse
+	(*ObserveClockRequest)(nil),        // 33: creto.v1.ObserveClockRequest
+	(*ObserveClockResponse)(nil),       // 34: creto.v1.ObserveClockResponse
+	(*WitnessedRequest)(nil),           // 35: creto.v1.WitnessedRequest
+	(*WitnessedResponse)(nil),          // 36: creto.v1.WitnessedResponse
+	(*PinStateRequest)(nil),            // 37: creto.v1.PinStateRequest
+	(*PinStateResponse)(nil),           // 38: creto.v1.PinStateResponse
+	(*StateChunkRequest)(nil),          // 39: creto.v1.StateChunkRequest
+	(*StateChunkResponse)(nil),         // 40: creto.v1.StateChunkResponse
+	(*ReleaseStateRequest)(nil),        // 41: creto.v1.ReleaseStateRequest
+	(*ReleaseStateResponse)(nil),       // 42: creto.v1.ReleaseStateResponse
+	(*DisputeRequest)(nil),             // 43: creto.v1.DisputeRequest
+	(*DisputeResponse)(nil),            // 44: creto.v1.DisputeResponse
+	(*ReadInfo)(nil),                   // 45: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 46: creto.v1.Envelope
+	(*Result)(nil),                     // 47: creto.v1.Result
+	(*SubmitRequest)(nil),              // 48: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 49: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	41, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
-	7,  // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
-	11, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
+	45, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	11, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
+	15, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
-	10, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
-	6,  // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
-	5,  // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
-	4,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
-	9,  // 9: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
-	8,  // 10: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
-	16, // 11: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	42, // 12: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	43, // 13: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 14: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	12, // 15: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	14, // 16: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	17, // 17: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	19, // 18: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	21, // 19: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	23, // 20: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	44, // 21: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	25, // 22: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	27, // 23: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	29, // 24: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	31, // 25: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	33, // 26: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	35, // 27: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	37, // 28: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	39, // 29: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 30: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	13, // 31: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	15, // 32: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	18, // 33: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	20, // 34: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	22, // 35: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	24, // 36: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	45, // 37: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	26, // 38: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	28, // 39: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	30, // 40: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	32, // 41: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	34, // 42: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	36, // 43: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	38, // 44: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	40, // 45: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	30, // [30:46] is the sub-list for method output_type
-	14, // [14:30] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	14, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
+	10, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
+	9,  // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
+	8,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
+	4,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
+	5,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
+	6,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
+	7,  // 12: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
+	13, // 13: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
+	12, // 14: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
+	20, // 15: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
+	46, // 16: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	47, // 17: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	0,  // 18: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	16, // 19: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	18, // 20: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	21, // 21: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	23, // 22: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	25, // 23: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	27, // 24: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	48, // 25: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	29, // 26: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	31, // 27: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	33, // 28: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	35, // 29: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	37, // 30: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	39, // 31: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	41, // 32: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	43, // 33: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	3,  // 34: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	17, // 35: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	19, // 36: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	22, // 37: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	24, // 38: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	26, // 39: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	28, // 40: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	49, // 41: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	30, // 42: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	32, // 43: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	34, // 44: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	36, // 45: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	38, // 46: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	40, // 47: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	42, // 48: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	44, // 49: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	34, // [34:50] is the sub-list for method output_type
+	18, // [18:34] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -3329,7 +3755,7 @@ func file_creto_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -21,6 +21,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type WriteRemoteBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteRemoteBackupRequest) Reset() {
+	*x = WriteRemoteBackupRequest{}
+	mi := &file_creto_v1_maintenance_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteRemoteBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteRemoteBackupRequest) ProtoMessage() {}
+
+func (x *WriteRemoteBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_maintenance_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteRemoteBackupRequest.ProtoReflect.Descriptor instead.
+func (*WriteRemoteBackupRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{0}
+}
+
+type WriteRemoteBackupResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the backup at the URL.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Bytes         uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteRemoteBackupResponse) Reset() {
+	*x = WriteRemoteBackupResponse{}
+	mi := &file_creto_v1_maintenance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteRemoteBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteRemoteBackupResponse) ProtoMessage() {}
+
+func (x *WriteRemoteBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_maintenance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteRemoteBackupResponse.ProtoReflect.Descriptor instead.
+func (*WriteRemoteBackupResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WriteRemoteBackupResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WriteRemoteBackupResponse) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Back up the keyring instead of the state. The keyring has the wrapped addenda keys, which state
@@ -32,7 +121,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_creto_v1_maintenance_proto_msgTypes[0]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +133,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_maintenance_proto_msgTypes[0]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +146,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{0}
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupRequest) GetKeyring() bool {
@@ -79,7 +168,7 @@ type BackupChunk struct {
 
 func (x *BackupChunk) Reset() {
 	*x = BackupChunk{}
-	mi := &file_creto_v1_maintenance_proto_msgTypes[1]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -91,7 +180,7 @@ func (x *BackupChunk) String() string {
 func (*BackupChunk) ProtoMessage() {}
 
 func (x *BackupChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_maintenance_proto_msgTypes[1]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -104,7 +193,7 @@ func (x *BackupChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupChunk.ProtoReflect.Descriptor instead.
 func (*BackupChunk) Descriptor() ([]byte, []int) {
-	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupChunk) GetData() []byte {
@@ -138,7 +227,7 @@ type FinalizeRequest struct {
 
 func (x *FinalizeRequest) Reset() {
 	*x = FinalizeRequest{}
-	mi := &file_creto_v1_maintenance_proto_msgTypes[2]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -150,7 +239,7 @@ func (x *FinalizeRequest) String() string {
 func (*FinalizeRequest) ProtoMessage() {}
 
 func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_maintenance_proto_msgTypes[2]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -163,7 +252,7 @@ func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FinalizeRequest) GetEnvelope() *Envelope {
@@ -187,7 +276,7 @@ type FinalizeResponse struct {
 
 func (x *FinalizeResponse) Reset() {
 	*x = FinalizeResponse{}
-	mi := &file_creto_v1_maintenance_proto_msgTypes[3]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -199,7 +288,7 @@ func (x *FinalizeResponse) String() string {
 func (*FinalizeResponse) ProtoMessage() {}
 
 func (x *FinalizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_maintenance_proto_msgTypes[3]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -212,7 +301,7 @@ func (x *FinalizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FinalizeResponse) GetActiveLevel() uint32 {
@@ -250,7 +339,7 @@ type VoterLevel struct {
 
 func (x *VoterLevel) Reset() {
 	*x = VoterLevel{}
-	mi := &file_creto_v1_maintenance_proto_msgTypes[4]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +351,7 @@ func (x *VoterLevel) String() string {
 func (*VoterLevel) ProtoMessage() {}
 
 func (x *VoterLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_maintenance_proto_msgTypes[4]
+	mi := &file_creto_v1_maintenance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +364,7 @@ func (x *VoterLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoterLevel.ProtoReflect.Descriptor instead.
 func (*VoterLevel) Descriptor() ([]byte, []int) {
-	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_maintenance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *VoterLevel) GetNodeId() string {
@@ -310,7 +399,11 @@ var File_creto_v1_maintenance_proto protoreflect.FileDescriptor
 
 const file_creto_v1_maintenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1acreto/v1/maintenance.proto\x12\bcreto.v1\x1a\x14creto/v1/event.proto\")\n" +
+	"\x1acreto/v1/maintenance.proto\x12\bcreto.v1\x1a\x14creto/v1/event.proto\"\x1a\n" +
+	"\x18WriteRemoteBackupRequest\"E\n" +
+	"\x19WriteRemoteBackupResponse\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\")\n" +
 	"\rBackupRequest\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\bR\akeyring\"K\n" +
 	"\vBackupChunk\x12\x12\n" +
@@ -331,7 +424,9 @@ const file_creto_v1_maintenance_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error2\x93\x01\n" +
 	"\x12MaintenanceService\x12A\n" +
 	"\bFinalize\x12\x19.creto.v1.FinalizeRequest\x1a\x1a.creto.v1.FinalizeResponse\x12:\n" +
-	"\x06Backup\x12\x17.creto.v1.BackupRequest\x1a\x15.creto.v1.BackupChunk0\x01B7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x06Backup\x12\x17.creto.v1.BackupRequest\x1a\x15.creto.v1.BackupChunk0\x012s\n" +
+	"\x13RemoteBackupService\x12\\\n" +
+	"\x11WriteRemoteBackup\x12\".creto.v1.WriteRemoteBackupRequest\x1a#.creto.v1.WriteRemoteBackupResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_maintenance_proto_rawDescOnce sync.Once
@@ -345,26 +440,30 @@ func file_creto_v1_maintenance_proto_rawDescGZIP() []byte {
 	return file_creto_v1_maintenance_proto_rawDescData
 }
 
-var file_creto_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_creto_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_creto_v1_maintenance_proto_goTypes = []any{
-	(*BackupRequest)(nil),    // 0: creto.v1.BackupRequest
-	(*BackupChunk)(nil),      // 1: creto.v1.BackupChunk
-	(*FinalizeRequest)(nil),  // 2: creto.v1.FinalizeRequest
-	(*FinalizeResponse)(nil), // 3: creto.v1.FinalizeResponse
-	(*VoterLevel)(nil),       // 4: creto.v1.VoterLevel
-	(*Envelope)(nil),         // 5: creto.v1.Envelope
-	(*Result)(nil),           // 6: creto.v1.Result
+	(*WriteRemoteBackupRequest)(nil),  // 0: creto.v1.WriteRemoteBackupRequest
+	(*WriteRemoteBackupResponse)(nil), // 1: creto.v1.WriteRemoteBackupResponse
+	(*BackupRequest)(nil),             // 2: creto.v1.BackupRequest
+	(*BackupChunk)(nil),               // 3: creto.v1.BackupChunk
+	(*FinalizeRequest)(nil),           // 4: creto.v1.FinalizeRequest
+	(*FinalizeResponse)(nil),          // 5: creto.v1.FinalizeResponse
+	(*VoterLevel)(nil),                // 6: creto.v1.VoterLevel
+	(*Envelope)(nil),                  // 7: creto.v1.Envelope
+	(*Result)(nil),                    // 8: creto.v1.Result
 }
 var file_creto_v1_maintenance_proto_depIdxs = []int32{
-	5, // 0: creto.v1.FinalizeRequest.envelope:type_name -> creto.v1.Envelope
-	4, // 1: creto.v1.FinalizeResponse.voters:type_name -> creto.v1.VoterLevel
-	6, // 2: creto.v1.FinalizeResponse.result:type_name -> creto.v1.Result
-	2, // 3: creto.v1.MaintenanceService.Finalize:input_type -> creto.v1.FinalizeRequest
-	0, // 4: creto.v1.MaintenanceService.Backup:input_type -> creto.v1.BackupRequest
-	3, // 5: creto.v1.MaintenanceService.Finalize:output_type -> creto.v1.FinalizeResponse
-	1, // 6: creto.v1.MaintenanceService.Backup:output_type -> creto.v1.BackupChunk
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
+	7, // 0: creto.v1.FinalizeRequest.envelope:type_name -> creto.v1.Envelope
+	6, // 1: creto.v1.FinalizeResponse.voters:type_name -> creto.v1.VoterLevel
+	8, // 2: creto.v1.FinalizeResponse.result:type_name -> creto.v1.Result
+	4, // 3: creto.v1.MaintenanceService.Finalize:input_type -> creto.v1.FinalizeRequest
+	2, // 4: creto.v1.MaintenanceService.Backup:input_type -> creto.v1.BackupRequest
+	0, // 5: creto.v1.RemoteBackupService.WriteRemoteBackup:input_type -> creto.v1.WriteRemoteBackupRequest
+	5, // 6: creto.v1.MaintenanceService.Finalize:output_type -> creto.v1.FinalizeResponse
+	3, // 7: creto.v1.MaintenanceService.Backup:output_type -> creto.v1.BackupChunk
+	1, // 8: creto.v1.RemoteBackupService.WriteRemoteBackup:output_type -> creto.v1.WriteRemoteBackupResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -382,9 +481,9 @@ func file_creto_v1_maintenance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_maintenance_proto_rawDesc), len(file_creto_v1_maintenance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_creto_v1_maintenance_proto_goTypes,
 		DependencyIndexes: file_creto_v1_maintenance_proto_depIdxs,

@@ -173,3 +173,113 @@ var MaintenanceService_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "creto/v1/maintenance.proto",
 }
+
+const (
+	RemoteBackupService_WriteRemoteBackup_FullMethodName = "/creto.v1.RemoteBackupService/WriteRemoteBackup"
+)
+
+// RemoteBackupServiceClient is the client API for RemoteBackupService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// RemoteBackupService writes backups to the place in the nodes' backups setting.
+type RemoteBackupServiceClient interface {
+	// WriteRemoteBackup writes a backup of everything that was committed before the call, and returns
+	// when it is complete. If the caller gives up, the backup continues. Only the leader serves this method.
+	WriteRemoteBackup(ctx context.Context, in *WriteRemoteBackupRequest, opts ...grpc.CallOption) (*WriteRemoteBackupResponse, error)
+}
+
+type remoteBackupServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewRemoteBackupServiceClient(cc grpc.ClientConnInterface) RemoteBackupServiceClient {
+	return &remoteBackupServiceClient{cc}
+}
+
+func (c *remoteBackupServiceClient) WriteRemoteBackup(ctx context.Context, in *WriteRemoteBackupRequest, opts ...grpc.CallOption) (*WriteRemoteBackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteRemoteBackupResponse)
+	err := c.cc.Invoke(ctx, RemoteBackupService_WriteRemoteBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// RemoteBackupServiceServer is the server API for RemoteBackupService service.
+// All implementations must embed UnimplementedRemoteBackupServiceServer
+// for forward compatibility.
+//
+// RemoteBackupService writes backups to the place in the nodes' backups setting.
+type RemoteBackupServiceServer interface {
+	// WriteRemoteBackup writes a backup of everything that was committed before the call, and returns
+	// when it is complete. If the caller gives up, the backup continues. Only the leader serves this method.
+	WriteRemoteBackup(context.Context, *WriteRemoteBackupRequest) (*WriteRemoteBackupResponse, error)
+	mustEmbedUnimplementedRemoteBackupServiceServer()
+}
+
+// UnimplementedRemoteBackupServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedRemoteBackupServiceServer struct{}
+
+func (UnimplementedRemoteBackupServiceServer) WriteRemoteBackup(context.Context, *WriteRemoteBackupRequest) (*WriteRemoteBackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteRemoteBackup not implemented")
+}
+func (UnimplementedRemoteBackupServiceServer) mustEmbedUnimplementedRemoteBackupServiceServer() {}
+func (UnimplementedRemoteBackupServiceServer) testEmbeddedByValue()                             {}
+
+// UnsafeRemoteBackupServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RemoteBackupServiceServer will
+// result in compilation errors.
+type UnsafeRemoteBackupServiceServer interface {
+	mustEmbedUnimplementedRemoteBackupServiceServer()
+}
+
+func RegisterRemoteBackupServiceServer(s grpc.ServiceRegistrar, srv RemoteBackupServiceServer) {
+	// If the following call panics, it indicates UnimplementedRemoteBackupServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&RemoteBackupService_ServiceDesc, srv)
+}
+
+func _RemoteBackupService_WriteRemoteBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteRemoteBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RemoteBackupServiceServer).WriteRemoteBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RemoteBackupService_WriteRemoteBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RemoteBackupServiceServer).WriteRemoteBackup(ctx, req.(*WriteRemoteBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// RemoteBackupService_ServiceDesc is the grpc.ServiceDesc for RemoteBackupService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var RemoteBackupService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.RemoteBackupService",
+	HandlerType: (*RemoteBackupServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "WriteRemoteBackup",
+			Handler:    _RemoteBackupService_WriteRemoteBackup_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/maintenance.proto",
+}
