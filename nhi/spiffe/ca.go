@@ -197,6 +197,9 @@ func (c *CA) Certificate() *x509.Certificate { return c.cert }
 // Bundle returns the trust bundle with this CA as its only root.
 func (c *CA) Bundle() (*Bundle, error) { return NewBundle(c.trustDomain, c.cert) }
 
+// MonitorTTL replaces MaxTTL for [RoleMonitor], whose SVID nothing renews.
+const MonitorTTL = 400 * 24 * time.Hour
+
 // Order is what an SVID is asked for.
 type Order struct {
 	PublicKey crypto.PublicKey // ECDSA P-256 or P-384, or Ed25519
@@ -277,8 +280,12 @@ func (c *CA) IssueSVID(o Order, now time.Time) (*x509.Certificate, error) {
 	if o.TTL == 0 {
 		o.TTL = DefaultTTL
 	}
-	if o.TTL < MinTTL && !o.ShortLived || o.TTL > MaxTTL {
-		return nil, fmt.Errorf("issue SVID: life of %v, want %v to %v", o.TTL, MinTTL, MaxTTL)
+	longest := MaxTTL
+	if o.Principal.Role == RoleMonitor {
+		longest = MonitorTTL
+	}
+	if o.TTL < MinTTL && !o.ShortLived || o.TTL > longest {
+		return nil, fmt.Errorf("issue SVID: life of %v, want %v to %v", o.TTL, MinTTL, longest)
 	}
 	notAfter := now.Add(o.TTL)
 	if notAfter.After(c.cert.NotAfter) {

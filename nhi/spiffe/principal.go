@@ -32,6 +32,8 @@ const (
 	RoleNode    Role = "node"
 	RoleSandbox Role = "sandbox"
 	RoleAdmin   Role = "admin" // of the cluster only
+	// RoleMonitor reads a cluster's status and metrics. It is no identity of the ledger.
+	RoleMonitor Role = "monitor"
 )
 
 func (r Role) valid(system bool) bool {
@@ -40,14 +42,14 @@ func (r Role) valid(system bool) bool {
 		return true
 	case RoleHuman, RoleAgent, RoleService:
 		return !system
-	case RoleAdmin:
+	case RoleAdmin, RoleMonitor:
 		return system
 	}
 	return false
 }
 
 // server reports whether identities of this role accept connections.
-func (r Role) server() bool { return r != RoleHuman && r != RoleAdmin }
+func (r Role) server() bool { return r != RoleHuman && r != RoleAdmin && r != RoleMonitor }
 
 // Principal is an identity inside a trust domain. A tenant's is
 // spiffe://TRUSTDOMAIN/t/TENANT/ROLE/ID, one of the cluster itself is

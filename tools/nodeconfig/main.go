@@ -23,7 +23,7 @@ const tableHeader = "| Key | Type | Default | Description |\n|---|---|---|---|\n
 
 var scalarNames = map[string]string{
 	"string": "string", "bool": "boolean", "int": "integer", "int64": "integer",
-	"time.Duration": "duration", "nhi.ID": "ID", "[]string": "list of strings",
+	"time.Duration": "duration", "nhi.ID": "ID", "[]string": "list of strings", "[]nhi.ID": "list of IDs",
 }
 
 // A setting is one key of node.yaml.

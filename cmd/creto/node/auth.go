@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/metadata"
@@ -388,6 +389,8 @@ type guard struct {
 	// admin returns the roles of a registered and active admin, member the same of a tenant's identity whose type fits its SVID.
 	admin  func(id nhi.ID) roles.Set
 	member func(p spiffe.Principal) roles.Set
+	// revokedMonitors are the monitoring certificates that have no role.
+	revokedMonitors []nhi.ID
 	// serves says whether a sandbox node has registered in a tenant.
 	serves func(tenant, id nhi.ID) bool
 	// exists says whether there is a tenant.
@@ -427,6 +430,8 @@ func (g *guard) inCluster(c caller) roles.Set {
 		return localRoles
 	case c.system(spiffe.RoleAdmin):
 		return g.admin(p.ID)
+	case c.system(spiffe.RoleMonitor) && !slices.Contains(g.revokedMonitors, p.ID):
+		return roles.SetOf(roles.Monitor)
 	case c.system(spiffe.RoleNode) && g.voter(p.ID):
 		return roles.SetOf(roles.Node)
 	case c.system(spiffe.RoleSandbox) && g.sandbox(p.ID):

@@ -41,7 +41,8 @@ func (s *Server) awaitRecovery(ctx context.Context, c caller, action roles.Actio
 	if action == roles.NodePeer || action == roles.ClusterStatus {
 		isCaller := func(m consensus.Server) bool { return m.ID == c.principal.ID.String() }
 		if c.system(spiffe.RoleNode) && slices.ContainsFunc(s.raft.State().Servers, isCaller) ||
-			c.system(spiffe.RoleAdmin) && s.adminsIntact() {
+			c.system(spiffe.RoleAdmin) && s.adminsIntact() ||
+			c.system(spiffe.RoleMonitor) { // only node.yaml revokes it
 			return nil
 		}
 	}

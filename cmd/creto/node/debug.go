@@ -140,7 +140,7 @@ func (s *Server) mayDebug(ctx context.Context, cs *tls.ConnectionState) (bool, e
 		return true, nil
 	}
 	p, err := s.source.PeerPrincipal(*cs)
-	if err != nil {
+	if err != nil || p.Role == spiffe.RoleMonitor {
 		return false, nil
 	}
 	if err := s.awaitRecovery(ctx, caller{principal: p}, roles.ClusterStatus); err != nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"buf.build/go/protovalidate"
@@ -80,7 +81,7 @@ func (s *Server) register() error {
 			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load,
 			voter:   func(id nhi.ID) bool { return s.isMember(id, registry.RoleVoter) },
 			sandbox: func(id nhi.ID) bool { return s.isMember(id, registry.RoleSandbox) },
-			serves:  s.serves, exists: s.tenantExists,
+			serves:  s.serves, exists: s.tenantExists, revokedMonitors: s.cfg.RevokedMonitors,
 			learn: func(id nhi.ID, address string) {
 				if err := s.book.learn(id, address); err != nil {
 					s.log.Warn("address was not kept", "err", err)
@@ -242,13 +243,24 @@ func (s *Server) serve(task func(string, func(context.Context) error)) {
 	if s.metricsS != nil {
 		l := limit(s.listeners.Metrics)
 		if !s.cfg.PlainMetrics {
-			operators := spiffe.AllowRoles(s.identity.Genesis.TrustDomain, spiffe.RoleAdmin, spiffe.RoleNode)
-			l = tls.NewListener(l, httpTLS(spiffe.ServerTLS(s.source, operators, true)))
+			allow := metricsReaders(s.identity.Genesis.TrustDomain, s.cfg.RevokedMonitors)
+			l = tls.NewListener(l, httpTLS(spiffe.ServerTLS(s.source, allow, true)))
 		}
 		task("metrics listener", func(context.Context) error { return s.stopped(s.metricsS.Serve(l)) })
 	}
 	if s.probes.server != nil {
 		task("health listener", func(context.Context) error { return s.stopped(s.probes.server.Serve(limit(s.probes.listener))) })
+	}
+}
+
+// metricsReaders admits the certificates that can use the metrics listener.
+func metricsReaders(trustDomain string, revokedMonitors []nhi.ID) func(spiffe.Principal) error {
+	allow := spiffe.AllowRoles(trustDomain, spiffe.RoleAdmin, spiffe.RoleNode, spiffe.RoleMonitor)
+	return func(p spiffe.Principal) error {
+		if p.Role == spiffe.RoleMonitor && slices.Contains(revokedMonitors, p.ID) {
+			return fmt.Errorf("monitoring certificate %s is in revoked_monitors", p.ID)
+		}
+		return allow(p)
 	}
 }
 

@@ -49,7 +49,10 @@ const Finance Role = 16
 // Investigator lets a person read what agents did, including the arguments of tool calls.
 const Investigator Role = 17
 
-const maxRole = Investigator
+// Monitor is the role of a monitoring certificate. It reads the cluster's status, and is never granted.
+const Monitor Role = 18
+
+const maxRole = Monitor
 
 // Reading are the roles that an identity provider's groups can grant and that a login can have.
 // They change nothing, except that Finance records a reconciliation.
@@ -59,7 +62,7 @@ var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",
 	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder", Agent: "agent",
 	Inference: "inference", Registrar: "registrar", Member: "member", Finance: "finance",
-	Investigator: "investigator",
+	Investigator: "investigator", Monitor: "monitor",
 }
 
 func (r Role) String() string {
@@ -98,7 +101,9 @@ func (r Role) OfCluster() bool { return r == Operator || r == Security || r == A
 
 // OfTenant says whether a role can be granted to an identity of a tenant. Read tokens cannot have
 // Agent, Inference, Registrar or Member.
-func (r Role) OfTenant() bool { return r >= Security && r <= Auditor || r >= Agent && r <= maxRole }
+func (r Role) OfTenant() bool {
+	return r >= Security && r <= Auditor || r >= Agent && r <= Investigator
+}
 
 // Set is a set of roles: bit r is role r. The zero value holds none.
 type Set uint32

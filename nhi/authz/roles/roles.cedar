@@ -17,7 +17,7 @@ permit (principal, action == Action::"identity.key", resource is System);
 
 @id("status")
 permit (principal, action == Action::"cluster.status", resource is Cluster)
-when { principal in [Role::"operator", Role::"security", Role::"auditor", Role::"node"] };
+when { principal in [Role::"operator", Role::"security", Role::"auditor", Role::"node", Role::"monitor"] };
 
 @id("operate")
 permit (principal in Role::"operator", action == Action::"cluster.change", resource is Cluster);

@@ -69,6 +69,8 @@ type Config struct {
 	PlainMetrics bool `yaml:"plain_metrics,omitempty"`
 	// Also serve `/metrics` on `listen.health`, without TLS or authentication.
 	HealthMetrics bool `yaml:"health_metrics,omitempty"`
+	// IDs of monitoring certificates, from `creto setup --monitor`, that this node refuses.
+	RevokedMonitors []nhi.ID `yaml:"revoked_monitors,omitempty"`
 	// Also refuse to deliver messages to an agent that a kill switch stops. Set it on every node.
 	KillSwitchStopsReceiving bool `yaml:"kill_switch_stops_receiving,omitempty"`
 	// Logging settings.
