@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -51,6 +52,12 @@ type RestoreConfig struct {
 	Raft        datadir.RaftConfig
 	NodeConfig  string // YAML file with settings for every node.yaml; optional
 	StopAgents  bool   // the restore sets every tenant's kill switch
+
+	// Archive is the URL of the old cluster's archive, from which the checklist lists the events
+	// after the backup. It is only read. It defaults to the archive in NodeConfig.
+	Archive string
+	// Trust verifies the archive's objects. Without it, the archive is not read.
+	Trust *verify.Trust
 
 	Random io.Reader // default crypto/rand
 	Now    time.Time // default now
