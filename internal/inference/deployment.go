@@ -53,7 +53,7 @@ func newDeployment(c DeploymentConfig) (*deployment, error) {
 	d.guardrail, guardrailErr = c.newGuardrail()
 	_, keyErr := c.Key()
 	if err := errors.Join(urlErr, allowanceErr, keyErr, guardrailErr); err != nil {
-		return nil, fmt.Errorf("deployment %q: %w", c.Name, err)
+		return nil, deploymentError{c.Name, err}
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %v %d %d %q %q", c.Revision, c.ContextWindow, c.ContextWindows, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
 	d.revision = [8]byte(sum[:])

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
@@ -28,11 +30,13 @@ type clusterService struct {
 	cretov1.UnsafeClusterServiceServer
 	s         *Server
 	configSum string // of node.yaml when the node started
+	fromSetup bool   // setup wrote that file
 }
 
 // Status says what this node knows of the cluster.
 func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (*cretov1.StatusResponse, error) {
-	_ = grpc.SetHeader(ctx, metadata.Pairs(datadir.ConfigSumHeader, c.configSum)) // fails for callers in this process
+	header := metadata.Pairs(datadir.ConfigSumHeader, c.configSum, doctor.SetupHeader, strconv.FormatBool(c.fromSetup))
+	_ = grpc.SetHeader(ctx, header) // fails for callers in this process
 	s := c.s
 	st := s.raft.State()
 	resp := &cretov1.StatusResponse{

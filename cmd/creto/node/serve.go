@@ -174,7 +174,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterNameServiceServer(g, s.names)
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})
 	cretov1.RegisterArchiveServiceServer(g, &archiveService{s: s})
-	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, configSum: s.cfg.FileSum()})
+	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, configSum: s.cfg.FileSum(), fromSetup: s.cfg.FromSetup()})
 	cretov1.RegisterCertificateServiceServer(g, &certificateService{s: s})
 	cretov1.RegisterMaintenanceServiceServer(g, &maintenanceService{s: s})
 	cretov1.RegisterLogKeyServiceServer(g, s.logKeys)

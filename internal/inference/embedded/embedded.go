@@ -4,6 +4,8 @@ package embedded
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -84,7 +86,9 @@ func (g *Gateway) load() (*inference.Config, error) {
 func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.Gateway {
 	for ctx.Err() == nil {
 		c, err := g.load()
-		if err == nil {
+		if err != nil {
+			err = configError{err}
+		} else {
 			var running *inference.Gateway
 			if running, err = inference.Start(ctx, c, g.log); err == nil {
 				return running
@@ -125,6 +129,28 @@ func (g *Gateway) Status() *models.Status {
 		return running.Status()
 	}
 	return &models.Status{Problem: "The gateway has not started. The node's log has the cause."}
+}
+
+// configError is an error of the configuration file. It can quote any value, including a secret.
+type configError struct{ error }
+
+// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
+// started only because the ledger does not know its tenant or identity.
+func (g *Gateway) Problem() (cause string, unregistered bool) {
+	if running := g.running.Load(); running != nil {
+		return running.Problem(), false
+	}
+	err := *g.cause.Load()
+	if err == nil {
+		return "it is starting, and waits for the ledger", false
+	}
+	if !errors.As(err, new(configError)) {
+		return inference.StartProblem(err)
+	}
+	if _, err := os.Stat(g.config); errors.Is(err, fs.ErrNotExist) {
+		return g.config + " does not exist", false
+	}
+	return g.config + " is invalid; the node's log has the details", false
 }
 
 // Describe sends nothing, because the set of metrics changes when the gateway starts.

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/nhi/spiffe"
 )
 
 const (
 	// How long before its expiry a certificate that nothing renews is reported.
-	caNotice     = 180 * day
-	apiTLSNotice = 14 * day
+	caNotice      = 180 * day
+	apiTLSNotice  = 14 * day
+	monitorNotice = 30 * day
 
 	maxPEMSize = 1 << 20
 
@@ -69,7 +71,8 @@ func (r *Report) checkCertificates(n Node) {
 	}
 	if ns := n.Status.GetApiCertificateExpiresNs(); ns != 0 {
 		r.check("api_tls", "certificate-expires", n).checkExpiry("the API certificate", time.Unix(0, ns), apiTLSNotice,
-			"get a new certificate from its issuer and replace the files `api_tls.cert` and `api_tls.key`; Creto reloads them but does not renew them")
+			"get a new certificate from its issuer, replace the files under `tls` in creto.yaml and run `creto setup`; "+
+				"without setup, replace the files `api_tls.cert` and `api_tls.key`, which Creto reloads")
 	}
 }
 
@@ -92,16 +95,29 @@ func (r *Report) CheckCaller(bundleFile, certFile string) []*x509.Certificate {
 		return roots
 	}
 	cert, dir := chain[0], filepath.Dir(certFile)
-	fix := fmt.Sprintf("run `creto cluster renew %s --ca-dir CA`", dir)
+	fix := fmt.Sprintf("run `creto setup FILE --export keys` again; without setup, run `creto cluster renew %s --ca-dir CA`", dir)
+	if isMonitor(cert) {
+		fix = fmt.Sprintf("get a new one with `creto setup FILE --monitor DIR`, and copy it to %s", dir)
+	}
 	switch issuer := Issuer(chain[len(chain)-1], roots); {
 	case issuer == nil:
 		c.fail(fixBundle+", or "+fix, "your certificate %s is not from a CA in %s", certFile, bundleFile)
 	case issuer.NotAfter.Before(r.Now):
 		r.check("ca", "certificate-expires", Node{}).checkExpiry("the CA", issuer.NotAfter, caNotice, fixCA)
+	case isMonitor(cert) && !cert.NotBefore.After(r.Now):
+		c.checkExpiry("your monitoring certificate "+certFile, cert.NotAfter, monitorNotice, fix)
 	default:
 		c.checkSVID("your certificate "+certFile, cert.NotBefore, cert.NotAfter, fix)
 	}
 	return roots
+}
+
+func isMonitor(cert *x509.Certificate) bool {
+	if len(cert.URIs) != 1 {
+		return false
+	}
+	p, err := spiffe.ParseID(cert.URIs[0].String())
+	return err == nil && p.Role == spiffe.RoleMonitor
 }
 
 // Issuer returns the root that signed cert, whether or not either has expired, or nil.

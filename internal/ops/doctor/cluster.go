@@ -16,7 +16,9 @@ import (
 )
 
 const (
-	fixNodeDown = "on the node's machine, run `creto doctor --dir NODE_DIR` and `systemctl start creto`; if the machine is lost, replace it with `creto cluster join` and `creto cluster remove`"
+	fixNodeDown = "on the node's machine, run `creto doctor --dir NODE_DIR` and `systemctl start creto`; " +
+		"if the host is lost, put a new address in `hosts` of creto.yaml and run `creto setup`, or wipe it and run `creto setup FILE --replace HOST`; " +
+		"without setup, use `creto cluster join` and `creto cluster remove`"
 	fixNoLeader = "start a majority of the voters with `systemctl start creto`, and open `listen.peer` between them"
 )
 
@@ -47,6 +49,7 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 			r.check("node", "", n).fail("pass only the addresses of one cluster to `--addr`", "belongs to another ledger than node %s", view.GetNodeId())
 		default:
 			r.checkRunning(n, view)
+			r.checkMissingGateways(n, up, view)
 			r.checkHost(n, view)
 		}
 	}
@@ -78,7 +81,7 @@ func (r *Report) checkQuorum(view *cretov1.StatusResponse) {
 	case view.GetFailureTolerance() == 0 && voters > 2:
 		c.warn("start the missing voter with `systemctl start creto`", "one more failure stops writes")
 	case view.GetFailureTolerance() == 0 && !view.GetTest():
-		c.warn("add voters with `creto cluster token`, `join`, `add` and `promote`", "fewer than three voters: any failure stops writes")
+		c.warn("list three `hosts` in creto.yaml and run `creto setup`; without setup, add voters with `creto cluster token`, `join`, `add` and `promote`", "fewer than three voters: any failure stops writes")
 	default:
 		c.ok("%s leads; %d of %d voters may fail", view.GetLeaderId(), view.GetFailureTolerance(), voters)
 	}
@@ -103,7 +106,7 @@ type remedy struct {
 // have more detailed checks here.
 var (
 	clusterProblems = map[string]remedy{
-		"time-not-certified": {"clock", Failure, "fix any `key` failure first; otherwise synchronize a majority of the clocks (`chronyc tracking`), or set `time.max_error` in node.yaml"},
+		"time-not-certified": {"clock", Failure, "fix any `key` failure first; otherwise synchronize a majority of the clocks (`chronyc tracking`), or " + fixSetting("time.max_error")},
 		"time-tainted":       {"clock", Failure, "correct the clocks, then have two admins run `creto cluster untaint INDEX` with the index from `creto cluster status`"},
 		"publishing-stalled": {"log", Failure, "open `listen.grpc` between all voters; they exchange cosignatures there"},
 		"publishing-held":    {"log", Failure, "compare the witness's checkpoint with `creto ledger checkpoint`; the ledger may have been rolled back"},
@@ -161,7 +164,7 @@ func (r *Report) checkRunning(n Node, view *cretov1.StatusResponse) {
 	case st.GetDraining():
 		c.warn("restart it with `systemctl restart creto`", "is drained and rejects client calls")
 	case m == nil:
-		c.warn("add it with `creto cluster add`, or stop it if it was removed", "is not a member of the cluster")
+		c.warn("run `creto setup` again (without setup: `creto cluster add`), or stop the node if it was removed", "is not a member of the cluster")
 	case st.GetLeaderId() == "" && view.GetLeaderId() != "":
 		c.fail("open `listen.peer` between this node and the others", "cannot reach the leader")
 	case m.GetKnown() && !m.GetHealthy() && !m.GetLeader() && !m.GetNeedsState():
@@ -170,6 +173,7 @@ func (r *Report) checkRunning(n Node, view *cretov1.StatusResponse) {
 		c.ok("running as %s", st.GetRole())
 	}
 	r.addProblems(n, st, nodeProblems)
+	r.checkGateways(n)
 }
 
 // checkUnreachable explains why a node gave no status. m is the leader's view of it, if any.
@@ -185,7 +189,7 @@ func (r *Report) checkUnreachable(n Node, m *cretov1.Member) {
 	case n.Certificate != nil && errors.Is(n.Err, ErrCredentials):
 		r.check("access", "", Node{}).fail("correct `--cert`, `--key` and `--ca`, or run `creto doctor --dir NODE_DIR` on a node's machine", "%v", n.Err)
 	case cause.Code() == codes.Unauthenticated, cause.Code() == codes.PermissionDenied:
-		r.check("access", "", Node{}).fail("pass an admin certificate with `--cert` and `--key`, or `--tenant-only` to skip the cluster's checks", "the status was refused: %s", cause.Message())
+		r.check("access", "", Node{}).fail("pass an admin or monitoring certificate with `--cert` and `--key`, or `--tenant-only` to skip the cluster's checks", "the status was refused: %s", cause.Message())
 	case m.GetKnown() && (m.GetHealthy() || m.GetLeader()):
 		c.warn("pass an address that this machine can reach with `--addr`, or correct `advertise.grpc` in its node.yaml",
 			"is healthy according to the leader, but was not checked: %s", cause.Message())

@@ -37,8 +37,8 @@ func (r *Report) CheckDirectory(d Directory) {
 		err   error
 		fix   string
 	}{
-		{"config", d.Config, fmt.Sprintf("correct the file, then run `creto config check %s`", filepath.Join(n.Dir, "node.yaml"))},
-		{"keys", d.Keys, "run this command as the node's user; key files need mode 0600 (`chmod 600`); if a key is lost, replace the node with `creto cluster join`"},
+		{"config", d.Config, fmt.Sprintf("copy the node's settings from `creto setup` again, or correct the file; then run `creto config check %s`", filepath.Join(n.Dir, "node.yaml"))},
+		{"keys", d.Keys, "run this command as the node's user; key files need mode 0600 (`chmod 600`); if a key is lost, wipe the host and run `creto setup FILE --replace HOST` (without setup: `creto cluster join`)"},
 		{"certificate", d.SVID, fmt.Sprintf("check the owner and mode of the files, then run `creto cluster renew %s --ca-dir CA`", n.Dir)},
 		{"ca", d.CA, "point `ca_dir` in node.yaml at a readable copy of the cluster's CA"},
 		{"api_tls", d.APITLS, "set `api_tls.cert` and `api_tls.key` to a PEM certificate and its key"},

@@ -7,6 +7,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -33,6 +34,7 @@ type Finding struct {
 	Message string `json:"message"`
 	Fix     string `json:"fix,omitempty"`     // set unless Level is OK
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
+	Skipped bool   `json:"skipped,omitempty"` // the check did not run; Level is OK all the same
 }
 
 // Problem is an entry in the problems of `creto cluster status`.
@@ -58,6 +60,16 @@ func (r *Report) Count(level Level) (n int) {
 	return n
 }
 
+// CountSkipped returns the number of checks that did not run.
+func (r *Report) CountSkipped() (n int) {
+	for _, f := range r.Findings {
+		if f.Skipped {
+			n++
+		}
+	}
+	return n
+}
+
 // check adds the findings of one check on one node, or on the cluster.
 type check struct {
 	report *Report
@@ -72,7 +84,7 @@ func (c check) add(level Level, fix, format string, args ...any) {
 	f := c.base
 	f.Level, f.Fix, f.Message = level, fix, fmt.Sprintf(format, args...)
 	if level == OK {
-		f.Fix, f.Runbook = "", ""
+		f.Fix, f.Runbook, f.Skipped = "", "", strings.HasPrefix(f.Message, skipPrefix)
 	}
 	if !slices.Contains(c.report.Findings, f) {
 		c.report.Findings = append(c.report.Findings, f)
@@ -83,9 +95,20 @@ func (c check) ok(format string, args ...any)        { c.add(OK, "", format, arg
 func (c check) warn(fix, format string, args ...any) { c.add(Warning, fix, format, args...) }
 func (c check) fail(fix, format string, args ...any) { c.add(Failure, fix, format, args...) }
 
+// skipPrefix begins the message of every check that did not run. Scripts rely on it.
+const skipPrefix = "not checked: "
+
+// skip reports a check that did not run, and why.
+func (c check) skip(format string, args ...any) { c.ok(skipPrefix+format, args...) }
+
 // notChecked reports a check whose data the caller could not read.
 func (c check) notChecked(what string, err error) {
-	c.ok("not checked: %s: %s", what, status.Convert(err).Message())
+	c.skip("%s: %s", what, status.Convert(err).Message())
+}
+
+// fixSetting tells how to change a setting of node.yaml on every node.
+func fixSetting(setting string) string {
+	return "set `" + setting + "` under `node` in creto.yaml and run `creto setup` (without setup: in every node.yaml)"
 }
 
 const day = 24 * time.Hour

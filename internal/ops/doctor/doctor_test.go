@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -163,7 +164,7 @@ func TestStatusProblemsHaveFixes(t *testing.T) {
 
 func TestSurvey(t *testing.T) {
 	members := []*cretov1.Member{{NodeId: "a", GrpcAddr: "a:1"}, {NodeId: "b", GrpcAddr: "b:1"}, {NodeId: "c"}}
-	ask := func(_ context.Context, addr string) (*cretov1.StatusResponse, error) {
+	ask := func(_ context.Context, addr string, _ ...grpc.CallOption) (*cretov1.StatusResponse, error) {
 		id := map[string]string{"a:1": "a", "balancer:1": "a", "b:1": "b"}[addr]
 		return &cretov1.StatusResponse{NodeId: id, Members: members, SystemTimeNs: time.Now().Add(-time.Hour).UnixNano()}, nil
 	}

@@ -48,7 +48,7 @@ func (r *Report) checkClock(n Node, clocks []*cretov1.ClockState) {
 	case state == "outvoted":
 		c.fail(fixSources, "disagrees with the majority of the voters' clocks")
 	case bound > time.Duration(timecert.MaxClockError):
-		c.warn("start a time daemon such as chrony; if the host keeps the time without telling the kernel, set `time.max_error: 100ms` in node.yaml",
+		c.warn("start a time daemon such as chrony; if the host keeps the time without telling the kernel, "+fixSetting("time.max_error: 100ms"),
 			"may be off by %s, so it does not count toward consensus time (limit %s)", span(bound), span(time.Duration(timecert.MaxClockError)))
 	case t.GetOwnStepped() || state == "stepped":
 		c.warn("wait a minute; limit `makestep` in chrony.conf to startup", "was stepped within the last minute")
@@ -62,7 +62,7 @@ func (r *Report) checkClock(n Node, clocks []*cretov1.ClockState) {
 		c.ok("error bound %s", span(bound))
 	}
 	if leaps["smear"] > 0 && leaps["step"] > 0 {
-		r.check("clock", "node-not-ready", Node{}).fail("use time sources that treat leap seconds alike, and set the same `time.leap` in every node.yaml",
+		r.check("clock", "node-not-ready", Node{}).fail("use time sources that treat leap seconds alike, and "+fixSetting("time.leap"),
 			"some voters smear leap seconds and others step")
 	}
 }

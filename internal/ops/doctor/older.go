@@ -21,6 +21,6 @@ func (r *Report) SkipOnOlderNodes(ctx context.Context, conn grpc.ClientConnInter
 	if _, t.Err = cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]}); t.Err != nil {
 		return false
 	}
-	r.check("expiry", "", Node{}).ok("not checked: the nodes are too old to report expiring access, gateways and unresolved calls")
+	r.check("expiry", "", Node{}).skip("the nodes are too old to report expiring access, gateways and unresolved calls")
 	return true
 }

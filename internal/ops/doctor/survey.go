@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -23,6 +26,7 @@ type Node struct {
 	Status *cretov1.StatusResponse // nil if Err is set
 	// ClockOffset is how far the node's clock is at least ahead of this machine's, or behind it.
 	ClockOffset time.Duration
+	FromSetup   bool // `creto setup` wrote its node.yaml
 
 	Err error // why there is no status
 	// Certificate is the unverified certificate of a node without a status, if it presented one.
@@ -34,8 +38,11 @@ type Node struct {
 // loaded.
 var ErrCredentials = errors.New("cannot load the credentials")
 
+// SetupHeader is the gRPC header of a status that is "true" if `creto setup` wrote the node.yaml.
+const SetupHeader = "creto-from-setup"
+
 // StatusFunc requests the status of the node at addr.
-type StatusFunc func(ctx context.Context, addr string) (*cretov1.StatusResponse, error)
+type StatusFunc func(ctx context.Context, addr string, opts ...grpc.CallOption) (*cretov1.StatusResponse, error)
 
 // Survey queries the nodes at addrs and every other member that they name. It returns one entry
 // per node, sorted by address. The timeout applies to each node.
@@ -113,7 +120,8 @@ func (n *Node) query(ctx context.Context, timeout time.Duration, status StatusFu
 	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	sent := time.Now()
-	st, err := status(call, n.Addr)
+	var header metadata.MD
+	st, err := status(call, n.Addr, grpc.Header(&header))
 	received := time.Now()
 	if err == nil && n.ID != "" && st.GetNodeId() != n.ID {
 		err = errors.New("node " + st.GetNodeId() + " responds at its address")
@@ -123,7 +131,7 @@ func (n *Node) query(ctx context.Context, timeout time.Duration, status StatusFu
 		n.probe(ctx, min(timeout, probeTimeout))
 		return
 	}
-	n.ID, n.Status = st.GetNodeId(), st
+	n.ID, n.Status, n.FromSetup = st.GetNodeId(), st, slices.Contains(header.Get(SetupHeader), "true")
 	if ns := st.GetSystemTimeNs(); ns != 0 { // the node read its clock between sent and received
 		at := time.Unix(0, ns)
 		n.ClockOffset = max(0, at.Sub(received)) + min(0, at.Sub(sent))

@@ -66,6 +66,7 @@ type Gateway struct {
 	stop     context.CancelFunc
 	stateDir string
 	config   atomic.Pointer[Config] // nil until a file was valid
+	problem  atomic.Pointer[string] // why the last Reload failed
 	routes   *http.ServeMux
 	upstream chargedTransport
 	relay    *relay  // nil without Peers
@@ -96,11 +97,16 @@ func New(ctx context.Context, stateDir string, o Options) *Gateway {
 // Reload applies the configuration that load returns, or logs why it keeps the current one. Only the
 // sessions of changed and removed servers end. Calls of Reload must not overlap.
 func (g *Gateway) Reload(load func() (*Config, error)) {
+	problem := "its configuration file is missing or invalid"
 	c, err := load()
 	if err == nil {
-		err = g.apply(c)
+		problem, err = "it cannot use its state directory", g.apply(c)
+	}
+	if s, ok := errors.AsType[serverError](err); ok {
+		problem = fmt.Sprintf("the key or program of server %q is missing or invalid", s.name)
 	}
 	if err != nil {
+		g.problem.Store(&problem)
 		g.metrics.configOK.Set(0)
 		g.Log.Error("cannot load the MCP gateway's configuration; fix it and send SIGHUP", "err", err)
 		return
@@ -108,10 +114,27 @@ func (g *Gateway) Reload(load func() (*Config, error)) {
 	g.Log.Info("loaded the MCP gateway's configuration", "servers", len(c.Servers))
 }
 
+// serverError is the reason why a server's entry cannot be used.
+type serverError struct {
+	name string
+	err  error
+}
+
+func (e serverError) Error() string { return fmt.Sprintf("server %q: %v", e.name, e.err) }
+
+// Problem returns why the gateway has no configuration to serve, or "". It quotes no value of the
+// file, where somebody may have pasted a key.
+func (g *Gateway) Problem() string {
+	if problem := g.problem.Load(); problem != nil && g.config.Load() == nil {
+		return *problem + "; the node's log has the details"
+	}
+	return ""
+}
+
 func (g *Gateway) apply(c *Config) error {
 	for i := range c.Servers {
 		if _, err := g.transport(&credentials{server: &c.Servers[i]}, false, nil); err != nil {
-			return fmt.Errorf("server %q: %w", c.Servers[i].Name, err)
+			return serverError{c.Servers[i].Name, err}
 		}
 	}
 	if err := toolcheck.PrepareStateDir(g.stateDir); err != nil {

@@ -17,6 +17,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/ops/doctor"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -80,6 +82,19 @@ func TestDoctor(t *testing.T) {
 	want(cmdenv.ExitOK, dir("1"), "ok node running", "ok certificate")
 
 	if _, table, _ := runApp(t, vars, "doctor"); !strings.Contains(table, "fix: set `backup.dir`") || !strings.Contains(table, "\nWARN ") {
+		t.Errorf("got table\n%s", table)
+	}
+
+	// A monitoring certificate can run the cluster's checks, but not the tenant's.
+	ca, err := spiffe.LoadCA(d.CADir, rand.Reader)
+	must(err)
+	monitor, _, err := datadir.IssueSVID(d.CADir, filepath.Join(t.TempDir(), "monitor"),
+		spiffe.SystemPrincipal(ca.TrustDomain(), spiffe.RoleMonitor, nhi.ID{1}), 20*24*time.Hour, time.Now())
+	must(err)
+	asMonitor := []string{"--cert", monitor.Cert, "--key", monitor.Key}
+	want(cmdenv.ExitOK, asMonitor, "ok quorum", "ok disk "+addrs[1], "warning client your monitoring certificate", "creto setup FILE --monitor DIR")
+	_, table, _ := runApp(t, vars, append([]string{"doctor", "--tenant", d.Tenant.String()}, asMonitor...)...)
+	if !strings.Contains(table, "\nSKIP ") || !strings.HasSuffix(table, "\nfailures: 0, warnings: 2, skipped: 1\n") {
 		t.Errorf("got table\n%s", table)
 	}
 

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 )
@@ -8,17 +9,30 @@ import (
 // ConfigSumHeader is the gRPC header in which a node's status has the FileSum of its last start.
 const ConfigSumHeader = "creto-config-sha256"
 
+// SetupMark begins a node.yaml that `creto setup` wrote.
+const SetupMark = "# Written by creto setup"
+
 // OriginalConfigFile is a pod's node.yaml without the Helm chart's settings.
 const OriginalConfigFile = "node.original.yaml"
 
 // FileSum returns the SHA-256 of the data directory's original node.yaml, or "" if it cannot be read.
 func (c *Config) FileSum() string {
-	text, err := ReadFile(c.Path(OriginalConfigFile), maxConfigSize)
-	if err != nil {
-		text, err = ReadFile(c.Path(ConfigFile), maxConfigSize)
-	}
+	text, err := c.originalFile()
 	if err != nil {
 		return ""
 	}
 	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// FromSetup reports whether `creto setup` wrote the data directory's original node.yaml.
+func (c *Config) FromSetup() bool {
+	text, err := c.originalFile()
+	return err == nil && bytes.HasPrefix(text, []byte(SetupMark))
+}
+
+func (c *Config) originalFile() ([]byte, error) {
+	if text, err := ReadFile(c.Path(OriginalConfigFile), maxConfigSize); err == nil {
+		return text, nil
+	}
+	return ReadFile(c.Path(ConfigFile), maxConfigSize)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -28,6 +29,7 @@ type doctorView struct {
 	Result   doctor.Level     `json:"result"` // the worst level
 	Failures int              `json:"failures"`
 	Warnings int              `json:"warnings"`
+	Skipped  int              `json:"skipped"`
 	Findings []doctor.Finding `json:"findings"`
 }
 
@@ -39,12 +41,12 @@ func NewDoctorCmd(env *cmdenv.Env) *cobra.Command {
 	var strict, tenantOnly bool
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check clocks, disks, certificates and backups", Args: cmdenv.NoArgs,
-		Long: `Check the quorum, versions, clocks, disks, certificates and backups, and print the fix for each
-problem. The command changes nothing.
+		Long: `Check the quorum, gateways, versions, clocks, disks, certificates, backups and the archive, and print
+the fix for each problem. A check that could not run is shown as SKIP. The command changes nothing.
 
 By default, it checks your certificate, the nodes in --addr and every other member that they name.
-This requires an admin certificate. With --dir, it checks one node on this machine, running or
-stopped, and needs no valid certificate. Run that form as the node's user.
+This requires an admin or monitoring certificate. With --dir, it checks one node on this machine,
+running or stopped, and needs no valid certificate. Run that form as the node's user.
 
 With --tenant, it also reports that tenant's agents, services, gateways, connection tokens and read
 tokens whose access ends soon, and its unresolved model calls. These checks need only the tenant's
@@ -110,7 +112,7 @@ func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) 
 			"pass --addr, --ca, --cert and --key to check a cluster, or --dir to check a node on this machine")
 	}
 	var dialing sync.Mutex // env is not safe for concurrent use
-	nodes := doctor.Survey(ctx, env.Settings.Addrs, min(env.Settings.Timeout, doctorTimeout), func(ctx context.Context, addr string) (*cretov1.StatusResponse, error) {
+	nodes := doctor.Survey(ctx, env.Settings.Addrs, min(env.Settings.Timeout, doctorTimeout), func(ctx context.Context, addr string, opts ...grpc.CallOption) (*cretov1.StatusResponse, error) {
 		dialing.Lock()
 		cl, err := env.DialNodes(ctx, []string{addr}, 1)
 		dialing.Unlock()
@@ -118,7 +120,7 @@ func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) 
 			return nil, fmt.Errorf("%w: %w", doctor.ErrCredentials, err)
 		}
 		defer cl.Close()
-		return cretov1.NewClusterServiceClient(cl).Status(ctx, &cretov1.StatusRequest{})
+		return cretov1.NewClusterServiceClient(cl).Status(ctx, &cretov1.StatusRequest{}, opts...)
 	})
 	return nodes, ctx.Err()
 }
@@ -183,7 +185,7 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 }
 
 func printFindings(env *cmdenv.Env, report *doctor.Report) (doctorView, error) {
-	v := doctorView{doctor.OK, report.Count(doctor.Failure), report.Count(doctor.Warning), report.Findings}
+	v := doctorView{doctor.OK, report.Count(doctor.Failure), report.Count(doctor.Warning), report.CountSkipped(), report.Findings}
 	switch {
 	case v.Failures > 0:
 		v.Result = doctor.Failure
@@ -194,15 +196,13 @@ func printFindings(env *cmdenv.Env, report *doctor.Report) (doctorView, error) {
 		return v, env.PrintObject(v)
 	}
 	// Problems come last, where they stay on the screen.
-	order := []doctor.Level{doctor.OK, doctor.Warning, doctor.Failure}
-	labels := map[doctor.Level]string{doctor.OK: "ok", doctor.Warning: "WARN", doctor.Failure: "FAIL"}
 	w := tabwriter.NewWriter(env.Stdout(), 0, 0, 2, ' ', 0)
-	for _, level := range order {
+	for _, label := range []string{"ok", "SKIP", "WARN", "FAIL"} {
 		for _, f := range v.Findings {
-			if f.Level != level {
+			if labelOf(f) != label {
 				continue
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", labels[level], cmp.Or(f.Addr, f.Node, "-"), f.Check, strings.Join(strings.Fields(f.Message), " "))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", label, cmp.Or(f.Addr, f.Node, "-"), f.Check, strings.Join(strings.Fields(f.Message), " "))
 			if f.Fix != "" {
 				fmt.Fprintf(w, "\t\t\tfix: %s\n", f.Fix)
 			}
@@ -211,6 +211,22 @@ func printFindings(env *cmdenv.Env, report *doctor.Report) (doctorView, error) {
 			}
 		}
 	}
-	fmt.Fprintf(w, "\nfailures: %d, warnings: %d\n", v.Failures, v.Warnings)
+	fmt.Fprintf(w, "\nfailures: %d, warnings: %d", v.Failures, v.Warnings)
+	if v.Skipped > 0 { // otherwise the line stays as scripts know it
+		fmt.Fprintf(w, ", skipped: %d", v.Skipped)
+	}
+	fmt.Fprintln(w)
 	return v, w.Flush()
+}
+
+func labelOf(f doctor.Finding) string {
+	switch {
+	case f.Level == doctor.Failure:
+		return "FAIL"
+	case f.Level == doctor.Warning:
+		return "WARN"
+	case f.Skipped:
+		return "SKIP"
+	}
+	return "ok"
 }

@@ -1,0 +1,42 @@
+package inference
+
+import (
+	"errors"
+	"fmt"
+)
+
+// deploymentError is the reason why a deployment cannot be used.
+type deploymentError struct {
+	name string
+	err  error
+}
+
+func (e deploymentError) Error() string { return fmt.Sprintf("deployment %q: %v", e.name, e.err) }
+func (e deploymentError) Unwrap() error { return e.err }
+
+// StartProblem describes an error of [Start] for a node's status. unregistered is true if the
+// gateway's files are in order, but the ledger does not know its tenant or identity.
+func StartProblem(err error) (cause string, unregistered bool) {
+	// The error names the key's file, where somebody may have pasted the key itself.
+	if d, ok := errors.AsType[deploymentError](err); ok {
+		return keyProblem(d.name), false
+	}
+	return err.Error(), errors.Is(err, errNoIdentity)
+}
+
+func keyProblem(deployment string) string {
+	return fmt.Sprintf("the provider or guardrail key of deployment %q is missing or invalid", deployment)
+}
+
+// Problem returns why the gateway cannot serve calls, or "". A provider's outage does not count.
+func (g *Gateway) Problem() string {
+	for _, d := range g.router.Load().all {
+		if _, err := d.Key(); err != nil {
+			return keyProblem(d.Name)
+		}
+	}
+	if why := g.health.unready(); why != nil {
+		return why.text
+	}
+	return ""
+}
