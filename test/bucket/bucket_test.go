@@ -5,14 +5,17 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/bucket"
@@ -37,6 +40,16 @@ func wantObject(t *testing.T, b bucket.Bucket, name, want string) {
 	t.Helper()
 	if got, err := b.Get(t.Context(), name, int64(len(want))); err != nil || string(got) != want {
 		t.Errorf("%s: got %.40q, %v, want %.40q", name, got, err, want)
+	}
+}
+
+func wantDownload(t *testing.T, b bucket.Bucket, name, want string) {
+	t.Helper()
+	r, err := b.Download(t.Context(), name)
+	expect.NoError(t, err)
+	defer r.Close()
+	if got, err := io.ReadAll(r); err != nil || string(got) != want {
+		t.Errorf("%s: got %d bytes, %v, want the %d bytes of %.40q", name, len(got), err, len(want), want)
 	}
 }
 
@@ -122,6 +135,34 @@ func testBehavior(t *testing.T, empty func(*testing.T) bucket.Bucket) {
 		"no lock": func(t *testing.T, b bucket.Bucket) {
 			if days, err := b.LockDays(t.Context()); days != 0 || err != nil {
 				t.Errorf("got %d days, %v, want 0", days, err)
+			}
+			if enabled, err := b.HasObjectLock(t.Context()); enabled || err != nil {
+				t.Errorf("got Object Lock %t, %v, want none", enabled, err)
+			}
+		},
+		"streams": func(t *testing.T, b bucket.Bucket) {
+			for name, text := range map[string]string{"stream/empty": "", "stream/short": "text"} {
+				expect.NoError(t, b.Upload(t.Context(), name, strings.NewReader(text)))
+				wantDownload(t, b, name, text)
+			}
+			wantError(t, b.Upload(t.Context(), object, strings.NewReader("second")), fs.ErrExist)
+			wantDownload(t, b, object, "first")
+		},
+		"failed upload leaves no object": func(t *testing.T, b bucket.Bucket) {
+			broken := io.MultiReader(strings.NewReader("text"), iotest.ErrReader(io.ErrUnexpectedEOF))
+			wantError(t, b.Upload(t.Context(), "tenant/broken", broken), nil, "unexpected EOF")
+			_, err := b.Download(t.Context(), "tenant/broken")
+			wantError(t, err, fs.ErrNotExist)
+			expect.NoError(t, b.AbortUploads(t.Context(), "tenant"))
+		},
+		"lists one directory": func(t *testing.T, b bucket.Bucket) {
+			create(t, b, "tenant2/other", "other")
+			want := []bucket.Object{{Name: object, Size: 5}}
+			if got, err := b.List(t.Context(), "tenant"); err != nil || !slices.Equal(got, want) {
+				t.Errorf("got objects %v, %v, want %v", got, err, want)
+			}
+			if got, err := b.ListVersions(t.Context(), "tenant"); err != nil || !slices.Equal(got, want) {
+				t.Errorf("got versions %v, %v, want %v", got, err, want)
 			}
 		},
 		"canceled": func(t *testing.T, b bucket.Bucket) {

@@ -25,13 +25,27 @@ type Bucket interface {
 	// Get returns an object of at most maxBytes. The error matches fs.ErrNotExist only for a missing
 	// object, not for a missing bucket or directory.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	// Upload is like Create for an object of up to 625 GiB. It holds at most 64 MiB in memory, and
+	// has no limit on the total time. The object appears only if r ends without an error. Upload
+	// sends no checksum, so read the object back to verify it.
+	Upload(ctx context.Context, name string, r io.Reader) error
+	// Download is like Get for an object of any size. A read fails after a minute without data.
+	Download(ctx context.Context, name string) (io.ReadCloser, error)
+	// AbortUploads deletes what unfinished uploads have left below a directory. It can also end an
+	// upload that is still running there.
+	AbortUploads(ctx context.Context, dir string) error
 	// List returns the objects whose names start with a directory and a slash, in the order of
 	// their names. The directory "" lists all. A missing bucket is an error, not an empty list.
 	List(ctx context.Context, dir string) ([]Object, error)
+	// ListVersions returns an entry for each stored version below a directory, in no order. Unlike
+	// List, it includes objects that a delete marker hides.
+	ListVersions(ctx context.Context, dir string) ([]Object, error)
 	// Delete removes every version of an object. A missing object is no error; a locked one is.
 	Delete(ctx context.Context, name string) error
 	// LockDays returns the bucket's default Object Lock retention, or 0. A year counts as 365 days.
 	LockDays(ctx context.Context) (uint64, error)
+	// HasObjectLock reports whether Object Lock is enabled, with or without a default retention.
+	HasObjectLock(ctx context.Context) (bool, error)
 	// String returns the URL, for messages.
 	String() string
 }
@@ -45,12 +59,18 @@ type Object struct {
 // store is one kind of bucket. It gets valid names, and its errors give only the cause.
 type store interface {
 	create(ctx context.Context, name string, data []byte, lockFrom time.Time) error
-	get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	upload(ctx context.Context, name string, r io.Reader) error
+	abortUploads(ctx context.Context, prefix string) error
+	// open returns an object and its size, which is 0 if the store does not report it.
+	open(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	// list returns the objects below a prefix, which is empty or ends with a slash. A page is what
 	// one call can read; next is "" after the last one.
 	list(ctx context.Context, prefix, page string) (objects []Object, next string, err error)
+	// listVersions returns errors.ErrUnsupported if the store has no versions.
+	listVersions(ctx context.Context, prefix string) ([]Object, error)
 	delete(ctx context.Context, name string) error
 	lockDays(ctx context.Context) (uint64, error)
+	hasObjectLock(ctx context.Context) (bool, error)
 }
 
 // callTimeout bounds a call to S3, including credentials and retries.
@@ -85,8 +105,13 @@ func (b *bucket) Create(ctx context.Context, name string, data []byte, lockFrom 
 }
 
 func (b *bucket) Get(ctx context.Context, name string, maxBytes int64) (data []byte, err error) {
-	err = b.callOn(ctx, "read", name, func(ctx context.Context) (err error) {
-		data, err = b.store.get(ctx, name, maxBytes)
+	err = b.callOn(ctx, "read", name, func(ctx context.Context) error {
+		r, size, err := b.store.open(ctx, name)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		data, err = readObject(r, size, maxBytes)
 		return err
 	})
 	return data, err
@@ -115,6 +140,19 @@ func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
 	return all, nil
 }
 
+func (b *bucket) ListVersions(ctx context.Context, dir string) (objects []Object, err error) {
+	var unversioned bool
+	err = b.callOn(ctx, "list the versions in", dir, func(ctx context.Context) (err error) {
+		objects, err = b.store.listVersions(ctx, dir+"/")
+		unversioned = errors.Is(err, errors.ErrUnsupported)
+		return err
+	})
+	if unversioned {
+		return b.List(ctx, dir)
+	}
+	return objects, err
+}
+
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	return b.callOn(ctx, "delete", name, func(ctx context.Context) error { return b.store.delete(ctx, name) })
 }
@@ -127,34 +165,59 @@ func (b *bucket) LockDays(ctx context.Context) (days uint64, err error) {
 	return days, err
 }
 
-func (b *bucket) callOn(ctx context.Context, verb, name string, do func(context.Context) error) error {
+func (b *bucket) HasObjectLock(ctx context.Context) (enabled bool, err error) {
+	err = b.call(ctx, "read the Object Lock setting", func(ctx context.Context) (err error) {
+		enabled, err = b.store.hasObjectLock(ctx)
+		return err
+	})
+	return enabled, err
+}
+
+func (b *bucket) checkName(verb, name string) error {
 	if !validName.MatchString(name) {
 		return fmt.Errorf("bucket %s: %s %q: invalid object name", b.url, verb, name)
+	}
+	return nil
+}
+
+func (b *bucket) callOn(ctx context.Context, verb, name string, do func(context.Context) error) error {
+	if err := b.checkName(verb, name); err != nil {
+		return err
 	}
 	return b.call(ctx, verb+" "+name, do)
 }
 
 func (b *bucket) call(ctx context.Context, action string, do func(context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return b.explain(ctx, action, err)
+	}
 	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := ctx.Err()
-	if err == nil {
-		err = do(limited)
+	err := do(limited)
+	if err != nil && !isObjectError(err) && limited.Err() != nil {
+		err = fmt.Errorf("the store did not finish within a minute: %v", err)
 	}
+	return b.explain(ctx, action, err)
+}
+
+// explain adds the bucket and the action to an error of the store.
+func (b *bucket) explain(ctx context.Context, action string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errExists), errors.Is(err, errMissing):
+	case isObjectError(err):
+	case errors.Is(context.Cause(ctx), errStalled):
+		err = errStalled
 	case ctx.Err() != nil:
 		err = ctx.Err()
-	case limited.Err() != nil:
-		err = fmt.Errorf("the store did not finish within a minute: %v", err)
 	default:
 		// Do not wrap: a missing directory or credentials file must not look like a missing object.
 		err = errors.New(err.Error())
 	}
 	return fmt.Errorf("bucket %s: %s: %w", b.url, action, err)
 }
+
+func isObjectError(err error) bool { return errors.Is(err, errExists) || errors.Is(err, errMissing) }
 
 // readObject reads an object whose size the store has reported.
 func readObject(r io.Reader, size, maxBytes int64) ([]byte, error) {

@@ -1,10 +1,16 @@
 package bucket
 
 import (
+	"context"
+	"errors"
+	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -71,4 +77,70 @@ func TestLockUntil(t *testing.T) {
 			t.Errorf("from %v: got %v, want %v", from, got, want)
 		}
 	}
+}
+
+func TestList(t *testing.T) {
+	dir := t.TempDir()
+	b := &bucket{"test", dirStore(dir)}
+	for _, name := range []string{"a/2", "a/b/3", "a/1", "a.b", "ab/4"} {
+		if err := b.Create(t.Context(), name, []byte(name), time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, uploadPrefix+"1"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string][]Object{
+		"":     {{"a.b", 3}, {"a/1", 3}, {"a/2", 3}, {"a/b/3", 5}, {"ab/4", 4}},
+		"a":    {{"a/1", 3}, {"a/2", 3}, {"a/b/3", 5}},
+		"a/b":  {{"a/b/3", 5}},
+		"none": nil,
+	} {
+		if got, err := b.List(t.Context(), dir); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q: got %v, %v, want %v", dir, got, err, want)
+		}
+	}
+	if _, err := b.List(t.Context(), "../a"); err == nil || !strings.Contains(err.Error(), "invalid name") {
+		t.Errorf("got %v, want an invalid name", err)
+	}
+	missing := &bucket{"test", dirStore(filepath.Join(dir, "unmounted"))}
+	if _, err := missing.List(t.Context(), "a"); err == nil || errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("got %v, want an error about the directory", err)
+	}
+}
+
+// slowStore has objects that deliver a byte after each delay.
+type slowStore struct {
+	store
+	delay time.Duration
+	ctx   context.Context
+}
+
+func (s slowStore) open(ctx context.Context, _ string) (io.ReadCloser, int64, error) {
+	s.ctx = ctx
+	return io.NopCloser(io.LimitReader(s, 10)), 0, nil
+}
+
+func (s slowStore) Read([]byte) (int, error) {
+	select {
+	case <-s.ctx.Done():
+		return 0, s.ctx.Err()
+	case <-time.After(s.delay):
+		return 1, nil
+	}
+}
+
+func TestDownloadLimitsEachRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for delay, want := range map[time.Duration]error{50 * time.Second: nil, 70 * time.Second: errStalled} {
+			r, err := (&bucket{"test", slowStore{delay: delay}}).Download(t.Context(), "object")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := io.ReadAll(r); !errors.Is(err, want) {
+				t.Errorf("%v per byte: got %v, want %v", delay, err, want)
+			}
+			r.Close()
+		}
+	})
 }

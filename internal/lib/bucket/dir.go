@@ -1,10 +1,12 @@
 package bucket
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,7 +25,11 @@ type dirStore string
 
 func (d dirStore) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
 
-func (d dirStore) create(_ context.Context, name string, data []byte, _ time.Time) error {
+func (d dirStore) create(ctx context.Context, name string, data []byte, _ time.Time) error {
+	return d.upload(ctx, name, bytes.NewReader(data))
+}
+
+func (d dirStore) upload(ctx context.Context, name string, r io.Reader) error {
 	path := d.path(name)
 	if err := makeDirs(filepath.Dir(path)); err != nil {
 		return err
@@ -34,10 +40,11 @@ func (d dirStore) create(_ context.Context, name string, data []byte, _ time.Tim
 		return err
 	}
 	defer os.Remove(f.Name())
-	if _, err = f.Write(data); err == nil {
-		err = f.Chmod(0o400)
+	_, err = io.Copy(f, r)
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return errors.Join(err, f.Close())
 	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(f.Chmod(0o400), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	// Unlike a rename, a link fails if the name is taken.
@@ -87,20 +94,28 @@ func (d dirStore) removeAbandonedUploads() {
 	}
 }
 
-func (d dirStore) get(_ context.Context, name string, maxBytes int64) ([]byte, error) {
+func (d dirStore) abortUploads(context.Context, string) error {
+	d.removeAbandonedUploads()
+	return nil
+}
+
+func (d dirStore) open(_ context.Context, name string) (io.ReadCloser, int64, error) {
 	info, err := os.Stat(d.path(name))
 	if err != nil {
-		return nil, d.explain(err)
+		return nil, 0, d.explain(err)
 	}
 	if !info.Mode().IsRegular() { // opening a pipe would block
-		return nil, fmt.Errorf("%s is not a regular file", d.path(name))
+		return nil, 0, fmt.Errorf("%s is not a regular file", d.path(name))
 	}
 	f, err := os.Open(d.path(name))
 	if err != nil {
-		return nil, d.explain(err)
+		return nil, 0, d.explain(err)
 	}
-	defer f.Close()
-	return readObject(f, info.Size(), maxBytes)
+	return f, info.Size(), nil
+}
+
+func (d dirStore) listVersions(context.Context, string) ([]Object, error) {
+	return nil, errors.ErrUnsupported
 }
 
 func (d dirStore) list(_ context.Context, prefix, _ string) (objects []Object, _ string, err error) {
@@ -139,6 +154,8 @@ func (d dirStore) delete(_ context.Context, name string) error {
 }
 
 func (dirStore) lockDays(context.Context) (uint64, error) { return 0, nil }
+
+func (dirStore) hasObjectLock(context.Context) (bool, error) { return false, nil }
 
 // explain tells a missing object from a missing directory.
 func (d dirStore) explain(err error) error {

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -65,21 +66,20 @@ func lockUntil(from, now time.Time, days int) time.Time {
 	return until
 }
 
-func (s *s3Store) get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+func (s *s3Store) open(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	client, err := s.connect(ctx)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	out, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name)})
 	if errorCode(err) == "NoSuchKey" {
-		return nil, errMissing
+		return nil, 0, errMissing
 	}
 	if err != nil {
 		// Without s3:ListBucket, S3 reports a missing object as access denied.
-		return nil, s.explain(err, "s3:GetObject and s3:ListBucket")
+		return nil, 0, s.explain(err, "s3:GetObject and s3:ListBucket")
 	}
-	defer out.Body.Close()
-	return readObject(out.Body, aws.ToInt64(out.ContentLength), maxBytes)
+	return out.Body, aws.ToInt64(out.ContentLength), nil
 }
 
 func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Object, next string, err error) {
@@ -105,6 +105,27 @@ func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Obje
 		return nil, "", errors.New("the store cut the list short without a token for the next page")
 	}
 	return objects, next, nil
+}
+
+func (s *s3Store) listVersions(ctx context.Context, prefix string) (objects []Object, err error) {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in := &s3.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
+	for pages := s3.NewListObjectVersionsPaginator(client, in); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if notImplemented(err) {
+			return nil, errors.ErrUnsupported
+		}
+		if err != nil {
+			return nil, s.explain(err, "s3:ListBucketVersions")
+		}
+		for _, v := range page.Versions {
+			objects = append(objects, Object{strings.TrimPrefix(aws.ToString(v.Key), s.prefix), aws.ToInt64(v.Size)})
+		}
+	}
+	return objects, nil
 }
 
 // delete names each version, because a plain delete only hides a versioned object, even a locked one.
@@ -162,18 +183,32 @@ func (s *s3Store) lockDays(ctx context.Context) (uint64, error) {
 	return uint64(days), err
 }
 
-// defaultLock asks the store each time, because an operator can change the setting at any time.
-func (s *s3Store) defaultLock(ctx context.Context, client *s3.Client) (mode types.ObjectLockRetentionMode, days int, err error) {
+func (s *s3Store) hasObjectLock(ctx context.Context) (bool, error) {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	c, err := s.lockConfiguration(ctx, client)
+	return c != nil && c.ObjectLockEnabled == types.ObjectLockEnabledEnabled, err
+}
+
+// lockConfiguration returns nil without Object Lock. It asks the store each time, because an
+// operator can change the setting at any time.
+func (s *s3Store) lockConfiguration(ctx context.Context, client *s3.Client) (*types.ObjectLockConfiguration, error) {
 	out, err := client.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &s.bucket})
 	if errorCode(err) == "ObjectLockConfigurationNotFoundError" || notImplemented(err) {
-		return "", 0, nil
+		return nil, nil
 	}
 	if err != nil {
-		return "", 0, s.explain(err, "s3:GetBucketObjectLockConfiguration")
+		return nil, s.explain(err, "s3:GetBucketObjectLockConfiguration")
 	}
-	c := out.ObjectLockConfiguration
+	return out.ObjectLockConfiguration, nil
+}
+
+func (s *s3Store) defaultLock(ctx context.Context, client *s3.Client) (mode types.ObjectLockRetentionMode, days int, err error) {
+	c, err := s.lockConfiguration(ctx, client)
 	if c == nil || c.Rule == nil || c.Rule.DefaultRetention == nil {
-		return "", 0, nil
+		return "", 0, err
 	}
 	r := c.Rule.DefaultRetention
 	if days = int(aws.ToInt32(r.Days)) + 365*int(aws.ToInt32(r.Years)); days < 0 {

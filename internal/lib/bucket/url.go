@@ -31,6 +31,13 @@ func Open(rawURL string) (Bucket, error) {
 	return &bucket{rawURL, s}, nil
 }
 
+// Dir returns the directory of a file URL, and "" for any other URL.
+func Dir(rawURL string) string {
+	s, _ := parse(rawURL)
+	dir, _ := s.(dirStore)
+	return string(dir)
+}
+
 func parse(rawURL string) (store, error) {
 	scheme, _, hasScheme := strings.Cut(rawURL, ":")
 	switch {
