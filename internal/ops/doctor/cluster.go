@@ -151,12 +151,6 @@ func (r *Report) checkVersions(up []Node, view *cretov1.StatusResponse) {
 // current reports whether a node's version has the status fields for the CA and for backups.
 func current(n Node) bool { return n.Status.GetSystemTimeNs() != 0 }
 
-func (r *Report) checkSchedules(up []Node) {
-	if slices.ContainsFunc(up, current) && !slices.ContainsFunc(up, func(n Node) bool { return n.Status.GetBackup() != nil }) {
-		r.check("backup", "backup", Node{}).warn(fixNoSchedule, "no responding node takes scheduled backups")
-	}
-}
-
 // checkRunning checks the membership of a node that responded.
 func (r *Report) checkRunning(n Node, view *cretov1.StatusResponse) {
 	c, st := r.check("node", "node-not-ready", n), n.Status
