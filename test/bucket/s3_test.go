@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -20,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/internal/seaweed"
 	"github.com/creto-systems/creto/test/lane"
@@ -57,6 +61,12 @@ func TestSeaweedFS(t *testing.T) {
 			_, err := store.Client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: name, Key: key})
 			expect.NoError(t, err)
 		}
+		if got, err := b.List(t.Context(), "tenant"); len(got) != 0 || err != nil {
+			t.Errorf("got objects %v, %v, want none", got, err)
+		}
+		if got, err := b.ListVersions(t.Context(), "tenant"); len(got) != 2 || err != nil {
+			t.Errorf("got versions %v, %v, want the two hidden ones", got, err)
+		}
 		expect.NoError(t, b.Delete(t.Context(), object))
 		left, err := store.Client.ListObjectVersions(t.Context(), &s3.ListObjectVersionsInput{Bucket: name, Prefix: key})
 		expect.NoError(t, err)
@@ -69,6 +79,56 @@ func TestSeaweedFS(t *testing.T) {
 		b, data := open(t, store.URL("plain")), strings.Repeat("0123456789abcdef", 4<<20)
 		create(t, b, "large", data)
 		wantObject(t, b, "large", data)
+	})
+
+	t.Run("multipart upload", func(t *testing.T) {
+		b, plain := open(t, store.URL("plain/parts")), aws.String("plain")
+		data := strings.Repeat("a prime length ..", 8<<20) // two full parts and a short one
+		expect.NoError(t, b.Upload(t.Context(), "own/large", strings.NewReader(data)))
+		wantDownload(t, b, "own/large", data)
+
+		wantUploads := func(want int) {
+			t.Helper()
+			out, err := store.Client.ListMultipartUploads(t.Context(), &s3.ListMultipartUploadsInput{Bucket: plain, Prefix: aws.String("parts/")})
+			expect.NoError(t, err)
+			if len(out.Uploads) != want {
+				t.Errorf("got %d unfinished uploads, want %d", len(out.Uploads), want)
+			}
+		}
+		broken := io.MultiReader(strings.NewReader(data[:65<<20]), iotest.ErrReader(errors.New("source failed")))
+		wantError(t, b.Upload(t.Context(), "own/broken", broken), nil, "source failed")
+		wantUploads(0)
+		for _, key := range []string{"parts/own/crashed", "parts/other/running"} {
+			_, err := store.Client.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: plain, Key: &key})
+			expect.NoError(t, err)
+		}
+		wantUploads(2)
+		expect.NoError(t, b.AbortUploads(t.Context(), "own"))
+		wantUploads(1)
+	})
+
+	t.Run("list of two pages", func(t *testing.T) {
+		const count = 1001
+		b := open(t, store.URL("plain/pages"))
+		for i := range count {
+			create(t, b, fmt.Sprintf("dir/%04d", i), "x")
+		}
+		got, err := b.List(t.Context(), "dir")
+		if err != nil || len(got) != count || got[count-1].Name != "dir/1000" {
+			t.Errorf("got %d objects, %v, want %d", len(got), err, count)
+		}
+	})
+
+	t.Run("backups refuse Object Lock", func(t *testing.T) {
+		_, err := store.Client.CreateBucket(t.Context(), &s3.CreateBucketInput{
+			Bucket: aws.String("no-default-retention"), ObjectLockEnabledForBucket: aws.Bool(true),
+		})
+		expect.NoError(t, err)
+		for name, want := range map[string]error{"locked": backups.ErrLocked, "no-default-retention": backups.ErrLocked, "versioned": nil} {
+			if err := backups.CheckRemote(t.Context(), store.URL(name)); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", name, err, want)
+			}
+		}
 	})
 
 	t.Run("locks", func(t *testing.T) {

@@ -22,8 +22,6 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-const day = 24 * time.Hour
-
 // fakeNode serves real backups of a small ledger, and injects faults.
 type fakeNode struct {
 	id    nhi.ID

@@ -19,6 +19,9 @@ func CheckArchive(url string) error {
 	return err
 }
 
+// CheckBackups checks a value of the setting backups, which can be empty.
+func CheckBackups(url string) error { return CheckArchive(url) }
+
 // CheckKeepLocal checks a value of the setting keep_local, which can be 0.
 func CheckKeepLocal(keep time.Duration, archive string) error {
 	switch {

@@ -21,6 +21,7 @@ func TestArchiveConfig(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"archive: /srv/archive":             "archive: expected a URL, not a path; write file:///",
+		"backups: /srv/backups":             "backups: expected a URL, not a path; write file:///",
 		"keep_local: 2d":                    "needs an archive",
 		"archive: s3://b\nkeep_local: 47h":  "at least 2d",
 		"archive: s3://b\nkeep_local: -72h": "at least 2d",

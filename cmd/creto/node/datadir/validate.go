@@ -157,6 +157,9 @@ func (c *Config) Validate() error {
 	}
 	errs = append(errs, checkWorkloadIssuers(c.WorkloadIssuers)...)
 	errs = append(errs, c.checkBackup())
+	if err := CheckBackups(c.Backups); err != nil {
+		bad("backups: %w", err)
+	}
 	if err := CheckArchive(c.Archive); err != nil {
 		bad("archive: %w", err)
 	}
