@@ -300,6 +300,18 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.instance }} has no recent verified backup"
           runbook_url: docs/runbooks/backup-old.md
 
+      # Only the leader reports these.
+      - alert: CretoRemoteBackupOld
+        expr: |
+          time() - max by (cluster) (creto_remote_backup_last_success_seconds)
+          > 1.5 * (max by (cluster) (creto_remote_backup_interval_seconds) > 0)
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }} has no recent remote backup"
+          runbook_url: docs/runbooks/backup-old.md
+
       - alert: CretoPruningStuck
         expr: |
           min by (cluster, class) (creto_retention_due_tenants) > 0

@@ -601,6 +601,26 @@ tests:
             exp_annotations:
               summary: "c: n1 has no recent verified backup"
               runbook_url: docs/runbooks/backup-old.md
+  - name: remote backups stop, and a follower reports nothing
+    interval: 1m
+    input_series:
+      - series: 'creto_remote_backup_interval_seconds{job="creto", cluster="c", instance="n1"}'
+        values: '3600x180'
+      - series: 'creto_remote_backup_last_success_seconds{job="creto", cluster="c", instance="n1"}'
+        values: '60x180'
+      - series: 'creto_remote_backup_interval_seconds{job="creto", cluster="c", instance="n2"}'
+        values: '0x180'
+      - series: 'creto_remote_backup_last_success_seconds{job="creto", cluster="c", instance="n2"}'
+        values: '0x180'
+    alert_rule_test:
+      - {alertname: CretoRemoteBackupOld, eval_time: 115m}
+      - alertname: CretoRemoteBackupOld
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: "c has no recent remote backup"
+              runbook_url: docs/runbooks/backup-old.md
   - name: a hold stands for more than a year
     interval: 1m
     input_series:

@@ -166,6 +166,9 @@ func TestEveryAdminActIsALeafFirst(t *testing.T) {
 			order := c.sign(c.AdminKey, c.event(nhi.ID{}, c.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level + 1}))
 			return second(cretov1.NewMaintenanceServiceClient(admin).Finalize(ctx, &cretov1.FinalizeRequest{Envelope: order}))
 		},
+		cretov1.RemoteBackupService_WriteRemoteBackup_FullMethodName: func(ctx context.Context) error {
+			return second(cretov1.NewRemoteBackupServiceClient(admin).WriteRemoteBackup(ctx, &cretov1.WriteRemoteBackupRequest{}))
+		},
 	}
 	for method, r := range methods {
 		if _, ok := without[method]; ok != (r.act != noAct) {

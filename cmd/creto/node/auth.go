@@ -244,6 +244,8 @@ var methods = map[string]rule{
 	cretov1.MaintenanceService_Finalize_FullMethodName: {action: roles.ClusterChange, act: actSigned},
 	cretov1.MaintenanceService_Backup_FullMethodName:   {action: roles.ClusterBackup, act: actRecord},
 
+	cretov1.RemoteBackupService_WriteRemoteBackup_FullMethodName: {action: roles.ClusterBackup, act: actRecord},
+
 	cretov1.LogKeyService_PrepareLogKey_FullMethodName: accessAdmin,
 	cretov1.LogKeyService_ListLogKeys_FullMethodName:   accessOperator,
 	cretov1.LogKeyService_FetchLogKey_FullMethodName:   accessNode,

@@ -23,14 +23,18 @@ import (
 // directory may share a file system with the data directory.
 const backupHeadroom = 128 << 20
 
-// openBackups creates the scheduler if node.yaml asks for backups.
-func (s *Server) openBackups() {
+// openBackups creates the schedulers that node.yaml asks for.
+func (s *Server) openBackups() (err error) {
+	if s.remoteBackups, err = newRemoteBackups(backupSource{s}); err != nil {
+		return err
+	}
+	s.metrics.all = append(s.metrics.all, s.remoteBackups.metrics()...)
 	c := s.cfg.Backup
 	if c.Dir == "" {
-		return
+		return nil
 	}
 	cfg := backups.Config{
-		Dir: s.cfg.Path(c.Dir), Every: c.Every, Keep: c.Keep,
+		Dir: s.cfg.Path(c.Dir), DataDir: s.cfg.DataDir, Every: c.Every, Keep: c.Keep,
 		Node: s.identity.ID, Source: backupSource{s}, Logger: s.log,
 		CheckSpace: func(dir string) error { return CheckBackupSpace(&s.cfg, dir) },
 	}
@@ -38,6 +42,7 @@ func (s *Server) openBackups() {
 		cfg.KeyringDir = s.cfg.Path(c.KeyringDir)
 	}
 	s.backups = backups.New(cfg)
+	return nil
 }
 
 // CheckBackupSpace returns an error if a node with this configuration would not write more of a
@@ -53,12 +58,19 @@ func CheckBackupSpace(cfg *datadir.Config, dir string) error {
 	return err
 }
 
-// backupSource implements [backups.Source].
+// backupSource implements [backups.Cluster].
 type backupSource struct{ *Server }
 
-func (s backupSource) Open(ctx context.Context, content backup.Content) (io.ReadCloser, error) {
+func (s backupSource) catchUp(ctx context.Context) error {
 	if err := s.barrier(ctx); err != nil {
-		return nil, fmt.Errorf("cannot confirm that this node is up to date: %w", err)
+		return fmt.Errorf("cannot confirm that this node is up to date: %w", err)
+	}
+	return nil
+}
+
+func (s backupSource) Open(ctx context.Context, content backup.Content) (io.ReadCloser, error) {
+	if err := s.catchUp(ctx); err != nil {
+		return nil, err
 	}
 	trust, err := s.Trust()
 	if err != nil {
@@ -87,10 +99,7 @@ func (s *Server) backupStatus() *cretov1.BackupStatus {
 	st := s.backups.Status()
 	out := &cretov1.BackupStatus{
 		EveryNs: int64(s.cfg.Backup.Every), LastFile: strings.ToValidUTF8(st.File, "?"), Keyring: s.cfg.Backup.KeyringDir != "",
-		OverdueKeyrings: uint32(st.OverdueKeyrings),
-	}
-	if !st.Last.IsZero() {
-		out.LastNs = st.Last.UnixNano()
+		OverdueKeyrings: uint32(st.OverdueKeyrings), LastNs: nanosOrZero(st.Last), OnDataDisk: st.OnDataDisk,
 	}
 	if st.Err != nil {
 		out.Error = strings.ToValidUTF8(st.Err.Error(), "?")

@@ -376,6 +376,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 
 		{row: "MaintenanceService.Backup", as: admin, req: &cretov1.BackupRequest{}},
 		{row: "MaintenanceService.Finalize", as: admin, req: &cretov1.FinalizeRequest{}},
+		{row: "RemoteBackupService.WriteRemoteBackup", as: admin, req: &cretov1.WriteRemoteBackupRequest{}},
 	}
 	for k := range calls {
 		name, _, _ := strings.Cut(calls[k].row, " ")

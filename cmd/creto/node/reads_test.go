@@ -62,6 +62,8 @@ var notReads = map[string]bool{
 	cretov1.ReconciliationService_RecordReconciliation_FullMethodName: true,
 	cretov1.EvidenceService_GetApprovalEvidence_FullMethodName:        true, // the file has its own checkpoints
 
+	cretov1.RemoteBackupService_WriteRemoteBackup_FullMethodName: true,
+
 	cretov1.ArchiveService_WriteArchive_FullMethodName:   true,
 	cretov1.ArchiveService_ForwardArchive_FullMethodName: true,
 

@@ -77,6 +77,9 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.archiver != nil {
 		task("archive", s.archiver.Run)
 	}
+	if w := s.remoteBackups.writer; w != nil {
+		task("remote backups", w.Run)
+	}
 	if s.backups != nil {
 		task("backups", s.backups.Run)
 	}

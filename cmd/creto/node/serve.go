@@ -177,6 +177,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, configSum: s.cfg.FileSum(), fromSetup: s.cfg.FromSetup()})
 	cretov1.RegisterCertificateServiceServer(g, &certificateService{s: s})
 	cretov1.RegisterMaintenanceServiceServer(g, &maintenanceService{s: s})
+	cretov1.RegisterRemoteBackupServiceServer(g, s.remoteBackups)
 	cretov1.RegisterLogKeyServiceServer(g, s.logKeys)
 	cretov1.RegisterNodeServiceServer(g, &nodeService{s: s})
 	cretov1.RegisterTestClockServiceServer(g, &testClockService{s: s})

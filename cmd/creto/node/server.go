@@ -146,8 +146,10 @@ type Server struct {
 	outbox       *outbox.Worker
 	backups      *backups.Scheduler // nil without a schedule
 	archiver     *archive.Archiver  // nil without an archive
-	history      keyHistory
-	logKeys      *logkeys.Ring
+
+	remoteBackups *remoteBackups
+	history       keyHistory
+	logKeys       *logkeys.Ring
 
 	gate         *authn.Gate
 	tokens       *authn.Tokens
@@ -367,7 +369,9 @@ func (s *Server) open() error {
 		return err
 	}
 	s.openWorkloads()
-	s.openBackups()
+	if err := s.openBackups(); err != nil {
+		return err
+	}
 	if err := s.register(); err != nil {
 		return err
 	}

@@ -1,7 +1,8 @@
-// Package backups writes a node's backups on a schedule, verifies them and deletes old ones.
+// Package backups writes backups on a schedule, verifies them and deletes old ones. A [Scheduler]
+// writes one node's backups to directories, and a [Remote] writes the cluster's to a bucket.
 //
-// The directories are the only state. A file has its final name only if it was verified, and the
-// name identifies the node and the time. Failures are reported and retried; they never stop the node.
+// What was written is the only state, and its names say whether it was verified. Failures are
+// reported and retried; they never stop the node.
 package backups
 
 import (
@@ -44,9 +45,10 @@ type Source interface {
 	KeyringLifetime() (time.Duration, error)
 }
 
-// Config configures a [Scheduler]. Only KeyringDir is optional.
+// Config configures a [Scheduler]. Only KeyringDir and DataDir are optional.
 type Config struct {
 	Dir, KeyringDir string
+	DataDir         string // of the node
 	Every           time.Duration
 	Keep            int
 	Node            nhi.ID
@@ -64,6 +66,7 @@ type Status struct {
 	Err             error     // of the last attempt
 	Failures        uint64    // attempts that failed since the start
 	OverdueKeyrings int       // files in KeyringDir that are older than the retention terms allow
+	OnDataDisk      bool      // File shares a file system with the node's data
 }
 
 // Scheduler takes the backups of one node.
@@ -108,6 +111,11 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	if s.cfg.KeyringDir != "" {
 		loops.Go(func() { s.expireKeyrings(ctx) })
 	}
+	return awaitStop(ctx, &loops, s.cfg.Logger, s.cfg.Dir)
+}
+
+// awaitStop waits for ctx to end, and then up to stopGrace for the loops.
+func awaitStop(ctx context.Context, loops *sync.WaitGroup, log *slog.Logger, dir string) error {
 	done := make(chan struct{})
 	go func() {
 		loops.Wait()
@@ -117,7 +125,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	select {
 	case <-done:
 	case <-time.After(stopGrace):
-		s.cfg.Logger.Warn("backup directory does not respond; stopping without it", "dir", s.cfg.Dir)
+		log.Warn("backup directory does not respond; stopping without it", "dir", dir)
 	}
 	return ctx.Err()
 }
@@ -154,13 +162,20 @@ func (s *Scheduler) resume() time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	s.update(func(st *Status) { st.Last, st.File, st.Bytes = at, file, info.Size() })
+	s.observe(at, info.Size())
 	if s.cfg.KeyringDir != "" {
 		if _, err := os.Stat(s.keyrings.path(at)); err != nil {
 			return time.Time{}
 		}
 	}
 	return at
+}
+
+// observe records the newest backup. It looks at the file system here, because Status must not
+// block on a directory that hangs.
+func (s *Scheduler) observe(at time.Time, size int64) {
+	onDataDisk := SameFileSystem(s.cfg.Dir, s.cfg.DataDir)
+	s.update(func(st *Status) { st.Last, st.File, st.Bytes, st.OnDataDisk = at, s.states.path(at), size, onDataDisk })
 }
 
 // interval is Every, shortened if necessary so that the newest keyring never expires.
@@ -193,10 +208,10 @@ func (s *Scheduler) attempt(ctx context.Context, at time.Time) bool {
 		if st.Err = err; err != nil {
 			st.Failures++
 		}
-		if written {
-			st.Last, st.File, st.Bytes = at, s.states.path(at), size
-		}
 	})
+	if written {
+		s.observe(at, size)
+	}
 	return written
 }
 

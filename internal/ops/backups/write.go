@@ -108,16 +108,27 @@ func (s *Scheduler) copyTo(ctx context.Context, w io.Writer, dir string, content
 		return err
 	}
 	defer r.Close()
-	for {
-		if err := s.cfg.CheckSpace(dir); err != nil {
-			return err
+	_, err = io.Copy(w, &spaceGuard{source: r, check: func() error { return s.cfg.CheckSpace(dir) }})
+	return err
+}
+
+// spaceGuard checks the destination's free space before each chunk that is read.
+type spaceGuard struct {
+	source io.Reader
+	check  func() error
+	left   int // bytes until the next check
+}
+
+func (g *spaceGuard) Read(p []byte) (int, error) {
+	if g.left == 0 {
+		if err := g.check(); err != nil {
+			return 0, err
 		}
-		if _, err := io.CopyN(w, r, chunkSize); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
-		}
+		g.left = chunkSize
 	}
+	n, err := g.source.Read(p[:min(len(p), g.left)])
+	g.left -= n
+	return n, err
 }
 
 // prune keeps the backup that was just verified and the newest others, up to Keep in total. It

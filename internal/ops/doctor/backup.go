@@ -1,36 +1,137 @@
 package doctor
 
 import (
+	"cmp"
+	"maps"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
+
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
 	// backupGrace keeps very short backup intervals from being reported as overdue.
 	backupGrace = time.Minute
 
-	fixNoSchedule = "set `backup.dir` and `backup.keyring_dir` in node.yaml and restart the node"
-	fixBackupDir  = "make sure that `backup.dir` and `backup.keyring_dir` exist, have free space and are writable by the node (`ReadWritePaths` under systemd)"
+	fixNoSchedule  = "set `backup.dir` and `backup.keyring_dir`, or `backups`, in node.yaml and restart the node"
+	fixBackupDir   = "make sure that `backup.dir` and `backup.keyring_dir` exist, have free space and are writable by the node (`ReadWritePaths` under systemd)"
+	fixOffHost     = "set `backups` to `s3://BUCKET/PREFIX` or to a directory on shared storage, in creto.yaml or in every node.yaml"
+	fixRemoteError = "fix the cause in the message, or correct `backups`; the leader keeps retrying"
 )
 
-func (r *Report) checkSchedules(up []Node) {
-	if slices.ContainsFunc(up, current) && !slices.ContainsFunc(up, func(n Node) bool { return n.Status.GetBackup() != nil }) {
-		r.check("backup", "backup", Node{}).warn(fixNoSchedule, "no responding node takes scheduled backups")
+// checkBackups checks the backups of the cluster as a whole.
+func (r *Report) checkBackups(up []Node, view *cretov1.StatusResponse) {
+	r.checkBackupSettings(up)
+	r.checkBackupPlaces(up, view)
+	if view.GetRemoteBackup() != nil && view.GetLeaderId() != view.GetNodeId() {
+		r.check("backup", "backup-old", Node{}).warn("run `creto doctor` again when the leader responds",
+			"remote backups were not checked: only the leader knows their state")
 	}
 }
 
-// checkBackup uses the threshold of the alert CretoBackupOld.
+func (r *Report) checkBackupSettings(up []Node) {
+	addrs := map[string][]string{}
+	for _, n := range up {
+		url := cmp.Or(n.Status.GetRemoteBackup().GetUrl(), "none")
+		addrs[url] = append(addrs[url], n.Addr)
+	}
+	if len(addrs) < 2 {
+		return
+	}
+	var parts []string
+	for _, url := range slices.Sorted(maps.Keys(addrs)) {
+		parts = append(parts, url+" on "+strings.Join(addrs[url], ", "))
+	}
+	r.check("backup", "backup", Node{}).warn("apply setup's update to every node, or set the same `backups` in every node.yaml",
+		"the `backups` settings differ: %s", strings.Join(parts, "; "))
+}
+
+// checkBackupPlaces warns if losing the data disks would lose every backup.
+func (r *Report) checkBackupPlaces(up []Node, view *cretov1.StatusResponse) {
+	var scheduled, onDataDisk, elsewhere bool
+	for _, n := range up {
+		// A node knows the place only once it has written or listed backups there.
+		local, remote := n.Status.GetBackup(), n.Status.GetRemoteBackup()
+		scheduled = scheduled || local != nil || remote != nil
+		onDataDisk = onDataDisk || local.GetOnDataDisk() || remote.GetOnDataDisk()
+		elsewhere = elsewhere || local.GetLastNs() != 0 && !local.GetOnDataDisk()
+	}
+	if remote := view.GetRemoteBackup(); remote != nil && (!remote.GetOnDataDisk() || isTrial(view)) {
+		elsewhere = true // checkRemoteBackup reports if there are none
+	}
+	switch c := r.check("backup", "backup", Node{}); {
+	case !scheduled && slices.ContainsFunc(up, current):
+		c.warn(fixNoSchedule, "no responding node takes scheduled backups")
+	case onDataDisk && !elsewhere:
+		c.warn(fixOffHost, "backups are only on the data disks, so losing the hosts loses them too")
+	}
+}
+
+// isTrial reports whether several nodes run on one machine, which may have only one file system.
+func isTrial(view *cretov1.StatusResponse) bool {
+	for _, m := range view.GetMembers() {
+		addr, _ := netip.ParseAddrPort(m.GetRaftAddr())
+		if !addr.Addr().IsLoopback() && !strings.HasPrefix(m.GetRaftAddr(), "localhost:") {
+			return false
+		}
+	}
+	return len(view.GetMembers()) > 1
+}
+
+// checkRemoteBackup checks the backups that n writes if it leads. The findings name no node,
+// because the next leader takes them over.
+func (r *Report) checkRemoteBackup(n Node) {
+	b := n.Status.GetRemoteBackup()
+	if leader := n.Status.GetLeaderId(); b == nil || leader == "" || leader != n.Status.GetNodeId() {
+		return
+	}
+	c, every := r.check("backup", "backup-old", Node{}), time.Duration(b.GetEveryNs())
+	newest, overdue := r.describeNewest(n, b.GetLastNs(), every)
+	if b.GetListedNs() == 0 {
+		newest = "the leader has not listed the backups yet"
+	}
+	switch url := b.GetUrl(); {
+	case b.GetError() != "" && (overdue || b.GetLastNs() == 0):
+		c.fail(fixRemoteError, "%s: %s; the last attempt failed: %s", url, newest, b.GetError())
+	case b.GetError() != "":
+		c.warn(fixRemoteError, "%s: %s, but the last attempt failed: %s", url, newest, b.GetError())
+	case overdue:
+		c.fail("wait if a backup is running; otherwise check the leader's connection to the `backups` URL",
+			"%s: %s, but one is due every %s", url, newest, span(every))
+	case b.GetLastNs() == 0:
+		c.warn("run `creto doctor` again in a minute; the leader writes the first backup once there is a tenant", "%s: %s", url, newest)
+	case b.GetOnDataDisk():
+		c.ok("%s, on the leader's data disk: %s; %d are kept", url, newest, b.GetKeep())
+	default:
+		c.ok("%s: %s; %d are kept", url, newest, b.GetKeep())
+	}
+	if count := b.GetOverdueKeyrings(); count > 0 {
+		r.check("keyring", "backup", Node{}).fail("let the nodes delete objects and their versions at the `backups` URL",
+			"keyrings at %s past the erasure deadline: %d", b.GetUrl(), count)
+	}
+}
+
+// describeNewest uses the threshold of the alerts CretoBackupOld and CretoRemoteBackupOld.
+func (r *Report) describeNewest(n Node, lastNs int64, every time.Duration) (text string, overdue bool) {
+	if lastNs == 0 {
+		return "there is no backup yet", false
+	}
+	age := r.Now.Sub(time.Unix(0, lastNs)) + n.ClockOffset
+	return "the newest backup is " + span(age) + " old", age > every+max(every/2, backupGrace)
+}
+
+// checkBackup checks the backups that one node writes.
 func (r *Report) checkBackup(n Node) {
+	r.checkRemoteBackup(n)
 	b := n.Status.GetBackup()
 	if b == nil {
 		return
 	}
 	c := r.check("backup", "backup-old", n)
-	every, age := time.Duration(b.GetEveryNs()), r.Now.Sub(time.Unix(0, b.GetLastNs()))+n.ClockOffset
-	newest, overdue := "there is no backup yet", false
-	if b.GetLastNs() != 0 {
-		newest, overdue = "the newest backup is "+span(age)+" old", age > every+max(every/2, backupGrace)
-	}
+	every := time.Duration(b.GetEveryNs())
+	newest, overdue := r.describeNewest(n, b.GetLastNs(), every)
 	fix := fixBackupDir
 	if n.Status.GetLeaderId() == "" {
 		fix = "a backup needs a running node and a leader (`systemctl start creto`); also " + fix
@@ -48,7 +149,7 @@ func (r *Report) checkBackup(n Node) {
 		c.ok("%s: %s", newest, b.GetLastFile())
 	}
 	c = r.check("keyring", "backup", n)
-	if !b.GetKeyring() {
+	if !b.GetKeyring() && n.Status.GetRemoteBackup() == nil {
 		c.warn("set `backup.keyring_dir` in node.yaml and restart the node", "is not backed up, so a restore would lose names and other addenda")
 	}
 	if overdue := b.GetOverdueKeyrings(); overdue > 0 {

@@ -36,7 +36,7 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 		r.checkVersions(up, view)
 		r.checkRenewal(up)
 		r.checkReplacement()
-		r.checkSchedules(up)
+		r.checkBackups(up, view)
 		r.checkArchive(up, view)
 	}
 	for _, n := range nodes {

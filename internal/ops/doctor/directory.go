@@ -78,7 +78,8 @@ func (r *Report) CheckDirectory(d Directory) {
 	case d.Stored.GetCaExpiresNs() != 0:
 		c.warn(fixNoCA, "the node has no CA, so its certificate is renewed only while another running node has it")
 	}
-	if d.Stored.GetBackup() == nil && n.Status.GetBackup() == nil {
+	if d.Stored.GetBackup() == nil && n.Status.GetBackup() == nil &&
+		d.Stored.GetRemoteBackup() == nil && n.Status.GetRemoteBackup() == nil {
 		r.check("backup", "backup", n).warn(fixNoSchedule, "the node takes no scheduled backups")
 	}
 }

@@ -68,6 +68,9 @@ func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Di
 			st.ApiCertificateExpiresNs = pair.Leaf.NotAfter.UnixNano()
 		}
 	}
+	if cfg.Backups != "" {
+		st.RemoteBackup = &cretov1.RemoteBackupStatus{Url: cfg.Backups}
+	}
 	if b := cfg.Backup; b.Dir != "" {
 		st.Backup = &cretov1.BackupStatus{EveryNs: int64(b.Every), Keyring: b.KeyringDir != ""}
 		if d.Node.Status.GetBackup().GetError() == "" { // otherwise the node has reported the cause

@@ -1,0 +1,293 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	// A backup that took longer than slowBackup stretches the interval in proportion, so that
+	// backups run for at most a sixth of the time.
+	remoteInterval = time.Hour
+	slowBackup     = 10 * time.Minute
+	// leaderPoll is how soon a node notices that it has gained or lost the leadership.
+	leaderPoll = time.Second
+)
+
+// Errors of [Remote.Write].
+var (
+	ErrNotLeader = errors.New("this node is not the leader")
+	ErrNoTenant  = errors.New("the ledger has no tenant yet, so there is nothing to back up")
+)
+
+var errOtherCluster = errors.New("another cluster of this ledger has written the newest backup; stop that cluster, or give it another URL")
+
+// Cluster is the node that writes remote backups while it leads.
+type Cluster interface {
+	Source
+	Leading() bool
+	// Ledger describes the ledger with everything that the cluster has committed.
+	Ledger(ctx context.Context) (Ledger, error)
+}
+
+// Ledger is what decides the names and the schedule of remote backups.
+type Ledger struct {
+	ID nhi.Digest
+	// Restore identifies the last restore or recovery, in hexadecimal. It is empty before the first.
+	Restore         string
+	HasTenant       bool
+	KeyringLifetime time.Duration
+}
+
+// RemoteConfig configures a [Remote].
+type RemoteConfig struct {
+	Bucket  bucket.Bucket
+	Cluster Cluster
+	Logger  *slog.Logger
+	// These two are set for a directory. CheckSpace returns an error if nothing more may be written
+	// to it, and OnDataDisk reports whether it shares a file system with the node's data.
+	CheckSpace func() error
+	OnDataDisk func() bool
+}
+
+// RemoteStatus describes the backups since the last restore. File is an object's name. On a
+// follower, only Failures is set.
+type RemoteStatus struct {
+	Status
+	Every  time.Duration
+	Listed time.Time // zero if the node has not listed the backups since it became the leader
+}
+
+// Remote writes the cluster's backups to a bucket. The bucket is its only lasting state, so a new
+// leader continues where the last one stopped.
+type Remote struct {
+	cfg  RemoteConfig
+	wake chan struct{}
+
+	mu        sync.Mutex
+	status    RemoteStatus // guarded by mu
+	expiryErr error        // guarded by mu
+	pending   *request     // guarded by mu
+}
+
+// request is shared by all callers of Write who wait for the same backup.
+type request struct {
+	done    chan struct{}
+	written entry
+	err     error
+}
+
+// finish does nothing for a nil request.
+func (q *request) finish(written entry, err error) {
+	if q != nil {
+		q.written, q.err = written, err
+		close(q.done)
+	}
+}
+
+// NewRemote does not touch the bucket before Run.
+func NewRemote(cfg RemoteConfig) *Remote { return &Remote{cfg: cfg, wake: make(chan struct{}, 1)} }
+
+// Status returns the current status. It does no I/O.
+func (r *Remote) Status() RemoteStatus {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	st := r.status
+	if st.Err == nil {
+		st.Err = r.expiryErr
+	}
+	return st
+}
+
+func (r *Remote) update(change func(*RemoteStatus)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.status)
+}
+
+// Write waits for a backup that starts after the call, and returns its name and size. The backup is
+// taken even if ctx ends first.
+func (r *Remote) Write(ctx context.Context) (name string, size int64, err error) {
+	r.mu.Lock()
+	if r.pending == nil {
+		r.pending = &request{done: make(chan struct{})}
+	}
+	q := r.pending
+	r.mu.Unlock()
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+	select {
+	case <-ctx.Done():
+		return "", 0, ctx.Err()
+	case <-q.done:
+	}
+	if q.err != nil {
+		return "", 0, q.err
+	}
+	return q.written.state(), q.written.bytes, nil
+}
+
+func (r *Remote) takeRequest() (q *request) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	q, r.pending = r.pending, nil
+	return q
+}
+
+// sleep returns early if Write is called.
+func (r *Remote) sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-r.wake:
+	case <-time.After(d):
+	}
+}
+
+// Run takes backups whenever the node leads, until ctx ends. It returns even if a directory hangs.
+func (r *Remote) Run(ctx context.Context) error {
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-r.cfg.Cluster.Ready():
+		}
+		for ; ctx.Err() == nil; r.sleep(ctx, leaderPoll) {
+			if r.cfg.Cluster.Leading() {
+				r.lead(ctx)
+			}
+			r.takeRequest().finish(entry{}, ErrNotLeader)
+		}
+	})
+	return awaitStop(ctx, &loop, r.cfg.Logger, r.cfg.Bucket.String())
+}
+
+// lead returns when the node no longer leads.
+func (r *Remote) lead(ctx context.Context) {
+	r.update(func(st *RemoteStatus) { st.Every = remoteInterval })
+	ctx, cancel := context.WithCancel(ctx)
+	var loops sync.WaitGroup
+	loops.Go(func() { r.schedule(ctx) })
+	loops.Go(func() { r.expireKeyrings(ctx) })
+	for ctx.Err() == nil && r.cfg.Cluster.Leading() {
+		_ = ctxtime.Sleep(ctx, leaderPoll)
+	}
+	cancel()
+	loops.Wait()
+	r.update(func(st *RemoteStatus) { *st, r.expiryErr = RemoteStatus{Status: Status{Failures: st.Failures}}, nil })
+}
+
+func (r *Remote) schedule(ctx context.Context) {
+	requested := false // stays set until a requested backup has succeeded
+	for retry := firstRetry; ctx.Err() == nil; {
+		q, start := r.takeRequest(), time.Now()
+		requested = requested || q != nil
+		all, err := r.attempt(ctx, requested)
+		switch {
+		case err == nil:
+			requested = false
+			q.finish(all[0], nil)
+			err = r.prune(ctx, all)
+		case ctx.Err() != nil:
+			q.finish(entry{}, ErrNotLeader)
+		default:
+			q.finish(entry{}, err)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil || errors.Is(err, ErrNoTenant) {
+			r.update(func(st *RemoteStatus) { st.Err = nil })
+			retry = firstRetry
+			r.sleep(ctx, checkInterval)
+			continue
+		}
+		r.cfg.Logger.ErrorContext(ctx, "remote backup failed", "err", err)
+		r.update(func(st *RemoteStatus) { st.Err, st.Failures = err, st.Failures+1 })
+		r.sleep(ctx, max(retry, time.Since(start))) // a long pass over the state is not repeated at once
+		retry = min(2*retry, maxRetry)
+	}
+}
+
+// attempt takes a backup if one is due or requested. It returns all backups, newest first, and
+// there is at least one.
+func (r *Remote) attempt(ctx context.Context, requested bool) ([]entry, error) {
+	ledger, err := r.cfg.Cluster.Ledger(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := list(ctx, r.cfg.Bucket, ledger.ID)
+	if err != nil {
+		return nil, err
+	}
+	var last entry
+	if i := slices.IndexFunc(all, func(e entry) bool { return e.complete() && e.restore == ledger.Restore }); i >= 0 {
+		last = all[i]
+	}
+	r.observe(last)
+	if err := checkLock(ctx, r.cfg.Bucket); err != nil {
+		return nil, err
+	}
+	if !ledger.HasTenant {
+		return nil, ErrNoTenant
+	}
+	if !requested && !due(last, ledger) {
+		if all[slices.IndexFunc(all, entry.complete)].restore != ledger.Restore {
+			return nil, errOtherCluster
+		}
+		return all, nil
+	}
+	next := entry{dir: ledgerDir(ledger.ID), number: 1, at: time.Now(), lifetime: ledger.KeyringLifetime, restore: ledger.Restore}
+	if len(all) > 0 {
+		next.number = all[0].number + 1
+	}
+	// A crash can leave parts of a keyring. They must go even if no backup succeeds.
+	_ = r.cfg.Bucket.AbortUploads(ctx, next.dir) // prune reports a failure
+	if err := r.write(ctx, &next); err != nil {
+		if cleanup := r.delete(ctx, next); cleanup != nil {
+			err = fmt.Errorf("%w; its objects may remain", err) // until prune deletes them
+		}
+		return nil, err
+	}
+	r.cfg.Logger.InfoContext(ctx, "remote backup written and verified", "name", next.state(), "bytes", next.bytes)
+	r.observe(next)
+	return slices.Insert(all, 0, next), nil
+}
+
+// observe records the newest backup, which is the zero entry if there is none.
+func (r *Remote) observe(last entry) {
+	onDataDisk := r.cfg.OnDataDisk != nil && r.cfg.OnDataDisk()
+	r.update(func(st *RemoteStatus) {
+		st.Listed, st.Every, st.OnDataDisk = time.Now(), interval(last), onDataDisk
+		st.Last, st.File, st.Bytes = last.at, "", last.bytes
+		if last.complete() {
+			st.File = last.state()
+		}
+	})
+}
+
+// interval returns the time from the start of a backup to the start of the next. It is at most half
+// of the keyring's lifetime, so that the newest keyring does not expire.
+func interval(last entry) time.Duration {
+	if last.took <= slowBackup {
+		return remoteInterval
+	}
+	return min(last.took*(remoteInterval/slowBackup), last.lifetime/2)
+}
+
+// due reports whether the backup after last should start. New retention terms need one, because the
+// names record them for the expiry of keyrings.
+func due(last entry, ledger Ledger) bool {
+	age := time.Since(last.at) // negative if the last leader's clock was ahead
+	return !last.hasKeyring || last.lifetime != ledger.KeyringLifetime || age >= interval(last) || age < -checkInterval
+}
