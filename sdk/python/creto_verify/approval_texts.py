@@ -83,22 +83,28 @@ def check_texts(request: Request) -> None:
 
 def check_identities(request: Request) -> None:
     """Step identities. It fills in request.people."""
-    provider_data = False
     for who in dict.fromkeys(request.actors()):
         entry, kind = request.registration(who)
         entry.used = True
         person: dict[str, Any] = {"id": id_text(who), "type": kind}
         for data in entry.texts.values():
             try:
-                fields = json.loads(data.decode())
-                person["name"] = fields["name"] + ""
-                provider_data |= len(fields) > 1
+                person["name"] = json.loads(data.decode())["name"] + ""
             except (ValueError, LookupError, TypeError, RecursionError):
                 raise Mismatch(f"the addendum of {entry} is not a name") from None
         if entry.leaf.addenda and not entry.texts:
             person["name_state"] = _explain(request, entry) or "withheld"
         request.people[who] = person
+    registrations = request.of("identity.register", "access.agent", "access.person", "access.scim_user")
+    provider_data = any(_has_more_than_name(data) for e in registrations for data in e.texts.values())
     require(bool(request.file.provider_data) == provider_data, "the file misstates whether its names come with the identity provider's data")
+
+
+def _has_more_than_name(addendum: bytes) -> bool:
+    try:
+        return list(json.loads(addendum.decode())) != ["name"]
+    except (ValueError, TypeError, RecursionError):
+        return True
 
 
 def check_arguments(request: Request) -> str:
