@@ -141,7 +141,7 @@ func (s *managerTenant) testOtherRole(t *testing.T) {
 func (s *managerTenant) testNoRole(t *testing.T) {
 	get, page := s.console(t, s.sam), "timeline?agent="+s.bob.agent.id.String()
 	get(200, page, nil)
-	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: s.sam.id})
+	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: s.sam.id, Roles: []roles.Role{}})
 	get(403, page, nil)
 	get(403, "spend?agent="+s.bob.agent.id.String(), nil)
 }
