@@ -10,7 +10,7 @@ scrape_configs:
   - job_name: creto
     scheme: https
     tls_config:
-      # An admin's SVID, made for this purpose: `creto identity svid --role admin`. It must be renewed like every other.
+      # From `creto setup creto.yaml --monitor DIR`. A manual deployment uses an admin's certificate, and renews it with `creto cluster renew`.
       ca_file: /etc/prometheus/creto/bundle.pem
       cert_file: /etc/prometheus/creto/cert.pem
       key_file: /etc/prometheus/creto/key.pem

@@ -117,7 +117,7 @@ func (s *books) inForce(ctx context.Context) (*cretov1.PriceBook, error) {
 	case len(found) > 1:
 		return nil, bookChoiceError(fmt.Sprintf("price books %q and %q are both in force; set price_book to one of them", found[0].GetId(), found[1].GetId()))
 	case s.id != "":
-		return nil, bookChoiceError(fmt.Sprintf("no price book with the ID %q is in force; see `creto price books`", s.id))
+		return nil, bookChoiceError(fmt.Sprintf("%s %q is in force; see `creto price books`", NoPriceBook, s.id))
 	}
 	return nil, bookChoiceError("no price book is in force; activate one with `creto price publish` and `creto price approve`")
 }

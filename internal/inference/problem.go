@@ -14,6 +14,9 @@ type deploymentError struct {
 func (e deploymentError) Error() string { return fmt.Sprintf("deployment %q: %v", e.name, e.err) }
 func (e deploymentError) Unwrap() error { return e.err }
 
+// NoPriceBook begins the problem of a gateway whose prices nobody has approved yet.
+const NoPriceBook = "no price book with the ID"
+
 // StartProblem describes an error of [Start] for a node's status. unregistered is true if the
 // gateway's files are in order, but the ledger does not know its tenant or identity.
 func StartProblem(err error) (cause string, unregistered bool) {

@@ -1,26 +1,27 @@
 package setup
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/offline"
-	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // A new or restored cluster is built in a staging directory, and saving the recovery file commits it.
@@ -34,11 +35,40 @@ func (s *Setup) clearStaging() error {
 	return os.RemoveAll(s.staging())
 }
 
-// create makes a cluster's keys, node directories and recovery file.
-func (s *Setup) create() (err error) {
+// found makes a new cluster, unless its hosts already run one.
+func (s *Setup) found(ctx context.Context) error {
 	if err := s.clearStaging(); err != nil {
 		return err
 	}
+	if err := s.checkHostsUnused(ctx); err != nil {
+		return err
+	}
+	if err := s.create(); err != nil {
+		return err
+	}
+	return s.loadKeys()
+}
+
+// checkHostsUnused refuses a host that presents the certificate of a Creto node.
+func (s *Setup) checkHostsUnused(ctx context.Context) error {
+	if s.release.name != "" { // only a port forward reaches a pod
+		return nil
+	}
+	noCredentials := func(context.Context, string, ...grpc.CallOption) (*cretov1.StatusResponse, error) {
+		return nil, doctor.ErrCredentials
+	}
+	addrs := s.File.grpcAddrs()
+	for _, n := range doctor.Survey(ctx, addrs, probeTimeout, noCredentials) {
+		if n.Certificate != nil && slices.ContainsFunc(n.Certificate.URIs, func(u *url.URL) bool { return strings.HasPrefix(u.Path, "/system/node/") }) {
+			return s.File.ErrorAt(fmt.Sprintf("hosts[%d]", slices.Index(addrs, n.Addr)),
+				"this host already runs a cluster; if setup made it, put its recovery file at %s; setup cannot take over a cluster that was deployed by hand", s.recoveryPath)
+		}
+	}
+	return nil
+}
+
+// create makes a cluster's keys, node directories and recovery file.
+func (s *Setup) create() (err error) {
 	if s.recovery, err = NewRecovery(rand.Reader); err != nil {
 		return err
 	}
@@ -84,7 +114,7 @@ func (s *Setup) adopt(ids []nhi.ID) error {
 	if err == nil {
 		r.CACert, r.CAKey, err = ca.PEM()
 	}
-	r.Founders = nil
+	r.Founders, r.Voters = nil, nil
 	for i, n := range s.File.nodes() {
 		r.Founders = append(r.Founders, datadir.PeerConfig{ID: ids[i], Peer: n.Peer, GRPC: n.GRPC})
 	}
@@ -94,16 +124,19 @@ func (s *Setup) adopt(ids []nhi.ID) error {
 	return err
 }
 
-// completeNode gives a new node's directory the gateway's key and the settings.
+// completeNode gives a node's directory, or an update, the settings and the gateway's key.
 func (s *Setup) completeNode(i int, dir string) error {
 	files, err := s.settings(i)
-	if key := filepath.Join(dir, datadir.GatewayKeyFile); err == nil && !exists(key) {
-		err = keyfile.WritePlain(key, s.recovery.Gateway)
-	}
 	if err != nil {
 		return err
 	}
-	return files.write(dir)
+	if err := files.write(dir); err != nil {
+		return err
+	}
+	if key := filepath.Join(dir, datadir.GatewayKeyFile); !exists(key) {
+		return keyfile.WritePlain(key, s.recovery.Gateway)
+	}
+	return nil
 }
 
 // publish moves a committed staging directory into place, without the keys that are in the recovery
@@ -120,87 +153,6 @@ func (s *Setup) publish() (bool, error) {
 	}
 	_ = os.Remove(s.dir) // only if it is empty
 	return true, durable.Rename(s.staging(), s.dir)
-}
-
-// Restore writes the directories of a new cluster that has a backup's state, with all agents stopped.
-// A keyring with the backup's name must be beside it, or in ../keyrings.
-func (s *Setup) Restore(ctx context.Context, backup string) error {
-	return s.withRelease(func() error { return s.restore(ctx, backup) })
-}
-
-func (s *Setup) restore(ctx context.Context, backup string) error {
-	if err := s.open(); err != nil {
-		return err
-	}
-	if resumed, err := s.publish(); err != nil {
-		return err
-	} else if resumed {
-		s.explainStart()
-		return nil
-	}
-	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
-		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away", s.dir)
-	}
-	name := strings.TrimSuffix(filepath.Base(backup), ".creto-backup") + ".creto-keyring"
-	places := []string{filepath.Join(filepath.Dir(backup), name), filepath.Join(filepath.Dir(backup), "..", "keyrings", name)}
-	at := slices.IndexFunc(places, exists)
-	if at < 0 {
-		return fmt.Errorf("the backup's keyring is missing; copy it, or any later one, to %s", places[0])
-	}
-	trust, err := verify.ParseTrust([]byte(s.recovery.Trust))
-	if err != nil {
-		return err
-	}
-	for _, file := range []string{backup, places[at]} {
-		if _, err := evidence.VerifyFile(ctx, file, trust, evidence.Options{Options: verify.Options{Now: time.Now()}}); err != nil {
-			return fmt.Errorf("verify %s with the keys in %s, which must be the newest copy: %w", file, s.recoveryPath, err)
-		}
-	}
-	if err := errors.Join(s.clearStaging(), s.loadPrices(ctx)); err != nil {
-		return err
-	}
-	if err := s.stageRestore(backup, places[at]); err != nil {
-		return errors.Join(err, os.RemoveAll(s.staging()))
-	}
-	if err := errors.Join(s.saveRecovery(), s.loadKeys()); err != nil {
-		return err
-	}
-	if _, err := s.publish(); err != nil {
-		return err
-	}
-	s.Log("Restored %s. Events after its time are lost. Agents stay stopped until you have worked through %s.", backup, filepath.Join(s.dir, offline.ChecklistFile))
-	s.explainStart()
-	return nil
-}
-
-func (s *Setup) stageRestore(backup, keyring string) error {
-	// The restore reads the key-encryption keys from files laid out as in a node.
-	keys, err := os.MkdirTemp(filepath.Dir(s.dir), ".creto-kek-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(keys)
-	r := s.recovery
-	list, err := (&datadir.Config{KEKs: s.File.Node.KEKs}).YAML()
-	if err := errors.Join(err, settings{datadir.ConfigFile: list, datadir.KEKFile: r.KEK}.write(keys)); err != nil {
-		return err
-	}
-	made, err := offline.PrepareRestore(offline.RestoreConfig{
-		Dir: s.staging(), Backup: backup, Keyring: keyring, KEKs: filepath.Join(keys, datadir.ConfigFile), Nodes: s.File.nodes(), CAOnNodes: true, StopAgents: true,
-	})
-	if err != nil {
-		return err
-	}
-	statement, err1 := made.Statement.Encode()
-	signature, err2 := ledger.SignContinuation(s.adminKey, r.Admins[0].ID, statement)
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	if err := offline.FinishRestore(s.staging(), &ledger.SignedContinuation{Statement: statement, Signatures: []ledger.AdminSignature{signature}}); err != nil {
-		return err
-	}
-	r.OldCAs = append(r.OldCAs, bytes.Join([][]byte{r.CACert, r.CAKey}, nil))
-	return s.adopt(made.NodeIDs)
 }
 
 // saveRecovery replaces the recovery file with one that still has all its keys.

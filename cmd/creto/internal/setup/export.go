@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
 )
@@ -33,12 +35,9 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 	if err := errors.Join(err1, err2, err3, os.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
-	var addrs []string
-	for _, n := range s.File.nodes() {
-		addrs = append(addrs, n.GRPC)
-	}
 	files, keyPath, trust := datadir.SVIDFiles(dir), filepath.Join(dir, key.Role+".key"), filepath.Join(dir, "trust.txt")
-	config := map[string]string{"addr": strings.Join(addrs, ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key, "trust": trust, key.Role: keyPath}
+	config := s.clientConfig(files)
+	config["trust"], config[key.Role] = trust, keyPath
 	if !key.Tenant.IsZero() {
 		config["tenant"] = key.Tenant.String()
 	}
@@ -49,4 +48,40 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 		s.Print("export CRETO_CONFIG=%s", s.Quote(filepath.Join(dir, "config.yaml")))
 	}
 	return err
+}
+
+// clientConfig returns the settings with which the CLI reaches the hosts.
+func (s *Setup) clientConfig(files spiffe.Files) map[string]string {
+	return map[string]string{"addr": strings.Join(s.File.grpcAddrs(), ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key}
+}
+
+// ExportMonitor creates dir with a lasting certificate that only reads the nodes' metrics and status,
+// and a config.yaml for `creto doctor`.
+func (s *Setup) ExportMonitor(dir string) error {
+	if err := s.open(); err != nil {
+		return err
+	}
+	dir, err1 := filepath.Abs(dir)
+	id, err2 := nhi.NewID(rand.Reader)
+	bundle, err3 := s.ca.Bundle()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return err
+	}
+	principal := spiffe.SystemPrincipal(s.ca.TrustDomain(), spiffe.RoleMonitor, id)
+	svid, err := s.ca.NewSVID(spiffe.Order{Principal: principal, TTL: spiffe.MonitorTTL}, time.Now())
+	if err != nil {
+		return err
+	}
+	files, config := datadir.SVIDFiles(dir), filepath.Join(dir, "config.yaml")
+	text, err := yamlfile.MarshalConfig(s.clientConfig(files))
+	if err := errors.Join(err, os.Mkdir(dir, 0o700)); err != nil {
+		return err
+	}
+	if err := errors.Join(datadir.SaveSVID(files, svid, bundle), datadir.WriteSecret(config, text)); err != nil {
+		return err
+	}
+	s.Log("The certificate is valid until %s. To revoke it, add `node: {revoked_monitors: [%s]}` to %s.",
+		svid.Certificate().NotAfter.UTC().Format(time.DateOnly), id, s.File.Path)
+	s.Print("export CRETO_CONFIG=%s", s.Quote(config))
+	return nil
 }

@@ -45,6 +45,7 @@ type File struct {
 	Roles      map[string][]string          `yaml:"roles"`     // the groups of each reading role
 	Retention  map[string]string            `yaml:"retention"` // the period of each class
 	Archive    string                       `yaml:"archive"`
+	Backups    string                       `yaml:"backups"`
 	KeepLocal  time.Duration                `yaml:"keep_local"`
 	Node       datadir.Config               `yaml:"node"`
 
@@ -66,6 +67,7 @@ type SignIn struct {
 	Issuer           string `yaml:"issuer"`
 	ClientID         string `yaml:"client_id"`
 	ClientSecretFile string `yaml:"client_secret_file"`
+	SCIMTokenFile    string `yaml:"scim_token_file"`
 }
 
 // Load reads a description and reports all its problems. It resolves the paths in it, except those
@@ -81,7 +83,7 @@ func Load(path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateNode()); err != nil {
+		f.validateTeams(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateNode()); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -154,6 +156,18 @@ func (f *File) nodes() []datadir.InitNode {
 	return nodes
 }
 
+// hostAt returns the index of the host with a peer address, or -1.
+func (f *File) hostAt(peer string) int {
+	return slices.IndexFunc(f.nodes(), func(n datadir.InitNode) bool { return n.Peer == peer })
+}
+
+func (f *File) grpcAddrs() (addrs []string) {
+	for _, n := range f.nodes() {
+		addrs = append(addrs, n.GRPC)
+	}
+	return addrs
+}
+
 func (f *File) plainHTTP() bool { return strings.HasPrefix(f.URL, "http://") }
 
 func (f *File) validateURL() error {
@@ -200,6 +214,7 @@ func (f *File) validateFiles() error {
 	}
 	if f.SignIn != nil {
 		file("sign_in.client_secret_file", &f.SignIn.ClientSecretFile, false)
+		file("sign_in.scim_token_file", &f.SignIn.SCIMTokenFile, false)
 	}
 	if f.Mail != nil {
 		file("mail.password_file", &f.Mail.PasswordFile, false)
@@ -263,6 +278,13 @@ func (f *File) validateArchive() error {
 	return f.require(err == nil, "keep_local", "%v", err)
 }
 
+func (f *File) validateBackups() error {
+	if err := datadir.CheckBackups(f.Backups); err != nil {
+		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("backups", err.Error()))
+	}
+	return nil
+}
+
 // validateNode refuses the node.yaml settings that setup chooses itself.
 func (f *File) validateNode() error {
 	n := &f.Node
@@ -274,6 +296,7 @@ func (f *File) validateNode() error {
 		f.require(n.Peers == nil, "node.peers", derived),
 		f.require(n.Console.URL == "", "node.console.url", derived),
 		f.require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
+		f.require(n.Backups == "", "node.backups", "move it to the top level of the file"),
 		f.require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"errors"
 	"os"
 	"slices"
 
@@ -48,24 +49,29 @@ func (s *Setup) printStart(hosts []int) {
 	}
 }
 
-// updateNodes writes an update for each running node that has other settings than the description.
+// updateNodes writes an update for each running node that has other settings than the description,
+// or whose gateway fails, since a missing file can be the cause.
 func (s *Setup) updateNodes(probes []probe) (found bool, err error) {
 	if _, err := s.refreshNodeDirs(); err != nil {
 		return false, err
 	}
-	var stale []int
+	var stale, broken []int
 	for i, p := range probes {
-		files, err := s.settings(i)
-		if err == nil && p.answered() {
-			if err = os.RemoveAll(s.updateDir(i)); p.configSum != files.sum() {
-				stale = append(stale, i)
-			}
+		if p.silent() {
+			continue
 		}
-		if err != nil {
+		files, err := s.settings(i)
+		if err := errors.Join(err, os.RemoveAll(s.updateDir(i))); err != nil {
 			return false, err
 		}
+		if p.configSum != files.sum() {
+			stale = append(stale, i)
+		} else if p.gatewayProblem() != "" && s.release.name == "" {
+			broken = append(broken, i)
+		}
 	}
-	return len(stale) > 0, s.writeUpdates(stale, "These nodes run with other settings. Update one at a time:")
+	return len(stale) > 0, errors.Join(s.writeUpdates(broken, "If a gateway fails for a missing or damaged file, this replaces its files:"),
+		s.writeUpdates(stale, "These nodes run with other settings. Update one at a time:"))
 }
 
 // writeUpdates writes directories that are safe to copy over these hosts' nodes, and prints how.
@@ -83,11 +89,7 @@ func (s *Setup) writeUpdates(hosts []int, heading string) error {
 			s.Print("  restart `creto server --dir %s`", s.Quote(s.nodeDir(i)))
 			continue
 		}
-		files, err := s.settings(i)
-		if err == nil {
-			err = files.write(s.updateDir(i))
-		}
-		if err != nil {
+		if err := s.completeNode(i, s.updateDir(i)); err != nil {
 			return err
 		}
 		s.Print("  tar -c -C %s . | ssh %s 'sudo -u creto tar -x -C /var/lib/creto && sudo systemctl restart creto'", s.Quote(s.updateDir(i)), hostOf(n))

@@ -72,7 +72,7 @@ func (t *tenantRun) planMail(ctx context.Context) ([]*tenantItem, error) {
 	mac := hmac.New(sha256.New, t.Recovery.Authority.Seed)
 	fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password})
 	item.file = fmt.Sprintf("%.8x", mac.Sum(nil))
-	if i < 0 || channels[i].Settings == nil || !channels[i].Settings.Equal(config.Settings) || known && last.File != item.file {
+	if i < 0 || channels[i].Settings == nil || !channels[i].Settings.Equal(config.Settings) || known && last.File != item.file || t.restored {
 		item.add(func(ctx context.Context) error {
 			_, err := channel.Set(ctx, t.authority, mailChannel, channel.Email, config)
 			return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
@@ -34,6 +35,19 @@ type Recovery struct {
 	Trust     string               `json:"trust"`             // verifies backups
 	Founders  []datadir.PeerConfig `json:"founders"`          // the first nodes, or those of the last restore
 	OldCAs    [][]byte             `json:"old_cas,omitempty"` // certificates and keys from before a restore
+	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
+}
+
+// voters returns the gRPC addresses that the voters had at the last run, sorted.
+func (r *Recovery) voters() []string {
+	addrs := slices.Clone(r.Voters)
+	if len(addrs) == 0 {
+		for _, p := range r.Founders {
+			addrs = append(addrs, p.GRPC)
+		}
+	}
+	slices.Sort(addrs)
+	return addrs
 }
 
 // NewRecovery chooses the tenant's ID, and makes the authority's and the gateway's keys.

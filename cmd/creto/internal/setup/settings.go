@@ -76,7 +76,7 @@ func nodeSettings(f *File, r *Recovery, i int, list []byte) (settings, error) {
 			sum.Write(list)
 		}
 	}
-	s[datadir.ConfigFile] = fmt.Appendf(nil, "# Written by creto setup; edit its file instead. Revision %.8x\n%s", sum.Sum(nil), text)
+	s[datadir.ConfigFile] = fmt.Appendf(nil, "%s; edit its file instead. Revision %.8x\n%s", datadir.SetupMark, sum.Sum(nil), text)
 	return s, nil
 }
 
@@ -92,7 +92,7 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	if len(f.MCPServers) > 0 || c.MCP.Enabled() {
 		c.MCP.Tenant = cmp.Or(c.MCP.Tenant, r.Tenant)
 	}
-	c.Archive, c.KeepLocal = f.Archive, f.KeepLocal
+	c.Archive, c.KeepLocal, c.Backups = f.Archive, f.KeepLocal, f.Backups
 	if c.Backup.Dir == "" {
 		c.Backup.Dir = defaultBackupDir
 	}
@@ -106,6 +106,7 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	if f.SignIn != nil {
 		oidc := f.OIDC()
 		oidc.Tenant, oidc.ClientSecretFile = r.Tenant, include("keys/oidc-secret", oidc.ClientSecretFile)
+		oidc.SCIMTokenFile = cmp.Or(include("keys/scim-token", f.SignIn.SCIMTokenFile), oidc.SCIMTokenFile)
 		c.Console.OIDC = append([]datadir.OIDCConfig{oidc}, c.Console.OIDC[min(1, len(c.Console.OIDC)):]...)
 	}
 	// The file's author cannot know the tenant's ID before the first run.

@@ -9,20 +9,19 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
-	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // Config connects a Setup to its user.
 type Config struct {
 	File *File
+	// Replace is an entry of File.Hosts that has lost its node's directory, and gets a new node.
+	Replace string
 	// Passphrase asks for the recovery file's passphrase. A new one is asked for twice.
 	Passphrase func(what string, twice bool) (string, error)
 	// Confirm returns nil if the changes that were just logged may be made.
@@ -40,6 +39,7 @@ type Config struct {
 type Setup struct {
 	Config
 	dir, recoveryPath string
+	dirs              nodeDirs
 	release           release
 
 	passphrase string
@@ -55,13 +55,6 @@ type Setup struct {
 func New(c Config) *Setup {
 	return &Setup{Config: c, dir: filepath.Join(filepath.Dir(c.File.Path), "cluster"), recoveryPath: RecoveryPath(c.File.Path)}
 }
-
-func nodeName(i int) string             { return fmt.Sprintf("node%d", i+1) }
-func (s *Setup) nodeDir(i int) string   { return filepath.Join(s.dir, nodeName(i)) }
-func (s *Setup) updateDir(i int) string { return filepath.Join(s.dir, "update", nodeName(i)) }
-
-// firstStart is the file that a node deletes when it first runs.
-func (s *Setup) firstStart(i int) string { return filepath.Join(s.nodeDir(i), datadir.FirstStartFile) }
 
 func (s *Setup) settings(i int) (settings, error) {
 	return nodeSettings(s.File, s.recovery, i, s.limits)
@@ -131,8 +124,8 @@ func (s *Setup) run(ctx context.Context) error {
 	}
 	if exists(s.recoveryPath) {
 		err = s.open()
-	} else if err = s.create(); err == nil {
-		err = s.loadKeys()
+	} else {
+		err = s.found(ctx)
 	}
 	if err != nil {
 		return err
@@ -141,7 +134,7 @@ func (s *Setup) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkNodeDirs(); err != nil {
+	if err := s.findNodeDirs(); err != nil {
 		return err
 	}
 	if isNew {
@@ -157,6 +150,12 @@ func (s *Setup) run(ctx context.Context) error {
 	if slices.ContainsFunc(probes, probe.answered) {
 		return s.converge(ctx, probes)
 	}
+	if _, runs := s.findLeader(ctx, probes); runs { // every host is new
+		return s.converge(ctx, probes)
+	}
+	if err := s.checkUnlistedDirs(); err != nil {
+		return err
+	}
 	s.explainSilence(probes)
 	edited, err := s.refreshNodeDirs()
 	if err != nil {
@@ -170,117 +169,4 @@ func (s *Setup) run(ctx context.Context) error {
 		}
 	}
 	return cmp.Or(s.writeUpdates(unsure, "If a host got its node before you edited the file, run this instead:"), ErrNotRunning)
-}
-
-// checkNodeDirs refuses directories of another cluster, and hosts that have changed.
-func (s *Setup) checkNodeDirs() error {
-	var errs []error
-	nodes := s.File.nodes()
-	for i := range 5 {
-		cfg, err := datadir.LoadConfig(filepath.Join(s.nodeDir(i), datadir.ConfigFile))
-		switch {
-		case !exists(s.nodeDir(i)):
-		case err != nil:
-			return err
-		case cfg.Inference.Tenant != s.recovery.Tenant:
-			return fmt.Errorf("%s belongs to another cluster than %s; keep each description in its own directory", s.nodeDir(i), s.recoveryPath)
-		case i >= len(nodes):
-			errs = append(errs, s.File.ErrorAt("hosts", "the node at %s is missing, and setup removes none; list it again, or run `creto cluster remove` with the keys from --export and move %s away",
-				cfg.Listen.Peer, s.nodeDir(i)))
-		case cfg.Listen.Peer != nodes[i].Peer:
-			errs = append(errs, s.File.ErrorAt(fmt.Sprintf("hosts[%d]", i), "%s is at %s, which cannot change; add hosts at the end of the list, or, if no node has ever run, move %s and %s away to start over",
-				s.nodeDir(i), cfg.Listen.Peer, s.dir, s.recoveryPath))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// refreshNodeDirs updates the settings in the node directories that are still here, and reports which changed.
-func (s *Setup) refreshNodeDirs() (edited []bool, err error) {
-	edited = make([]bool, len(s.File.Hosts))
-	for i := range edited {
-		files, err := s.settings(i)
-		if err == nil && exists(s.nodeDir(i)) && files.sum() != (&datadir.Config{DataDir: s.nodeDir(i)}).FileSum() {
-			edited[i], err = true, files.write(s.nodeDir(i))
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return edited, nil
-}
-
-// converge changes a running cluster.
-func (s *Setup) converge(ctx context.Context, probes []probe) error {
-	leader, err := s.awaitLeader(ctx, probes)
-	if err != nil {
-		// A new setting may be what the cluster needs.
-		s.explainSilence(probes)
-		stale, updateErr := s.updateNodes(probes)
-		if stale {
-			err = errors.New("the cluster is not ready; update the nodes as shown above, and run setup again")
-		}
-		return errors.Join(err, updateErr)
-	}
-	client, err := creto.Dial(ctx, s.clientOptions(s.File.nodes()[leader].GRPC))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	growth, err := s.planGrowth(client, probes, leader)
-	if err != nil {
-		return err
-	}
-	if _, err := s.settings(0); err != nil { // before any change
-		return err
-	}
-	changes := 0
-	confirm := func(steps []string) error {
-		for _, step := range steps {
-			s.Log("  %s", step)
-		}
-		changes += len(steps)
-		return s.Confirm()
-	}
-	incomplete := false
-	err = ApplyTenant(ctx, TenantConfig{
-		File: s.File, Recovery: s.recovery, Prices: s.prices, Cluster: s.clientOptions(growth.leader),
-		Confirm: confirm, Print: func(line string) { s.Print("%s", line) },
-		Incomplete: func(line string) {
-			incomplete = true
-			s.Print("%s", line)
-		},
-	})
-	if err == nil && len(growth.steps) > 0 {
-		if err = confirm(growth.steps); err == nil {
-			err = growth.apply(ctx)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	stale, err := s.updateNodes(probes)
-	if err := errors.Join(err, s.saveTrust(ctx, client)); err != nil {
-		return err
-	}
-	var silent []int
-	var copies []string
-	for i, p := range probes {
-		if !p.answered() {
-			silent = append(silent, i)
-		} else if exists(s.firstStart(i)) { // it runs from a copy
-			copies = append(copies, s.Quote(s.nodeDir(i)))
-		}
-	}
-	if len(copies) > 0 {
-		s.Log("The hosts have their nodes' keys. Delete the unencrypted copies here: rm -r %s", strings.Join(copies, " "))
-	}
-	if len(silent) > 0 {
-		s.explainSilence(probes)
-		s.printStart(silent)
-	} else if changes == 0 && !stale && !incomplete {
-		s.Log("Nothing to do: the cluster matches %s.", s.File.Path)
-	}
-	s.printURLs()
-	return nil
 }

@@ -169,7 +169,7 @@ func TestSetupConverges(t *testing.T) {
 
 	// The first run is interrupted before it writes the recovery file, and the second after.
 	s.must(os.MkdirAll(s.path("cluster.new/node1"), 0o700))
-	s.do(func(setup *Setup, _ context.Context) error { return setup.create() }, succeeds)
+	s.do((*Setup).found, succeeds)
 	recovery := s.read("creto.recovery")
 	s.run("creto server --dir .*cluster/node1", succeeds)
 	s.must(filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {
@@ -185,7 +185,7 @@ func TestSetupConverges(t *testing.T) {
 		t.Errorf("got %s, want the edit and the list's limits", got)
 	}
 	s.edit(s.host(0), s.host(1))
-	s.run(`error: .*line 2: hosts\[0\].*cannot change`)
+	s.run(`error: .*line 2: hosts.*can change only while the cluster runs`)
 	s.edit(s.host(1), s.host(0))
 
 	stop := s.start("node1", 0)
@@ -263,7 +263,7 @@ func TestGrowAndRestore(t *testing.T) {
 	s.edit(one, three)
 	s.run("add node3", "creto server --dir .*node3", succeeds)
 	stops = append(stops, s.start("node2", 1))
-	if out := s.run("creto server --dir .*node3", succeeds); strings.Contains(out, "promote") {
+	if out := s.run("creto server --dir .*node3", "error: a host is down"); strings.Contains(out, "promote") {
 		t.Fatal("got a second voter before the third node runs")
 	}
 	stops = append(stops, s.start("node3", 2))

@@ -114,7 +114,8 @@ func (t *tenantRun) planManagers(ctx context.Context, teams *team.Tenant, i int)
 	if err != nil {
 		return nil, err
 	}
-	if item.file = describe(want); item.file == "" && t.state.Applied[item.name].File == "" {
+	last, everNamed := t.state.Applied[item.name]
+	if item.file = describe(want); item.file == "" && last.File == "" && !(t.restored && everNamed) {
 		return nil, nil
 	}
 	event, err := teams.PlanManagers(account, want)

@@ -35,6 +35,8 @@ type TenantConfig struct {
 	Confirm func(changes []string) error
 	// Print receives one line for the operator, such as an invitation link.
 	Print func(line string)
+	// Kept receives each change from the console or CLI that differs from the file, and stays.
+	Kept func(line string)
 	// Incomplete receives each part of the file that cannot be applied yet.
 	Incomplete func(line string)
 }
@@ -48,6 +50,7 @@ type tenantRun struct {
 	authority *creto.Agent
 	info      *cretov1.GetTenantResponse
 	state     tenantState
+	restored  bool    // this is the first run after a restore
 	waiting   []error // what the file asks for but cannot have yet
 }
 
@@ -83,6 +86,13 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
 	}
 	defer t.disconnect(ctx)
+	restore, err := lastRestore(ctx, admin)
+	if err != nil {
+		return err
+	}
+	if t.restored = !isNew && restore != "" && restore != t.state.Restore; t.restored {
+		t.printf("The cluster was restored from a backup, so the values in %s replace the backup's.", t.File.Path)
+	}
 
 	var items []*tenantItem
 	for _, plan := range []func(context.Context) ([]*tenantItem, error){
@@ -101,10 +111,16 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	if err == nil {
 		err = t.apply(ctx, items)
 	}
-	if err == nil {
-		err = t.reportAdminsWithoutMail(ctx)
-	}
 	if err != nil {
+		return err
+	}
+	if restore != t.state.Restore {
+		t.state.Restore = restore
+		if err := t.writeState(); err != nil {
+			return err
+		}
+	}
+	if err := t.reportAdminsWithoutMail(ctx); err != nil {
 		return err
 	}
 	for _, missing := range t.waiting {
@@ -117,6 +133,11 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 }
 
 func (t *tenantRun) printf(format string, args ...any) { t.Print(fmt.Sprintf(format, args...)) }
+
+// keep reports an item that only the console or CLI has changed.
+func (t *tenantRun) keep(name string) {
+	t.Kept(fmt.Sprintf("%s: changed outside %s, and left as it is", name, t.File.Path))
+}
 
 func (t *tenantRun) getTenant(ctx context.Context, conn *creto.Client) (*cretov1.GetTenantResponse, error) {
 	return cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: t.id[:]})

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // adminItem starts the name of an admin's item. Its file value is the person's ID, or empty once the
@@ -27,6 +28,10 @@ func (t *tenantRun) planAdmins(ctx context.Context) (items []*tenantItem, _ erro
 			return nil, err
 		}
 		items, listed[more[0].file] = append(items, more...), true
+	}
+	if t.restored {
+		unlisted, err := t.planUnlistedAdmins(ctx, editor, listed)
+		return append(items, unlisted...), err
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.state.Applied)) {
 		name, isAdmin := strings.CutPrefix(key, adminItem)
@@ -105,6 +110,10 @@ func (t *tenantRun) planAdmin(ctx context.Context, editor approvers.Editor, key,
 		return []*tenantItem{item}, nil
 	}
 	person, err := approvers.Get(ctx, t.conn, t.id, id)
+	if t.restored && creto.NotFound(err) { // this must not keep the file's other values out
+		t.waiting = append(t.waiting, t.File.ErrorAt(key, "the backup lacks this person; write their new ID after they have signed in"))
+		return []*tenantItem{item}, nil
+	}
 	if err != nil {
 		return nil, t.File.ErrorAt(key, "cannot read this person: %v; check the ID", err)
 	}
@@ -125,7 +134,7 @@ func (t *tenantRun) planAdmin(ctx context.Context, editor approvers.Editor, key,
 			return editor.SetRoles(ctx, id, (held | roles.SetOf(roles.TenantAdmin)).Roles())
 		}, "make %s a tenant admin", person.GetName())
 	}
-	demoted := granted && !held.Has(roles.TenantAdmin)
+	demoted := granted && !held.Has(roles.TenantAdmin) && !t.restored
 	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 {
 		return []*tenantItem{item}, nil
 	}

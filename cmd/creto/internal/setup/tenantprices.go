@@ -57,6 +57,8 @@ func readBook(f *File, text []byte, now time.Time, current *price.Book) (book *p
 	return book, nil
 }
 
+const priceItem = "price book"
+
 // bookVersions returns the newest approved version, and a proposal that is newer. Either can be nil.
 func (t *tenantRun) bookVersions(ctx context.Context) (approved, pending *cretov1.PriceBook, _ error) {
 	versions, err := invoicing.ListBookVersions(ctx, t.conn, t.id, PriceBookID)
@@ -77,7 +79,7 @@ func (t *tenantRun) fetchBook(ctx context.Context, version *cretov1.PriceBook) (
 
 func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	alone := len(t.File.Admins) == 1
-	item := &tenantItem{name: "price book", key: pricesKey(t.File), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
+	item := &tenantItem{name: priceItem, key: pricesKey(t.File), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
 	approved, pending, err := t.bookVersions(ctx)
 	last := t.state.Applied[item.name]
 	if err != nil {
@@ -85,7 +87,8 @@ func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	}
 	lastHash, _ := hex.DecodeString(last.Cluster)
 	lastVersion, _ := cretov1.NewBillingServiceClient(t.conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: t.id[:], Sha256: lastHash})
-	if lastVersion != nil && item.file == last.File && !last.Started {
+	unedited := lastVersion != nil && item.file == last.File && !last.Started
+	if unedited && approved.GetProposedIndex() <= lastVersion.GetBook().GetProposedIndex() {
 		return nil, nil
 	}
 	var current, proposed, applied *price.Book
@@ -102,6 +105,9 @@ func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	summary := "publish the prices"
 	if current != nil {
 		changes := modelprice.Diff(current, book)
+		if unedited && len(changes) == 0 { // an admin has only added prices
+			return nil, nil
+		}
 		// If the file went back, a new proposal must replace the one that still waits.
 		if len(changes) == 0 && (pending == nil || !slices.Equal(pending.GetSha256(), lastHash)) {
 			return []*tenantItem{item}, nil
@@ -149,6 +155,10 @@ func (t *tenantRun) reportWaitingPrices(ctx context.Context) error {
 	if approved == nil {
 		effect = "Model calls fail until then."
 	}
-	t.printf("The prices are waiting for an admin to approve them at %s/console/t/%s/prices. %s", t.File.URL, t.id, effect)
+	report := t.Print
+	if hex.EncodeToString(pending.GetSha256()) == t.state.Applied[priceItem].Cluster { // they are the file's
+		report = t.Incomplete
+	}
+	report(fmt.Sprintf("The prices are waiting for an admin to approve them at %s/console/t/%s/prices. %s", t.File.URL, t.id, effect))
 	return nil
 }

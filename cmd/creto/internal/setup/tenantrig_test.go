@@ -114,6 +114,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 		Confirm: func(changes []string) error { r.planned = changes; return nil },
 		Print:   func(line string) { r.printed += line + "\n" },
 
+		Kept:       func(line string) { r.printed += "kept: " + line + "\n" },
 		Incomplete: func(line string) { r.printed += "incomplete: " + line + "\n" },
 	}
 	return r

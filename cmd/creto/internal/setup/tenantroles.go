@@ -61,7 +61,7 @@ func groupRolesText(b *access.GroupRolesBody) string {
 func (t *tenantRun) planRoles(ctx context.Context) ([]*tenantItem, error) {
 	want := t.File.groupRoles()
 	item := &tenantItem{name: "roles of groups", key: "roles", file: groupRolesText(want), read: t.readGroupRoles}
-	if last := t.state.Applied[item.name]; item.file == "" && last.File == "" && !last.Started {
+	if last := t.state.Applied[item.name]; item.file == "" && last.File == "" && !last.Started && !t.restored {
 		return nil, nil
 	}
 	if item.file != "" && t.info.GetActiveLevel() < level.ReadingRoles {

@@ -107,6 +107,12 @@ func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tena
 		}
 		base, _ = signinrule.WithoutUsage(base, func(nhi.ID) bool { return true })
 	}
+	var ownTeams map[nhi.ID]bool // after a restore, the state file may have forgotten some
+	if t.restored {
+		if ownTeams, err = t.teamsOfSetup(ctx, stored); err != nil {
+			return nil, err
+		}
+	}
 	merged := &access.RulesBody{InferenceURL: file.InferenceURL}
 	for _, id := range ruleOrder(stored, file) {
 		have, want, was, source := teamRule(stored, id), teamRule(file, id), teamRule(base, id), stored
@@ -115,9 +121,9 @@ func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tena
 		case have == want && hasAlerts(signinrule.OfAccount(file, id)) && !hasAlerts(signinrule.OfAccount(stored, id)):
 			source = file
 			step("change sign-in rule %s: member budget with alerts", t.File.Teams[i].Group)
-		case have == want, want == was && i < 0:
-		case want == was && !(last.Started && want != ""):
-			t.printf("sign-in rule of %s: changed outside %s, and left as it is", t.File.Teams[i].Name, t.File.Path)
+		case have == want, want == was && i < 0 && !ownTeams[id]:
+		case want == was && !t.restored && !(last.Started && want != ""):
+			t.keep("sign-in rule of " + t.File.Teams[i].Name)
 		case want == "":
 			source = file
 			step("change sign-in rule %s: no access", signinrule.OfAccount(stored, id).Rules[0].Group)
@@ -126,7 +132,7 @@ func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tena
 			if source = file; have == "" {
 				action = manifest.Create
 			}
-			if have != was {
+			if have != was && !t.restored {
 				overlap += ", team " + team.Name + " changed"
 			}
 			tools := ""
@@ -141,7 +147,7 @@ func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tena
 	if stored.InferenceURL != merged.InferenceURL {
 		step("change sign-in inference_url: %s", merged.InferenceURL)
 	}
-	if len(item.steps) == 0 && !sameOrder(base, file) && !sameOrder(stored, merged) {
+	if len(item.steps) == 0 && (t.restored || !sameOrder(base, file)) && !sameOrder(stored, merged) {
 		step("change sign-in order of rules: as in the file")
 	}
 	if item.cluster = digest + overlap; len(item.steps) == 0 {

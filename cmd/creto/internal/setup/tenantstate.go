@@ -22,7 +22,8 @@ func TenantStatePath(description string) string {
 
 type tenantState struct {
 	Tenant  nhi.ID                 `json:"tenant"`
-	Applied map[string]lastApplied `json:"applied"` // by tenantItem.name
+	Applied map[string]lastApplied `json:"applied"`           // by tenantItem.name
+	Restore string                 `json:"restore,omitempty"` // the last restore after which the file was applied
 }
 
 // lastApplied is an item as it was when the file and the cluster last agreed.
@@ -42,16 +43,16 @@ type tenantItem struct {
 	// read, if set, returns a new value for cluster.
 	read   func(context.Context) (string, error)
 	always bool // the steps do not depend on what was last applied
-	steps  []tenantStep
+	steps  []plannedStep
 }
 
-type tenantStep struct {
+type plannedStep struct {
 	text string
 	do   func(context.Context) error
 }
 
 func (i *tenantItem) add(do func(context.Context) error, format string, args ...any) {
-	i.steps = append(i.steps, tenantStep{fmt.Sprintf(format, args...), do})
+	i.steps = append(i.steps, plannedStep{fmt.Sprintf(format, args...), do})
 }
 
 func (i *tenantItem) refresh(ctx context.Context) (err error) {
@@ -71,7 +72,7 @@ func (t *tenantRun) loadState() error {
 		return fmt.Errorf("read %s: %w; restore the file, or delete it", path, err)
 	}
 	if t.state.Tenant != t.id || t.state.Applied == nil {
-		t.state = tenantState{t.id, map[string]lastApplied{}}
+		t.state = tenantState{Tenant: t.id, Applied: map[string]lastApplied{}}
 	}
 	return nil
 }
@@ -81,6 +82,10 @@ func (t *tenantRun) saveState(name string, a lastApplied) error {
 		return nil
 	}
 	t.state.Applied[name] = a
+	return t.writeState()
+}
+
+func (t *tenantRun) writeState() error {
 	text, err := json.MarshalIndent(t.state, "", "  ")
 	if err != nil {
 		return err
@@ -94,9 +99,9 @@ func (t *tenantRun) reconcile(items []*tenantItem) (kept []*tenantItem, changes 
 	var conflicts []error
 	for _, item := range items {
 		switch last, known := t.state.Applied[item.name]; {
-		case len(item.steps) == 0 || item.always || last.Started:
+		case len(item.steps) == 0 || item.always || last.Started || t.restored:
 		case known && item.file == last.File:
-			t.printf("%s: changed outside %s, and left as it is", item.name, t.File.Path)
+			t.keep(item.name)
 			continue
 		case item.cluster != last.Cluster:
 			conflicts = append(conflicts, t.File.ErrorAt(item.key,

@@ -127,7 +127,10 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 		}
 	}
 	if spec.Policy != nil {
-		newItem(&tenantItem{name: "policy", key: "teams", file: enforced, read: t.readPolicy}, func(c manifest.Change) bool { return c.Resource == "policy" })
+		item := newItem(&tenantItem{name: "policy", key: "teams", file: enforced, read: t.readPolicy}, func(c manifest.Change) bool { return c.Resource == "policy" })
+		if t.restored && len(item.steps) > 0 {
+			item.steps[0].text += "; this also replaces any rules that an admin added to the policy"
+		}
 	}
 	for _, item := range items {
 		if err := item.refresh(ctx); err != nil {

@@ -4,7 +4,8 @@ import sys
 
 WANTED = ("creto ", "systemctl ", "journalctl ", "df ", "du ")
 with open(f"/mnt/runbooks/{sys.argv[1]}.md", encoding="utf-8") as f:
-    spans = {" ".join(s.split()) for s in re.findall(r"`([^`]+)`", f.read())}
+    prose = re.sub(r"(?ms)^```.*?^```", "", f.read())
+spans = {" ".join(s.split()) for s in re.findall(r"`([^`]+)`", prose)}
 if len(sys.argv) < 3:
     print("\n".join(sorted(s for s in spans if s.startswith(WANTED))))
     sys.exit()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,8 @@ import (
 
 // NewSetupCmd returns the "creto setup" command.
 func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
-	var yes bool
-	var backup, export string
+	var yes, testRestore bool
+	var backup, export, monitor, replace string
 	c := &cobra.Command{
 		Use: "setup FILE", Short: "Set up or change a production cluster from one file",
 		Long: `Set up or change a production cluster from one file:
@@ -36,18 +37,28 @@ The first run writes one directory per node and an encrypted recovery file besid
 how to start the nodes. The next run creates the tenant and invites the admins. Run it again after
 an edit or an interruption: it lists the changes and asks before it applies them.
 
+To replace a node, write another address in hosts. With "backups: s3://BUCKET/PREFIX", the cluster
+stores its backups there, and --test-restore checks the newest one without changing anything.
+
 Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A later run exits with
-6 if no node answers.`,
+6 if a host does not answer, or cannot serve calls.`,
 		Example: `  creto setup creto.yaml
   creto setup creto.yaml --export keys
+  creto setup creto.yaml --monitor monitoring
+  creto setup creto.yaml --test-restore
+  creto setup creto.yaml --restore newest
   creto setup creto.yaml --restore monday.creto-backup`,
 		Args:        cmdenv.ExactArgs("FILE"),
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
-	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup")
+	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
+	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
+	c.Flags().StringVar(&replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
+	c.Flags().StringVar(&monitor, "monitor", "", "write a certificate for 400 days that only reads metrics and runs doctor, to this new directory")
 	c.Flags().StringVar(&export, "export", "", "write the admins' and the authority's keys, with certificates for one day, to this new directory")
-	c.MarkFlagsMutuallyExclusive("restore", "export")
+	c.MarkFlagsMutuallyExclusive("restore", "export", "monitor", "replace")
+	c.MarkFlagsMutuallyExclusive("test-restore", "export", "monitor", "replace")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx := c.Context()
 		file, err := setup.Load(args[0])
@@ -58,7 +69,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 			env.Infof("warning: %s", w)
 		}
 		s := setup.New(setup.Config{
-			File: file, Log: env.Infof, Quote: cmdenv.ShellQuote,
+			File: file, Replace: replace, Log: env.Infof, Quote: cmdenv.ShellQuote,
 			Print:      func(format string, args ...any) { fmt.Fprintln(env.Out, cmdenv.Visible(fmt.Sprintf(format, args...))) },
 			Passphrase: func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) },
 			Confirm:    func() error { return confirmSetup(ctx, env, yes) },
@@ -69,6 +80,10 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		switch {
 		case export != "":
 			err = s.Export(export)
+		case monitor != "":
+			err = s.ExportMonitor(monitor)
+		case testRestore:
+			err = s.TestRestore(ctx, cmp.Or(backup, setup.Newest))
 		case backup != "":
 			err = s.Restore(ctx, backup)
 		default:
@@ -95,8 +110,8 @@ func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool) error {
 
 // setupError prints several problems on a line each.
 func setupError(env *cmdenv.Env, err error) error {
-	if errors.Is(err, setup.ErrNotRunning) {
-		return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err}
+	if errors.Is(err, setup.ErrNotRunning) || errors.Is(err, setup.ErrHostDown) {
+		err = &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err}
 	}
 	if err == nil || !strings.Contains(err.Error(), "\n") {
 		return err

@@ -1,0 +1,131 @@
+package setup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/cmd/creto/node/offline"
+	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/ops/lineage"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// Newest stands for the newest backup at the file's backups URL, unless a file has this name.
+const Newest = "newest"
+
+// verifiedBackup is a backup of the recovery file's ledger, on this machine.
+type verifiedBackup struct {
+	name           string // for messages
+	state, keyring string // paths
+	trust          *verify.Trust
+	doubt          string // set if the recovery file's own keys did not verify it
+}
+
+// openBackup finds or downloads a backup and its keyring, and verifies both.
+func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifiedBackup, error) {
+	saved, err := verify.ParseTrust([]byte(s.recovery.Trust))
+	if err != nil {
+		return nil, err
+	}
+	b, err := s.locateBackup(ctx, source, saved.LedgerID, scratch)
+	if err != nil {
+		return nil, err
+	}
+	b.trust = saved
+	err = verifyWithAny(ctx, b.state, saved)
+	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Class == verify.ClassTrust && f.Step != "ledger" {
+		if b.trust, err = trustInBackup(b.state, saved.LedgerID, filepath.Join(scratch, "lineage")); err == nil {
+			err = verifyWithAny(ctx, b.state, b.trust)
+		}
+		b.doubt = fmt.Sprintf("The nodes that signed %s are not those in %s, so one of the two is older. The backup's own log leads to "+
+			"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", b.name, s.recoveryPath)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recoveryPath, err)
+	}
+	if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
+		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recoveryPath, err)
+	}
+	if extends(saved, b.trust) { // it also verifies the archive's later objects
+		b.trust = saved
+	}
+	return b, nil
+}
+
+func (s *Setup) locateBackup(ctx context.Context, source string, id nhi.Digest, scratch string) (*verifiedBackup, error) {
+	if source != Newest || exists(source) {
+		dir, name := filepath.Dir(source), strings.TrimSuffix(filepath.Base(source), ".creto-backup")+".creto-keyring"
+		places := []string{filepath.Join(dir, name), filepath.Join(dir, "..", "keyrings", name)}
+		at := slices.IndexFunc(places, exists)
+		if at < 0 {
+			return nil, fmt.Errorf("the backup's keyring is missing; copy it, or any later one, to %s", places[0])
+		}
+		return &verifiedBackup{name: source, state: source, keyring: places[at]}, nil
+	}
+	if s.File.Backups == "" {
+		return nil, fmt.Errorf("%s has no `backups`, so setup cannot find the newest backup; name a file with --restore FILE", s.File.Path)
+	}
+	state, keyring, err := backups.FetchNewest(ctx, s.File.Backups, id, scratch)
+	if err != nil {
+		return nil, err
+	}
+	if keyring == "" {
+		return nil, fmt.Errorf("the backup %s has no keyring any more; `creto restore prepare` can restore it without names and other addenda", filepath.Base(state))
+	}
+	return &verifiedBackup{name: filepath.Base(state), state: state, keyring: keyring}, nil
+}
+
+// verifyWithAny returns the last failure if none of the trust files verifies a file.
+func verifyWithAny(ctx context.Context, path string, trusts ...*verify.Trust) (err error) {
+	for _, trust := range trusts {
+		if _, err = evidence.VerifyFile(ctx, path, trust, evidence.Options{Options: verify.Options{Now: time.Now()}}); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// extends reports whether a is a later trust file than b, with no restore between them.
+func extends(a, b *verify.Trust) bool {
+	knows := func(w verify.TrustWitness) bool {
+		return slices.ContainsFunc(a.Witnesses, func(other verify.TrustWitness) bool { return other.Name == w.Name })
+	}
+	return len(a.Until) == len(b.Until) && !slices.ContainsFunc(b.Witnesses, func(w verify.TrustWitness) bool { return !knows(w) })
+}
+
+// trustInBackup unpacks a backup into dir for a moment, and derives the trust file of its time.
+func trustInBackup(path string, id nhi.Digest, dir string) (*verify.Trust, error) {
+	defer os.RemoveAll(dir)
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	store := offline.StateConfig(&datadir.Config{DataDir: dir})
+	if _, err := backup.Restore(store, bufio.NewReaderSize(f, 1<<20), nil); err != nil {
+		return nil, err
+	}
+	log, err := ledger.Open(store)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	snap, err := log.Read()
+	if err != nil {
+		return nil, err
+	}
+	defer snap.Close()
+	return lineage.Trust(snap, id)
+}

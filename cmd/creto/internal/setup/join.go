@@ -1,0 +1,74 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// add makes a node for host i, and adds it to the cluster without a vote.
+func (s *Setup) add(ctx context.Context, i int) error {
+	return s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		if err := s.join(ctx, l, i); err != nil {
+			return fmt.Errorf("write %s: %w", s.nodeDir(i), err)
+		}
+		key, _, err := keyfile.Read(filepath.Join(s.nodeDir(i), datadir.NodeKeyFile), nil)
+		if err != nil || l.member(key.ID) != nil {
+			return err
+		}
+		if err := l.changeMember(ctx, &ledger.MemberBody{Op: ledger.MemberAdd, Node: key.ID, Address: s.File.nodes()[i].Peer}, false); err != nil {
+			return fmt.Errorf("add the node in %s (move that directory away if it is of a removed node): %w", s.nodeDir(i), err)
+		}
+		return nil
+	})
+}
+
+// join registers a node for host i and writes its directory, unless an interrupted run has.
+func (s *Setup) join(ctx context.Context, l *leaderConn, i int) error {
+	if exists(s.nodeDir(i)) {
+		return nil
+	}
+	token, digest, err1 := node.NewJoinToken(rand.Reader)
+	body, err2 := (&ledger.JoinTokenBody{Token: digest, Role: registry.RoleVoter, Expires: time.Now().Add(time.Hour).UnixNano()}).Encode()
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	if _, err := l.admin.Do(ctx, ledger.KindJoinTokenAdd, body); err != nil {
+		return err
+	}
+	n, dir := s.File.nodes()[i], s.nodeDir(i)+".new"
+	if err := os.RemoveAll(dir); err != nil { // its node never became a member
+		return err
+	}
+	listen := datadir.ListenConfig{Peer: n.Peer, GRPC: n.GRPC}
+	if _, err := node.JoinCluster(ctx, node.JoinConfig{Addr: s.release.reach(l.addr), Token: token, Bundle: s.recovery.CACert, Dir: dir, Node: datadir.Config{Listen: listen}}); err != nil {
+		return err
+	}
+	// node.yaml will list only the founders, so the other members go to the address book.
+	joined, err := datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile))
+	if err != nil {
+		return err
+	}
+	addresses := map[nhi.ID]string{}
+	for _, p := range joined.Peers {
+		addresses[p.ID] = p.GRPC
+	}
+	book, err := json.Marshal(addresses)
+	if err := errors.Join(err, durable.Replace(filepath.Join(dir, datadir.BookFile), book, 0o600), s.completeNode(i, dir)); err != nil {
+		return err
+	}
+	return durable.Rename(dir, s.nodeDir(i))
+}

@@ -1,0 +1,173 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/cmd/creto/node/offline"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/ledger"
+)
+
+// Restore writes the directories of a new cluster that has a backup's state, with all agents stopped.
+// source is a file or [Newest]. A keyring with the file's name must be beside it, or in ../keyrings.
+func (s *Setup) Restore(ctx context.Context, source string) error {
+	return s.withRelease(func() error { return s.restore(ctx, source) })
+}
+
+func (s *Setup) restore(ctx context.Context, source string) error {
+	if err := s.open(); err != nil {
+		return err
+	}
+	resumed, err := s.publish()
+	if err != nil {
+		return err
+	}
+	if !resumed {
+		if err := s.writeRestored(ctx, source); err != nil {
+			return err
+		}
+	}
+	if err := s.findNodeDirs(); err != nil {
+		return err
+	}
+	s.explainStart()
+	return nil
+}
+
+func (s *Setup) writeRestored(ctx context.Context, source string) error {
+	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
+		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away", s.dir)
+	}
+	scratch, err := os.MkdirTemp(filepath.Dir(s.dir), ".creto-restore-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	b, err := s.openBackup(ctx, source, scratch)
+	if err != nil {
+		return err
+	}
+	if b.doubt != "" {
+		s.Log("%s", b.doubt)
+		if err := s.confirm([]string{"restore " + b.name}, new(outcome)); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(s.clearStaging(), s.loadPrices(ctx), s.keepRecoveryIfRunning(ctx)); err != nil {
+		return err
+	}
+	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: s.staging(), Nodes: s.File.nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
+	if err == nil {
+		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
+		err = s.adopt(made.NodeIDs)
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(s.staging()))
+	}
+	if err := errors.Join(s.saveRecovery(), s.loadKeys()); err != nil {
+		return err
+	}
+	if _, err := s.publish(); err != nil {
+		return err
+	}
+	s.Log("Restored %s, %s. Later events are lost. Agents stay stopped until you have worked through %s.",
+		b.name, describeAge(made), filepath.Join(s.dir, offline.ChecklistFile))
+	if err := checkHasTenant(made); err != nil {
+		s.Log("warning: %v", err)
+	}
+	return nil
+}
+
+// keepRecoveryIfRunning copies the recovery file if the old cluster still works, because the restore
+// replaces the CA by which setup reaches it.
+func (s *Setup) keepRecoveryIfRunning(ctx context.Context) error {
+	if s.release.name != "" { // only a port forward reaches a pod
+		return nil
+	}
+	leader, runs := s.findLeader(ctx, nil)
+	if !runs {
+		return nil
+	}
+	data, err := os.ReadFile(s.recoveryPath)
+	if err != nil {
+		return err
+	}
+	kept := s.recoveryPath + "." + time.Now().UTC().Format("20060102T150405Z")
+	s.Log("warning: the old cluster still runs at %s. Stop it before you start the new nodes, which use the same buckets and send mail. "+
+		"To keep it instead, replace %s with %s. To test a backup, use --test-restore.", leader.addr, s.recoveryPath, kept)
+	return durable.ReplaceAndSync(kept, data, 0o600)
+}
+
+// TestRestore restores a backup into a temporary directory, reports its age and deletes it. It starts
+// no node, and reads nothing but the backup and the key-encryption keys.
+func (s *Setup) TestRestore(ctx context.Context, source string) error {
+	if err := s.open(); err != nil {
+		return err
+	}
+	scratch, err := os.MkdirTemp("", "creto-test-restore-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	b, err := s.openBackup(ctx, source, scratch)
+	if err != nil {
+		return err
+	}
+	if b.doubt != "" {
+		s.Log("note: %s", b.doubt)
+	}
+	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: filepath.Join(scratch, "cluster"), Nodes: s.File.nodes()[:1]}, scratch)
+	if err != nil {
+		return err
+	}
+	if err := checkHasTenant(made); err != nil {
+		return err
+	}
+	s.Print("The backup %s can be restored. It is %s.", b.name, describeAge(made))
+	s.Print("Verified its signatures, %d events and its keyring. Nothing was changed.", made.Events)
+	if s.File.Archive != "" {
+		s.Print("The archive was not checked. `creto doctor` reports its missing objects.")
+	}
+	return nil
+}
+
+// restoreInto writes nodes that are ready to start. c names their directory and addresses.
+func (s *Setup) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
+	// The restore reads the key-encryption keys from files laid out as in a node.
+	r, keys := s.recovery, filepath.Join(scratch, "keys")
+	list, err := (&datadir.Config{KEKs: s.File.Node.KEKs}).YAML()
+	if err := errors.Join(err, settings{datadir.ConfigFile: list, datadir.KEKFile: r.KEK}.write(keys)); err != nil {
+		return nil, err
+	}
+	c.Backup, c.Keyring, c.KEKs, c.CAOnNodes, c.StopAgents = b.state, b.keyring, filepath.Join(keys, datadir.ConfigFile), true, true
+	made, err := offline.PrepareRestore(c)
+	if err != nil {
+		return nil, err
+	}
+	statement, err1 := made.Statement.Encode()
+	signature, err2 := ledger.SignContinuation(s.adminKey, r.Admins[0].ID, statement)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	return made, offline.FinishRestore(c.Dir, &ledger.SignedContinuation{Statement: statement, Signatures: []ledger.AdminSignature{signature}})
+}
+
+// checkHasTenant fails for a backup from before setup created the tenant.
+func checkHasTenant(made *offline.RestoreResult) error {
+	if made.Backup.Logs < 2 { // the system log is one
+		return errors.New("this backup is from before the tenant was created, so it has none of its data; use a later one")
+	}
+	return nil
+}
+
+func describeAge(made *offline.RestoreResult) string {
+	at := time.Unix(0, made.Backup.Created)
+	return fmt.Sprintf("from %s, %s ago", at.UTC().Format("2006-01-02 15:04:05 UTC"), time.Since(at).Round(time.Second))
+}
