@@ -103,7 +103,26 @@ func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveReq
 	case err != nil:
 		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the archive: " + validText(err), Cause: err, Hint: "nodes keep the events, and the leader retries"}
 	}
+	if resp.Done {
+		if err := r.confirm(ctx, tenant); err != nil {
+			return nil, err
+		}
+	}
 	return resp, read(cretov1.Consistency_CONSISTENCY_STALE)
+}
+
+// confirm fails unless the bucket still has the tenant's earlier objects.
+func (r *archiveService) confirm(ctx context.Context, tenant ledger.Tenant) error {
+	switch missing, err := r.s.archiver.Check(ctx, tenant); {
+	case err != nil:
+		return &Error{Kind: KindUnavailable, Message: "the events are archived, but the earlier objects cannot be checked: " + validText(err), Cause: err}
+	case missing.Count > 0:
+		return &Error{
+			Kind: KindConflict, Hint: "restore them from a replica or an earlier version; see docs/runbooks/archive.md",
+			Message: fmt.Sprintf("the events are archived, but earlier objects are missing: %d, including %s", missing.Count, missing.First),
+		}
+	}
+	return nil
 }
 
 func validText(err error) string { return strings.ToValidUTF8(err.Error(), "?") }
@@ -126,6 +145,13 @@ func archiveStatus(s *Server) *cretov1.ArchiveStatus {
 	if st.Err != nil {
 		out.Error = validText(st.Err)
 	}
+	if st.ReadErr != nil {
+		out.ReadError = validText(st.ReadErr)
+	}
+	if !st.Checked.IsZero() {
+		out.CheckedNs = st.Checked.UnixNano()
+	}
+	out.MissingObjects, out.FirstMissing = st.Missing.Count, st.Missing.First
 	return out
 }
 
@@ -135,7 +161,12 @@ func archiveMetrics(s *Server) []prometheus.Collector {
 			Name: "creto_archive_lag_seconds", Help: "Age of the oldest event that is not archived; 0 on followers and without an archive.",
 		}, func() float64 { return time.Duration(archiveStatus(s).GetLagNs()).Seconds() }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "creto_archive_failing", Help: "1 if this node leads and its last attempt to write, verify or delete an archive object failed.",
-		}, func() float64 { return float64(min(1, len(archiveStatus(s).GetError()))) }),
+			Name: "creto_archive_failing", Help: "1 if this node cannot read an archive object, or leads and misses one or cannot write, verify or delete one.",
+		}, func() float64 {
+			if s.archiver != nil && s.archiver.Status().Failing() {
+				return 1
+			}
+			return 0
+		}),
 	}
 }

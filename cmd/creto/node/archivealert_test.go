@@ -3,12 +3,14 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -47,4 +49,29 @@ func TestFailingArchiveIsReported(t *testing.T) {
 		failing, lag := afterRound()
 		return failing == 0 && lag < time.Hour
 	})
+}
+
+func TestArchivingFailsWhileAnObjectIsMissing(t *testing.T) {
+	lane.Integration(t)
+	dir := t.TempDir()
+	c := startDev(t, DevConfig{Nodes: 1, configure: archiveIn(dir)})
+	s := c.Servers()[0]
+	archiveAll := func() (err error) {
+		for r := new(cretov1.WriteArchiveResponse); err == nil && !r.GetDone(); {
+			r, err = (&archiveService{s: s}).WriteArchive(t.Context(), &cretov1.WriteArchiveRequest{Tenant: c.Tenant[:], Size: r.GetSize()})
+		}
+		return err
+	}
+	if err := archiveAll(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the leader's first check", func() bool { return archiveStatus(s).GetCheckedNs() != 0 })
+	parts, _ := filepath.Glob(filepath.Join(dir, "*", "*", "*.zst"))
+	if len(parts) == 0 || os.Remove(parts[0]) != nil {
+		t.Fatalf("cannot remove one of the parts %q", parts)
+	}
+	err, st := archiveAll(), archiveStatus(s)
+	if name := filepath.Base(parts[0]); err == nil || !strings.Contains(err.Error(), name) || !strings.HasSuffix(st.GetFirstMissing(), name) {
+		t.Errorf("got %v and %v, want both to name %s", err, st, name)
+	}
 }

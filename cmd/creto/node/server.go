@@ -287,11 +287,13 @@ func (s *Server) open() error {
 		Copies: func(ctx context.Context) error { return s.pins.Outdate(ctx) }, // nothing is purged before the pins are open
 	}
 	var objects bucket.Bucket
+	var reader *archive.Reader
 	if s.cfg.Archive != "" {
 		if objects, err = bucket.Open(s.cfg.Archive); err != nil {
 			return err
 		}
-		cfg.Archive = archive.NewReader(context.Background(), objects)
+		reader = archive.NewReader(context.Background(), objects)
+		cfg.Archive = reader
 	}
 	if s.opt.editLedger != nil {
 		s.opt.editLedger(&cfg)
@@ -302,7 +304,7 @@ func (s *Server) open() error {
 	}
 	s.opened.Store(s.ledger)
 	if objects != nil {
-		s.archiver = archive.New(archive.Config{Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, KeepLocal: s.cfg.KeepLocal, Logger: s.log})
+		s.archiver = archive.New(archive.Config{Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, Reader: reader, KeepLocal: s.cfg.KeepLocal, Logger: s.log})
 	}
 	if g, raw, err := s.ledger.Genesis(); err == nil && string(raw) != string(s.identity.Raw) {
 		return fmt.Errorf("the state store belongs to ledger %x (cluster %q), but the directory's genesis belongs to %x", ledger.LedgerID(raw), g.Cluster, s.identity.LedgerID)

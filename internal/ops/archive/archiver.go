@@ -1,6 +1,7 @@
 // Package archive copies each tenant's log to a bucket, removes archived events from the nodes, and
 // deletes the objects that retention has expired. Only the leader does this. All progress is in the
-// replicated state, so another leader continues where one stopped.
+// replicated state, so another leader continues where one stopped. The leader also checks that the
+// objects still exist, and every node reports those that it cannot read.
 package archive
 
 import (
@@ -11,6 +12,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
@@ -47,15 +50,22 @@ type Config struct {
 	Log       *ledger.Log
 	Cluster   Cluster
 	Bucket    bucket.Bucket
+	Reader    *Reader       // of Log
 	KeepLocal time.Duration // rounded up to days; 0 keeps everything on the nodes
 	Logger    *slog.Logger
 }
 
-// Status is what the leader knows about the archive. It is zero on other nodes.
+// Status is what the leader knows about the archive. Other nodes know only ReadErr.
 type Status struct {
-	Waiting int64 // commit time of the oldest event that is not archived, or 0
-	Err     error // why the last round failed
+	Waiting int64     // commit time of the oldest event that is not archived, or 0
+	Err     error     // why the last round or check failed
+	Checked time.Time // when the last complete check for missing objects ended, or zero
+	Missing Missing
+	ReadErr error // why this node cannot read an object that a query needed
 }
+
+// Failing reports whether the archive needs an operator.
+func (s Status) Failing() bool { return s.Err != nil || s.Missing.Count > 0 || s.ReadErr != nil }
 
 // Archiver maintains the archive.
 type Archiver struct {
@@ -64,9 +74,10 @@ type Archiver struct {
 	busy    chan struct{}     // held during a step
 	checked map[nhi.ID]string // guarded by busy; each tenant's last segment, once its manifest was read back
 
-	mu     sync.Mutex
-	status Status
-	probed time.Time // when the bucket last passed probe
+	mu        sync.Mutex
+	status    Status
+	inventory inventory
+	probed    time.Time // when the bucket last passed probe
 }
 
 // New returns an Archiver.
@@ -74,11 +85,14 @@ func New(cfg Config) *Archiver {
 	return &Archiver{Config: cfg, busy: make(chan struct{}, 1), checked: make(map[nhi.ID]string)}
 }
 
-// Status returns the result of the last round.
+// Status returns the results of the last round and the last checks.
 func (a *Archiver) Status() Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.status
+	st := a.status
+	st.Err, st.Checked, st.Missing = cmp.Or(st.Err, a.inventory.err), a.inventory.checked, a.inventory.total()
+	_, st.ReadErr = a.Reader.log.firstFailure()
+	return st
 }
 
 func (a *Archiver) update(change func(*Status)) {
@@ -87,8 +101,17 @@ func (a *Archiver) update(change func(*Status)) {
 	change(&a.status)
 }
 
-// Run works while the node leads, until ctx ends.
+// Run maintains and watches the archive until ctx ends.
 func (a *Archiver) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return a.runRounds(ctx) })
+	g.Go(func() error { return a.watchObjects(ctx) })
+	g.Go(func() error { return a.watchReads(ctx) })
+	return g.Wait()
+}
+
+// runRounds works while the node leads.
+func (a *Archiver) runRounds(ctx context.Context) error {
 	var warned time.Time
 	for {
 		var worked bool

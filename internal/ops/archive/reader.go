@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/lib/segment"
-	"github.com/creto-systems/creto/ledger"
 )
 
 const (
@@ -20,20 +19,27 @@ const (
 	hangPause = 15 * time.Second
 )
 
-type reader struct {
+// Reader implements ledger.Archive.
+type Reader struct {
 	bucket.Bucket
 	ctx       context.Context
 	downloads chan struct{}
 	timedOut  atomic.Pointer[time.Time]
+	log       readLog
 }
 
 // NewReader returns the bucket as the ledger's source of evicted events. Queries share downloads, so
 // those end with ctx and not with a query.
-func NewReader(ctx context.Context, b bucket.Bucket) ledger.Archive {
-	return &reader{Bucket: b, ctx: ctx, downloads: make(chan struct{}, maxDownloads)}
+func NewReader(ctx context.Context, b bucket.Bucket) *Reader {
+	return &Reader{
+		Bucket: b, ctx: ctx, downloads: make(chan struct{}, maxDownloads),
+		log: readLog{fresh: make(map[string]read), failed: make(map[string]error)},
+	}
 }
 
-func (r *reader) Read(name string) (object []byte, err error) {
+// Read downloads an object for a query.
+func (r *Reader) Read(name string) (object []byte, err error) {
+	defer func() { r.log.add(name, object, err) }()
 	if at := r.timedOut.Load(); at != nil && time.Since(*at) < hangPause {
 		return nil, fmt.Errorf("%s does not respond", r.Bucket)
 	}

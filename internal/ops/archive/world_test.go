@@ -72,6 +72,13 @@ func (f *faults) Get(ctx context.Context, name string, maxBytes int64) ([]byte, 
 	return f.Bucket.Get(ctx, name, maxBytes)
 }
 
+func (f *faults) List(ctx context.Context, dir string) ([]bucket.Object, error) {
+	if err := f.check("list", dir); err != nil {
+		return nil, err
+	}
+	return f.Bucket.List(ctx, dir)
+}
+
 func (f *faults) LockDays(context.Context) (uint64, error) { return f.lock, f.check("lock", "") }
 
 // handler accepts every event. A claim stays open until a report names it.
@@ -127,6 +134,7 @@ type world struct {
 	t        *testing.T
 	dir      string
 	bucket   *faults
+	reader   *archive.Reader
 	archiver *archive.Archiver
 	tenant   ledger.Tenant
 	random   *rand.Rand
@@ -138,8 +146,9 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(53, 1))}
 	w.bucket = &faults{Bucket: must(bucket.Open("file://" + w.dir))}
+	w.reader = archive.NewReader(t.Context(), w.bucket)
 	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: kinds(), Level: level.Archive, Config: func(c *ledger.Config) {
-		c.Archive = archive.NewReader(t.Context(), w.bucket)
+		c.Archive = w.reader
 	}})
 	w.read(func(s *ledger.Snapshot) { w.tenant = must(s.Tenant(w.Tenant)) })
 	for i := range 2 {
@@ -151,7 +160,7 @@ func newWorld(t *testing.T) *world {
 }
 
 func (w *world) newLeader() {
-	w.archiver = archive.New(archive.Config{Log: w.Log, Cluster: cluster{w}, Bucket: w.bucket, KeepLocal: 10 * day, Logger: slog.New(slog.DiscardHandler)})
+	w.archiver = archive.New(archive.Config{Log: w.Log, Cluster: cluster{w}, Bucket: w.bucket, Reader: w.reader, KeepLocal: 10 * day, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // restart reopens the log, which empties its cache of objects.

@@ -12,9 +12,10 @@ import (
 func TestArchive(t *testing.T) {
 	type settings = cretov1.ArchiveStatus
 	status := func(lag time.Duration, err string) *settings {
-		return &settings{Url: "s3://b", KeepLocalNs: int64(30 * day), LagNs: int64(lag), Error: err}
+		return &settings{Url: "s3://b", KeepLocalNs: int64(30 * day), LagNs: int64(lag), Error: err, CheckedNs: in(0)}
 	}
-	idle := status(0, "")
+	idle, unchecked, missing, unreadable := status(0, ""), status(0, ""), status(0, ""), status(0, "")
+	unchecked.CheckedNs, missing.MissingObjects, missing.FirstMissing, unreadable.ReadError = 0, 2, "t/o", "denied"
 	for _, c := range []struct {
 		follower, leader *settings
 		leaderDown       bool
@@ -22,6 +23,9 @@ func TestArchive(t *testing.T) {
 	}{
 		{},
 		{follower: idle, leader: status(time.Hour, ""), want: []string{"ok: up to date: s3://b with keep_local 30d"}},
+		{follower: idle, leader: unchecked, want: []string{"ok: not checked: the leader has not confirmed"}},
+		{follower: idle, leader: missing, want: []string{"failure: objects missing from s3://b: 2, including t/o"}},
+		{follower: unreadable, leader: idle, want: []string{"failure: cannot read archived events: denied"}},
 		{follower: idle, leaderDown: true, want: []string{"ok: not checked"}},
 		{follower: idle, leader: status(5*time.Hour, ""), want: []string{"warning: the oldest event that is not archived is 5 hours old"}},
 		{follower: idle, leader: status(0, "access denied"), want: []string{"warning: the last attempt failed: access denied"}},

@@ -43,8 +43,8 @@ func newLedgerArchiveCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "archive", Short: "Write the tenant's events to the archive now", Args: cmdenv.NoArgs,
 		Long: `Write all events so far to the cluster's archive, and wait until they were read back. Without this
-command, the cluster archives an event within about an hour. Check a copy of the archive with
-creto verify DIR.`,
+command, the cluster archives an event within about an hour. The command fails if an earlier object is
+missing. Check a copy of the archive with creto verify DIR.`,
 		Example: "  creto ledger archive",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r *cretov1.WriteArchiveResponse
