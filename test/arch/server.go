@@ -19,7 +19,7 @@ var serverGroups = []string{"cluster", "demo", "identity", "meter", "sandbox", "
 // Limits on the size of node.Server. A new service takes a Config and keeps its state and methods in
 // its own type. Raise a limit only for the field that holds a service or the method that builds it.
 const (
-	maxServerFields  = 84
+	maxServerFields  = 85
 	maxServerMethods = 224
 	// A function that takes the type has the same access as a method.
 	maxServerFunctions = 22

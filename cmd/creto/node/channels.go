@@ -32,6 +32,7 @@ func (s *Server) openChannels() error {
 		Log: s.ledger, Leading: s.raft.Leading, Now: s.clock.Now, Commit: s.commitOutbox, Send: s.channels.Send, Logger: s.log,
 		Timeout: notify.SendTimeout,
 	})
+	s.alerts = alertHost{s}.newWatcher()
 	return nil
 }
 
@@ -66,6 +67,9 @@ func (s *Server) runOutbox(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.channels.Run(ctx) })
 	g.Go(func() error { return s.outbox.Run(ctx) })
+	if s.alerts != nil {
+		g.Go(func() error { return s.alerts.Run(ctx) })
+	}
 	return g.Wait()
 }
 

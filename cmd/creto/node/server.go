@@ -29,6 +29,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/internal/names/nameapi"
+	"github.com/creto-systems/creto/internal/ops/alerts"
 	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/internal/ops/certs"
@@ -146,6 +147,7 @@ type Server struct {
 	outbox       *outbox.Worker
 	backups      *backups.Scheduler // nil without a schedule
 	archiver     *archive.Archiver  // nil without an archive
+	alerts       *alerts.Watcher    // nil without mail
 
 	remoteBackups *remoteBackups
 	history       keyHistory

@@ -38,6 +38,7 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 		r.checkReplacement()
 		r.checkBackups(up, view)
 		r.checkArchive(up, view)
+		r.checkAlerts(up)
 	}
 	for _, n := range nodes {
 		switch {

@@ -92,6 +92,9 @@ func TestCheckCluster(t *testing.T) {
 		{"lagging", func(n nodes) { n[0].Status.Members[1].Healthy = false }, "warning node b"},
 		{"drained", func(n nodes) { n[1].Status.Draining = true }, "warning node b"},
 		{"other ledger", func(n nodes) { n[2].Status.LedgerId = []byte{1} }, "failure node c"},
+		{"mail", all(func(s *cretov1.StatusResponse) { s.Alerts = &cretov1.AlertStatus{Recipients: 1} }), ""},
+		{"mail for nobody", all(func(s *cretov1.StatusResponse) { s.Alerts = new(cretov1.AlertStatus) }), "warning alerts"},
+		{"failed mail", func(n nodes) { n[1].Status.Alerts = &cretov1.AlertStatus{Recipients: 1, Error: "refused"} }, "warning alerts b"},
 		{"version skew", func(n nodes) { n[1].Status.Version = "v2" }, "warning version"},
 		{"not finalized", all(func(s *cretov1.StatusResponse) { s.ActiveLevel = 2 }), "warning version"},
 		{"older binaries", all(func(s *cretov1.StatusResponse) {

@@ -114,6 +114,10 @@ type Config struct {
 	WorkloadIssuers []WorkloadIssuerConfig `yaml:"workload_issuers,omitempty"`
 	// Outbound connections of notification channels.
 	Channels ChannelsConfig `yaml:"channels,omitempty"`
+	// Mail to the admins of `inference.tenant` about the cluster's failures. It needs
+	// `channels.smtp_relay` and that tenant's e-mail channel `mail`. Use the same settings on every
+	// node.
+	Alerts AlertsConfig `yaml:"alerts,omitempty"`
 	// Free space and integrity checks for the data directory.
 	Disk DiskConfig `yaml:"disk,omitempty"`
 	// Scheduled backups. The node verifies each backup before it deletes an older one.
@@ -327,6 +331,14 @@ type ChannelsConfig struct {
 	// File with `USER:PASSWORD` for the proxy's Basic authentication, mode 0600. It is read again
 	// for each connection.
 	ProxyCredentialsFile string `yaml:"proxy_credentials_file,omitempty"`
+}
+
+// AlertsConfig configures the mail about the cluster's failures.
+type AlertsConfig struct {
+	// Time that a failure, or its end, must last before it is mailed. At least 1s. Default: `1m`.
+	After time.Duration `yaml:"after,omitempty"`
+	// Send no mail about the cluster's failures.
+	Disabled bool `yaml:"disabled,omitempty"`
 }
 
 // StripeConfig is a tenant's Stripe account.

@@ -29,6 +29,7 @@ const (
 	LocalDir       = "local"
 	RollupsDir     = "local/rollups"
 	BookFile       = "local/addresses.json"
+	AlertsFile     = "local/alerts.pb"
 
 	GatewayConfigFile = "gateway.yaml"
 	GatewayKeyFile    = "keys/gateway.key"

@@ -131,6 +131,9 @@ func (c *Config) Validate() error {
 	for _, err := range c.Channels.check() {
 		bad("%w", err)
 	}
+	if after := c.Alerts.After; after != 0 && after < time.Second {
+		bad("alerts.after is %v; it must be at least 1s", after)
+	}
 	billed := make(map[nhi.ID]bool)
 	for i := range c.Stripe {
 		s := &c.Stripe[i]

@@ -1,0 +1,97 @@
+package alerts
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/ops/doctor"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// mailedChecks are the doctor's checks whose failures are mailed, as are all expiring certificates.
+var mailedChecks = []string{"node", "gateway", "quorum", "backup", "keyring", "archive"}
+
+func isMailed(f doctor.Finding) bool {
+	return f.Level == doctor.Failure && slices.Contains(mailedChecks, f.Check) ||
+		f.Level != doctor.OK && (f.Check == "certificate" || f.Check == "api_tls") ||
+		f.Level != doctor.OK && f.Check == "ca" && f.Runbook != "" // not a replacement that is under way
+}
+
+// keyOf identifies a failure on all nodes. The message is no part of it, because its numbers change.
+func keyOf(f doctor.Finding) string { return f.Check + "/" + f.Node }
+
+// survey is one node's view of the cluster.
+type survey struct {
+	self    doctor.Node
+	up      []doctor.Node           // the nodes that responded
+	leader  *cretov1.StatusResponse // nil if none responded
+	failing map[string][]doctor.Finding
+	skipped map[string]bool
+}
+
+func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
+	s := &survey{failing: make(map[string][]doctor.Finding), skipped: make(map[string]bool)}
+	for _, n := range nodes {
+		if n.Status == nil {
+			continue
+		}
+		s.up = append(s.up, n)
+		if n.ID == self {
+			s.self = n
+		}
+		if n.Status.GetLeaderId() == n.ID {
+			s.leader = n.Status
+		}
+	}
+	// The problems of `creto cluster status` add no finding that is mailed.
+	report := &doctor.Report{Now: now, Problems: func(*cretov1.StatusResponse) []doctor.Problem { return nil }}
+	report.CheckCluster(nodes, nil)
+	for _, f := range report.Findings {
+		if key := keyOf(f); isMailed(f) {
+			s.failing[key] = append(s.failing[key], f)
+		} else if f.Skipped {
+			s.skipped[key] = true
+		}
+	}
+	// A new leader knows nothing of the remote backups until it has listed them.
+	if b := s.leader.GetRemoteBackup(); b != nil && b.GetListedNs() == 0 {
+		s.skipped["backup/"], s.skipped["keyring/"] = true, true
+	}
+	return s
+}
+
+// ended reports whether the survey shows that a failure is over. A check that could not run shows
+// nothing. A node's failures also end when it is removed.
+func (s *survey) ended(key string) bool {
+	if s.leader == nil || s.failing[key] != nil || s.skipped[key] {
+		return false
+	}
+	_, node, _ := strings.Cut(key, "/")
+	return node == "" || !s.isMember(node) || slices.ContainsFunc(s.up, func(n doctor.Node) bool { return n.ID == node })
+}
+
+func (s *survey) isMember(node string) bool {
+	return slices.ContainsFunc(s.leader.GetMembers(), func(m *cretov1.Member) bool { return m.GetNodeId() == node })
+}
+
+// sends reports whether this node sends now. The sender is the lowest ID that responds and whose last
+// attempt did not fail. If all have failed, they take turns, with a pause so that they do not overlap.
+func (s *survey) sends(now time.Time, turn time.Duration) bool {
+	var able, failed []string
+	for _, n := range slices.SortedFunc(slices.Values(s.up), func(a, b doctor.Node) int { return cmp.Compare(a.ID, b.ID) }) {
+		switch st := n.Status.GetAlerts(); {
+		case st == nil:
+		case st.GetError() == "":
+			able = append(able, n.ID)
+		default:
+			failed = append(failed, n.ID)
+		}
+	}
+	if len(able) > 0 || len(failed) == 0 {
+		return len(able) > 0 && able[0] == s.self.ID
+	}
+	elapsed := time.Duration(now.UnixNano())
+	return failed[int(elapsed/turn)%len(failed)] == s.self.ID && elapsed%turn < turn/2
+}
