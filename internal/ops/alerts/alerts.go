@@ -227,6 +227,7 @@ func (w *Watcher) announce(ctx context.Context, s *survey, ended bool, now time.
 	if len(alerts) == 0 {
 		return
 	}
+	slices.SortFunc(alerts, func(a, b *cretov1.Alert) int { return strings.Compare(a.GetSummary(), b.GetSummary()) })
 	describe, mail := s.describeFailures, new(notify.AdminMail)
 	if ended {
 		describe = s.describeEnds
