@@ -1,10 +1,15 @@
 package console
 
 import (
+	"net/url"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/creto-systems/creto/internal/console/report"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger"
+	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -25,6 +30,10 @@ func TestPagesExplainARestore(t *testing.T) {
 	controls := &controlsPage{Approvals: true, GetControlsResponse: &cretov1.GetControlsResponse{
 		KillSwitches: []*cretov1.KillSwitch{{}}, StandingGrants: []*cretov1.StandingGrant{{RestoredToNs: cutoff}},
 	}}
+	spend := reportPage{Query: url.Values{}, Report: &report.Spend{Reconciliation: &report.Reconciliation{
+		ReconcileBody: &meter.ReconcileBody{OnlyProvider: 200},
+		Gaps:          []modelcall.Gap{{Cause: "restore", From: time.Unix(0, cutoff), To: time.Unix(60, cutoff)}},
+	}}}
 	for _, c := range []struct {
 		page, block string
 		data        any
@@ -34,6 +43,7 @@ func TestPagesExplainARestore(t *testing.T) {
 		{"queue", "content", &queuePage{Rows: []queueRow{{Approval: reopened}}}, kind.RestoreNotice(cutoff)},
 		{"controls", "content", controls, "it no longer votes"},
 		{"controls", "content", controls, "By a restore"},
+		{"spend", "content", spend, "A restore lost the calls from <time"},
 	} {
 		var html strings.Builder
 		if err := assets.pages[c.page].ExecuteTemplate(&html, c.block, page{Session: &session{engine: engine}, Data: c.data}); err != nil {

@@ -173,7 +173,7 @@ func (m *match) byCall(ctx context.Context, events source) error {
 				l.claimed, unknown[modelHour{m.keys.of(r.Model), l.time() / int64(time.Hour)}] = true, true
 				m.add(onlyProvider, Finding{
 					RequestID: strings.Clone(r.RequestID), Time: r.Start, Model: strings.Clone(r.Model), Caller: strings.Clone(r.Caller),
-					Provider: statementOf(r).figures(), Line: r.Line,
+					Provider: statementOf(r).figures(), Line: r.Line, Gap: m.markGap(l.span(), statementOf(r)),
 				}, &m.files[i])
 			}
 			return nil

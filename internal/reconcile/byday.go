@@ -233,6 +233,9 @@ func (m *match) compareDay(s span, rows map[string]*dayRow) {
 		if r.first != nil {
 			f.Provider, f.Line, file = r.provider.figures(), r.first.line, &m.files[r.first.file]
 		}
+		if excess, ok := r.excess(); ok {
+			f.Gap = m.markGap(s, excess)
+		}
 		if r.open > 0 {
 			notes = append(notes, fmt.Sprintf("calls that are not settled: %d", r.open))
 		}

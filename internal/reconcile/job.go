@@ -12,6 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -69,6 +73,12 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	if b.From, b.To, err = p.period(j.From, j.To); err != nil {
 		return nil, err
 	}
+	// An older server refuses this to the finance and billing roles.
+	p.gaps, err = modelcall.Gaps(ctx, j.Client, j.Tenant, b.From, b.To)
+	gapsHidden := status.Code(err) == codes.PermissionDenied
+	if err != nil && !gapsHidden {
+		return nil, err
+	}
 	findings, err := os.CreateTemp("", "creto-reconcile-")
 	if err != nil {
 		return nil, err
@@ -78,6 +88,9 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	m, err := j.match(ctx, p, b, findings)
 	if err != nil {
 		return nil, err
+	}
+	if gapsHidden && m.Counts.OnlyProvider+m.Counts.Different > 0 {
+		j.Warn("this role cannot read whether a restore lost calls of the period; ask an operator")
 	}
 	result := m.Result
 	result.Deployments = append([]string{}, b.Deployments...)

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/reconcile/providerfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -30,6 +31,7 @@ type records struct {
 	repeated    uint64
 	keys        modelKeys
 	kept        tally
+	gaps        []modelcall.Gap // of the log; they change nothing that is recorded
 
 	// At most one of these has entries.
 	lines  lineTable
@@ -123,6 +125,7 @@ func (p *records) compare(ctx context.Context, events source, b *kind.ReconcileB
 	sum := sha256.New()
 	m := &match{records: p, body: b, all: all, seen: map[string]*deployment{}, open: map[uint64]*openCall{}, found: map[string]bool{}}
 	m.Result = Result{From: utc(b.From), To: utc(b.To), Daily: p.daily(), Files: p.files, Counts: Counts{Repeated: p.repeated}}
+	m.Gaps = newGaps(p.gaps)
 	m.csv = csv.NewWriter(io.MultiWriter(w, sum))
 	err := m.csv.Write(findingColumns)
 	if err == nil && p.daily() {

@@ -28,6 +28,8 @@ type Result struct {
 	OnlyCreto    []Finding `json:"only_creto"`
 	Counts       Counts    `json:"counts"`
 
+	Gaps []Gap `json:"gaps,omitempty"` // that overlap the period
+
 	Resolved uint64 `json:"resolved"`
 	// Entry is the index of the event that records the result, or 0.
 	Entry uint64 `json:"entry,omitempty,string"`
@@ -60,6 +62,7 @@ type Finding struct {
 	Note       string    `json:"note,omitempty"`
 	File       string    `json:"file,omitempty"`
 	Line       int       `json:"line,omitempty"`
+	Gap        uint64    `json:"gap,omitempty,string"` // the Entry of the Gap that can explain it
 }
 
 // Figures are exact decimals. One that a side does not state is empty.

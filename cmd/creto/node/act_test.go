@@ -310,6 +310,10 @@ func TestRolesAreGrantedOnTheLog(t *testing.T) {
 	if err != nil || len(got.GetEvent().GetLeaf()) == 0 || len(got.GetEvent().GetPayload()) != 0 {
 		t.Errorf("billing gets an event: got payload %x, %v, want the leaf without it", got.GetEvent().GetPayload(), err)
 	}
+	restores := &cretov1.ListEventsRequest{Tenant: c.Tenant[:], Filter: &cretov1.EventFilter{Kind: ledger.KindTenantRestored}, WithPayload: true}
+	if page, err := events.ListEvents(t.Context(), restores); err != nil || len(page.GetEvents()) > 0 {
+		t.Errorf("billing lists restores: got %v, %v, want an empty list", page, err)
+	}
 	for name, err := range map[string]error{
 		"payloads":  second(events.ListEvents(t.Context(), &cretov1.ListEventsRequest{Tenant: c.Tenant[:], WithPayload: true})),
 		"addenda":   second(events.GetEvent(t.Context(), &cretov1.GetEventRequest{Tenant: c.Tenant[:], WithAddenda: true})),

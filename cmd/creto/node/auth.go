@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -278,12 +279,19 @@ func listsCalls(req any) bool {
 	return r.GetWithPayload() && r.GetWithoutSignatures() && (strings.HasPrefix(kind, "inference.") || kind == "system.inference.resolved")
 }
 
+// listsRestores reports whether a request asks only for the records of restores. Their bodies have
+// only times and a digest, and whoever reads the log needs them to tell what it lacks.
+func listsRestores(req any) bool {
+	r, _ := req.(*cretov1.ListEventsRequest)
+	return r.GetFilter().GetKind() == ledger.KindTenantRestored
+}
+
 // more are the actions that a request asks for besides its method's.
 func more(req any) []roles.Action {
 	var out []roles.Action
 	if listsCalls(req) {
 		out = append(out, roles.MeterSplit)
-	} else if r, ok := req.(interface{ GetWithPayload() bool }); ok && r.GetWithPayload() {
+	} else if r, ok := req.(interface{ GetWithPayload() bool }); ok && r.GetWithPayload() && !listsRestores(req) {
 		out = append(out, roles.EventPayload)
 	}
 	if r, ok := req.(interface{ GetWithPayloads() bool }); ok && r.GetWithPayloads() {

@@ -18,6 +18,7 @@ type Reconciliation struct {
 	Index    uint64
 	Recorded int64
 	By       string
+	Gaps     []modelcall.Gap // that overlap its period
 }
 
 // lastReconciliation returns nil if there is none, or if the viewer may not read it.
@@ -37,7 +38,11 @@ func (r *Reader) lastReconciliation(ctx context.Context) (*Reconciliation, error
 		if err != nil {
 			return nil, err
 		}
-		return &Reconciliation{body, event.Leaf.Index, event.Leaf.Time, r.identityName(ctx, event.Leaf.Agent)}, nil
+		gaps, err := modelcall.Gaps(ctx, r.conn, r.tenant, body.From, body.To)
+		if err != nil {
+			return nil, err
+		}
+		return &Reconciliation{body, event.Leaf.Index, event.Leaf.Time, r.identityName(ctx, event.Leaf.Agent), gaps}, nil
 	}
 	return nil, nil
 }

@@ -30,7 +30,7 @@ func newReconcileCmd(env *cmdenv.Env) *cobra.Command {
 		Short: "Compare model calls with the provider's records",
 		Long: `Compare the log's model calls with files that you downloaded from a provider. Each line is matched,
 different, only at the provider, or only in Creto. A call that is only at the provider did not go
-through the gateway.
+through the gateway, unless a restore lost it. The output counts the lines in a restore's gap.
 
 Bedrock's invocation logs, Vertex AI's request logs and a CSV file with the columns request_id, time,
 model, input_tokens and output_tokens are compared call by call. OpenAI's and Anthropic's usage and

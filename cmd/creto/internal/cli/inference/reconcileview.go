@@ -3,6 +3,8 @@ package inference
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -26,6 +28,11 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 	if !r.Daily && min(n.OnlyProvider, n.OnlyCreto) > r.Matched+n.Different {
 		env.Infof("warning: few request IDs match; check the provider account, and for Claude on Vertex AI the deployment's send_call_id")
 	}
+	for i := range r.Gaps {
+		if g := &r.Gaps[i]; g.Rows > 0 {
+			env.Infof("%s", gapAdvice(g, r.Daily))
+		}
+	}
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		if max(n.Different, n.OnlyProvider, n.OnlyCreto) > reconcile.MaxListed {
 			env.Infof("warning: a list has only its first %d entries; --csv FILE writes all", reconcile.MaxListed)
@@ -36,6 +43,11 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 	fmt.Fprintf(w, "period\t%s to %s\n", r.From.Format(time.RFC3339), r.To.Format(time.RFC3339))
 	fmt.Fprintf(w, "deployments\t%s\n", plain(cmp.Or(strings.Join(r.Deployments, ", "), "none with calls")))
 	fmt.Fprintf(w, "matched\t%d\ndifferent\t%d\nonly at the provider\t%d\nonly in Creto\t%d\n", r.Matched, n.Different, n.OnlyProvider, n.OnlyCreto)
+	for i := range r.Gaps {
+		g := &r.Gaps[i]
+		fmt.Fprintf(w, "gap of %s %d\t%s to %s\n", g.Cause, g.Entry, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339))
+		fmt.Fprintf(w, "rows in that gap\t%s\n", gapRows(g))
+	}
 	for _, row := range []struct {
 		name  string
 		value uint64
@@ -57,13 +69,20 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 			continue
 		}
 		fmt.Fprintf(w, "\n%s:\nTIME\tREQUEST ID\tCALL\tMODEL\tPROVIDER\tCRETO\tNOTE\n", list.title)
-		for _, f := range list.findings[:min(len(list.findings), shownFindings)] {
+		// The many rows of a gap must not hide those that nothing explains.
+		findings := slices.SortedStableFunc(slices.Values(list.findings), func(a, b reconcile.Finding) int {
+			return cmp.Compare(a.Gap, b.Gap)
+		})
+		for _, f := range findings[:min(len(findings), shownFindings)] {
 			call, note := "-", f.Note
 			if f.Call != 0 {
 				call = fmt.Sprint(f.Call)
 			}
 			if f.Caller != "" {
 				note = "made by " + f.Caller
+			}
+			if f.Gap != 0 {
+				note = strings.TrimSuffix(fmt.Sprintf("in gap %d, %s", f.Gap, note), ", ")
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Time.Format(time.RFC3339), plain(f.RequestID), call, plain(f.Model), figuresText(f.Provider), figuresText(f.Creto), plain(note))
 		}
@@ -72,6 +91,30 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 		}
 	}
 	return w.Flush()
+}
+
+// gapRows returns the number and the cost of a gap's rows.
+func gapRows(g *reconcile.Gap) string {
+	text := fmt.Sprint(g.Rows)
+	for _, currency := range slices.Sorted(maps.Keys(g.Cost)) {
+		text += strings.TrimSpace(", " + g.Cost[currency] + " " + currency)
+	}
+	if g.Unpriced > 0 {
+		text += fmt.Sprintf(" (%d without a cost in the files)", g.Unpriced)
+	}
+	return plain(text)
+}
+
+func gapAdvice(g *reconcile.Gap, daily bool) string {
+	text := fmt.Sprintf("a %s lost the log's calls from %s to %s, so the rows in that gap need not mean a leaked key",
+		g.Cause, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339))
+	if daily {
+		text += "; they cover whole days, and can include other differences"
+	}
+	if g.Cause == "restore" {
+		text += "; compare them with the lost spend in the restore's checklist.txt, which an operator has"
+	}
+	return text
 }
 
 // plain makes text from a provider's file safe for a terminal.
