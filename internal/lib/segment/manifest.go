@@ -39,6 +39,7 @@ type Manifest struct {
 	Tenant   nhi.ID
 	Recorded int64 // commit time of the leaf that records the segment
 
+	start  []nhi.Digest // compact range at size From
 	hashes []byte
 }
 
@@ -74,26 +75,43 @@ func DecodeManifest(object []byte) (*Manifest, error) {
 	if err := f.checkHashes(s, head); err != nil {
 		return nil, fmt.Errorf("the leaf hashes do not match the log: %w", err)
 	}
-	return &Manifest{Segment: s, Proof: f.Proof, Tenant: proof.Tenant, Recorded: leaf.Time, hashes: f.Hashes}, nil
+	return &Manifest{Segment: s, Proof: f.Proof, Tenant: proof.Tenant, Recorded: leaf.Time, start: f.Range, hashes: f.Hashes}, nil
 }
 
 func (f *ManifestFile) checkHashes(s *Segment, head *verify.HeadLeaf) error {
 	if uint64(len(f.Hashes)) != (s.To-s.From)*uint64(digestSize) {
 		return errors.New("wrong number of hashes")
 	}
-	tree, err := verify.ResumeTree(s.From, f.Range)
+	root, err := extend(s.From, f.Range, f.Hashes)
 	if err != nil {
 		return err
 	}
-	for hash := range slices.Chunk(f.Hashes, digestSize) {
-		if err := tree.Append(nhi.Digest(hash)); err != nil {
-			return err
-		}
-	}
-	if root, err := tree.Root(); err != nil || root != s.Root {
+	if root != s.Root {
 		return errors.New("wrong root")
 	}
 	return verify.VerifyConsistency(s.To, head.Size, f.Path, s.Root, head.Root)
+}
+
+// extend returns the root of a log that has some leaf hashes after a compact range.
+func extend(size uint64, compact []nhi.Digest, hashes []byte) (nhi.Digest, error) {
+	tree, err := verify.ResumeTree(size, slices.Clone(compact))
+	if err != nil {
+		return nhi.Digest{}, err
+	}
+	for hash := range slices.Chunk(hashes, digestSize) {
+		if err := tree.Append(nhi.Digest(hash)); err != nil {
+			return nhi.Digest{}, err
+		}
+	}
+	return tree.Root()
+}
+
+// RootAt returns the log's root at a size from From to To.
+func (m *Manifest) RootAt(size uint64) (nhi.Digest, error) {
+	if size < m.From || size > m.To {
+		return nhi.Digest{}, fmt.Errorf("size %d is outside segment %s", size, m.Name)
+	}
+	return extend(m.From, m.start, m.hashes[:(size-m.From)*uint64(digestSize)])
 }
 
 // ReadPart decodes a part's object, and checks that it is unchanged and that each leaf is in the log.

@@ -8,7 +8,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"path"
 	"regexp"
+	"strconv"
+	"strings"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -54,6 +57,14 @@ type Part struct {
 
 // NamePattern matches the name of a segment.
 var NamePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d/\d{16}-\d{16}-[0-9a-f]{8}$`)
+
+// RangeOf returns the range [from, to) in a name that matches NamePattern.
+func RangeOf(name string) (from, to uint64) {
+	fields := strings.Split(path.Base(name), "-")
+	from, _ = strconv.ParseUint(fields[0], 10, 64)
+	to, _ = strconv.ParseUint(fields[1], 10, 64)
+	return from, to
+}
 
 // Decode parses and checks the body of a leaf of Kind.
 func Decode(body []byte) (*Segment, error) {

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/ops/lostevents"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/money"
@@ -23,6 +25,8 @@ type Checklist struct {
 	Cutoff  time.Time     `json:"cutoff"` // the backup's last commit time
 	Level   uint32        `json:"active_level"`
 	Tenants []TenantCheck `json:"tenants"` // only those with something to check
+
+	Lost *lostevents.Report `json:"lost,omitempty"` // what the archive has after Cutoff
 }
 
 // TenantCheck is one tenant's part of a Checklist.
@@ -35,6 +39,9 @@ type TenantCheck struct {
 	Calls          []CallCheck     `json:"open_calls,omitempty"`
 	KillSwitches   []string        `json:"kill_switches,omitempty"` // agent IDs, or "all"
 	Problems       []string        `json:"problems,omitempty"`      // what could not be listed
+
+	// Names has the names of the IDs above, as far as the backup's keyring gives them.
+	Names map[string]string `json:"names,omitempty"`
 }
 
 // RequestCheck is an approval request that had not ended.
@@ -83,7 +90,7 @@ type CallCheck struct {
 }
 
 // readChecklist reads the checklist of a restored state.
-func readChecklist(snap *ledger.Snapshot) (*Checklist, error) {
+func readChecklist(snap *ledger.Snapshot, keys keyring.KEK) (*Checklist, error) {
 	c := &Checklist{Cutoff: time.Unix(0, snap.Time()).UTC(), Level: snap.Active(), Tenants: []TenantCheck{}}
 	tenants, err := snap.Tenants(ledger.SystemSlot, math.MaxInt)
 	if err != nil {
@@ -99,6 +106,7 @@ func readChecklist(snap *ledger.Snapshot) (*Checklist, error) {
 			t.addApprovals(v)
 			t.addTotals(v)
 			t.addSpend(v, snap.Time())
+			t.addNames(lostevents.NewNames(snap, v, keys))
 			return nil
 		})
 		if err != nil {
@@ -137,6 +145,31 @@ func (t *TenantCheck) addApprovals(v ledger.View) {
 		}
 		t.KillSwitches = append(t.KillSwitches, agent)
 	}
+}
+
+func (t *TenantCheck) addNames(names *lostevents.Names) {
+	t.Names = make(map[string]string)
+	add := func(lookup func(nhi.ID) (string, bool), texts ...string) {
+		for _, text := range texts {
+			id, _ := nhi.ParseID(text) // "all" has no name
+			if name, _ := lookup(id); name != "" {
+				t.Names[text] = name
+			}
+		}
+	}
+	for _, r := range t.Requests {
+		add(names.Identity, r.Agent)
+	}
+	for _, g := range t.StandingGrants {
+		add(names.Identity, g.Agent, g.Approver)
+	}
+	for _, b := range t.Budgets {
+		add(names.Account, b.Account)
+	}
+	for _, c := range t.Calls {
+		add(names.Identity, c.Agent)
+	}
+	add(names.Identity, t.KillSwitches...)
 }
 
 func (t *TenantCheck) addTotals(v ledger.View) {

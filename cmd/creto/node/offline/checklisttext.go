@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/ops/lostevents"
 	"github.com/creto-systems/creto/ledger/level"
 )
 
@@ -56,20 +57,24 @@ func (c *Checklist) Text(stopped bool) string {
 		line(adviceOldLevel, c.Level, level.Resilience)
 	}
 	line("%s\n%s", adviceApprovals, adviceRest)
+	if c.Lost != nil {
+		b.WriteString("\n" + c.Lost.Text())
+	}
 	for _, t := range c.Tenants {
+		label := func(id string) string { return lostevents.Label(t.Names[id], id) }
 		line("\nTenant %s", t.Tenant)
 		for _, r := range t.Requests {
-			line("  request %d: %s, %s %q by agent %s, votes: %d", r.ID, r.State, r.Operation, r.Resource, r.Agent, r.Votes)
+			line("  request %d: %s, %s %q by agent %s, votes: %d", r.ID, r.State, r.Operation, r.Resource, label(r.Agent), r.Votes)
 		}
 		for _, g := range t.StandingGrants {
 			if g.Always {
-				line("  standing grant %d: %s %q always, for the agents of %s; its owner can allow it again in the console", g.ID, g.Operation, cmp.Or(g.Command, "*"), g.Approver)
+				line("  standing grant %d: %s %q always, for the agents of %s; its owner can allow it again in the console", g.ID, g.Operation, cmp.Or(g.Command, "*"), label(g.Approver))
 				continue
 			}
-			line("  standing grant %d: %s %q for agent %s by %s, used %d of %d", g.ID, g.Operation, g.Resource, g.Agent, g.Approver, g.Used, g.Uses)
+			line("  standing grant %d: %s %q for agent %s by %s, used %d of %d", g.ID, g.Operation, g.Resource, label(g.Agent), label(g.Approver), g.Used, g.Uses)
 		}
 		for _, budget := range t.Budgets {
-			line("  budget of account %s: spent %s of %s/%s, held %s", budget.Account, budget.Spent, budget.Limit, budget.Period, budget.Held)
+			line("  budget of account %s: spent %s of %s/%s, held %s", label(budget.Account), budget.Spent, budget.Limit, budget.Period, budget.Held)
 		}
 		for _, total := range t.Totals {
 			loss := "lacks the actions after the backup"
@@ -79,10 +84,10 @@ func (c *Checklist) Text(stopped bool) string {
 			line("  running total %s: %s; lower its limits until its period or window has passed", total.Name, loss)
 		}
 		for _, call := range t.Calls {
-			line("  open model call %d: deployment %q, agent %s", call.ID, call.Deployment, call.Agent)
+			line("  open model call %d: deployment %q, agent %s", call.ID, call.Deployment, label(call.Agent))
 		}
 		for _, agent := range t.KillSwitches {
-			line("  kill switch: %s", agent)
+			line("  kill switch: %s", label(agent))
 		}
 		for _, problem := range t.Problems {
 			line("  %s", problem)

@@ -3,6 +3,8 @@ package offline
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/ops/lostevents"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -254,7 +257,7 @@ func (c *RestoreConfig) checkRestored(r *RestoreResult, made *datadir.Again, key
 		return fmt.Errorf("--stop-agents requires feature level %d, but the backup is at level %d; omit it, and run `creto kill-switch set --all` "+
 			"in each tenant before agents reconnect", level.Resilience, snap.Active())
 	}
-	if r.Checklist, err = readChecklist(snap); err != nil {
+	if r.Checklist, err = readChecklist(snap, keys.ring); err != nil {
 		return err
 	}
 	least, err := snap.MinSuite(registry.ClassKey)
@@ -270,6 +273,9 @@ func (c *RestoreConfig) checkRestored(r *RestoreResult, made *datadir.Again, key
 	if r.KEKs, err = backup.CheckKeyring(snap, keys.ring); err != nil && !c.PartialKeys {
 		return &KEKError{Held: keys.ring.Held(), Err: err}
 	}
+	r.Checklist.Lost = lostevents.Read(context.Background(), lostevents.Config{
+		Backup: snap, Keys: keys.ring, Archive: cmp.Or(c.Archive, cfg.Archive), Trust: c.Trust,
+	})
 	st, rotated, err := snap.KEKStatus()
 	if held := keys.ring.Held(); rotated && !slices.Contains(held, st.KEK) {
 		r.Rotate = held[0]

@@ -260,24 +260,25 @@ func finish(env *cmdenv.Env, statement string, sigs []string, do func(*ledger.Si
 	return nil
 }
 
-// verifyRestoreFiles verifies files that are to be restored, if a trust file was named.
-func verifyRestoreFiles(ctx context.Context, env *cmdenv.Env, files ...string) error {
+// verifyRestoreFiles verifies files that are to be restored, if a trust file was named. It returns
+// that file's keys, or nil.
+func verifyRestoreFiles(ctx context.Context, env *cmdenv.Env, files ...string) (*verify.Trust, error) {
 	if env.Settings.Trust == "" {
-		return nil
+		return nil, nil
 	}
 	trust, err := env.ReadTrustFile(files)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range files {
 		if name == "" {
 			continue
 		}
 		if _, err := env.Verify(ctx, name, trust.Trust, evidence.Options{Options: verify.Options{Now: time.Now()}}); err != nil {
-			return fmt.Errorf("verify %s: %w", name, err)
+			return nil, fmt.Errorf("verify %s: %w", name, err)
 		}
 	}
-	return nil
+	return trust.Trust, nil
 }
 
 // offlineError says what to do about what stops a restore or a recovery.
@@ -376,7 +377,11 @@ With --trust, the files are first verified as by creto verify.
 
 The command prints a checklist of each tenant's open approvals, standing grants, budgets, open model
 calls and kill switches, and saves it as checklist.txt in --dir. With --stop-agents, agents stay
-stopped until a tenant admin runs creto kill-switch clear --all.`,
+stopped until a tenant admin runs creto kill-switch clear --all.
+
+With --trust, and an archive from --node-config or --archive, the checklist also lists the
+revocations, other restrictions and spend that the archive has after the backup. The command only
+reads the archive. If it cannot, the checklist says so, and the restore continues.`,
 		Example: `  creto restore prepare monday.creto-backup --keyring monday.creto-keyring --kek kek --trust trust.txt --dir cluster --ca-on-nodes \
       --node 10.0.1.1:7400,10.0.1.1:7401 --node 10.0.1.2:7400,10.0.1.2:7401 --node 10.0.1.3:7400,10.0.1.3:7401
   creto restore prepare monday.creto-backup --keyring monday.creto-keyring --keks old/node.yaml --dir cluster --node 10.0.1.1:7400,10.0.1.1:7401`,
@@ -395,10 +400,14 @@ stopped until a tenant admin runs creto kill-switch clear --all.`,
 			if cfg.KEK != "" && cfg.KEKs != "" {
 				return cmdenv.UsageError(errors.New("--kek and --keks cannot be used together"), "add the key file to the list in --keks")
 			}
-			cfg.Backup = args[0]
-			if err := verifyRestoreFiles(c.Context(), env, cfg.Backup, cfg.Keyring); err != nil {
+			if err := datadir.CheckArchive(cfg.Archive); err != nil {
+				return cmdenv.UsageError(fmt.Errorf("--archive: %w", err))
+			}
+			trust, err := verifyRestoreFiles(c.Context(), env, args[0], cfg.Keyring)
+			if err != nil {
 				return err
 			}
+			cfg.Backup, cfg.Trust = args[0], trust
 			bar := env.Progress("restoring", "MB")
 			cfg.Progress = func(done, total uint64) { bar.Set(done>>20, total>>20) }
 			r, err := offline.PrepareRestore(cfg)
@@ -444,6 +453,7 @@ stopped until a tenant admin runs creto kill-switch clear --all.`,
 	f.StringArrayVar(&nodes, "node", nil, "a node's HOST, for ports 7400 to 7404, or its host:port addresses as PEER,GRPC[,READ[,METRICS]] (repeat for each node)")
 	f.BoolVar(&cfg.StopAgents, "stop-agents", false, stopAgentsUsage)
 	f.StringVar(&cfg.NodeConfig, "node-config", "", "YAML file with settings to add to every node.yaml")
+	f.StringVar(&cfg.Archive, "archive", "", "bucket URL from which to list the lost events; the new nodes do not get it (default: the archive in --node-config)")
 	f.BoolVar(&cfg.Plain, "plain-http", false, "plain HTTP for tiles and metrics (loopback only)")
 	f.BoolVar(&cfg.CAOnNodes, "ca-on-nodes", false, cmdenv.CAOnNodesUsage)
 	f.DurationVar(&cfg.TTL, "ttl", 30*24*time.Hour, "lifetime of the initial certificates")

@@ -1,0 +1,140 @@
+// Package lostevents reads the events after a backup from the archive, and lists what a restore of
+// that backup undoes: the changes that restricted something, and the spend. It never writes.
+package lostevents
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// Config says where the backup and the archive are.
+type Config struct {
+	Backup  *ledger.Snapshot
+	Keys    keyring.KEK // decrypts the names in the backup
+	Archive string      // a bucket URL, or empty
+	Trust   *verify.Trust
+}
+
+// Report is what the archive shows about the time after a backup. Its JSON form is stable.
+type Report struct {
+	Problem string   `json:"problem,omitempty"` // why the archive was not read
+	Tenants []Tenant `json:"tenants,omitempty"`
+}
+
+// Tenant is one tenant's part of a Report.
+type Tenant struct {
+	Tenant string `json:"tenant"`
+	Events uint64 `json:"events"` // after the backup, and verified
+	// Through is the time of the last of these events. Later ones are unknown.
+	Through   time.Time    `json:"through,omitzero"`
+	Changes   []Change     `json:"changes,omitempty"` // in log order
+	Spend     []Spend      `json:"spend,omitempty"`
+	OpenCalls []Settlement `json:"open_calls,omitempty"`
+	Problems  []string     `json:"problems,omitempty"` // why the lists may be incomplete
+}
+
+// Read returns the report. It cannot fail, because a restore must not depend on the archive: the
+// report says what could not be read.
+func Read(ctx context.Context, c Config) *Report {
+	tenants, err := c.read(ctx)
+	if err != nil {
+		return &Report{Problem: err.Error()}
+	}
+	return &Report{Tenants: tenants}
+}
+
+func (c *Config) read(ctx context.Context) ([]Tenant, error) {
+	switch {
+	case c.Archive == "":
+		return nil, errors.New("no archive was given")
+	case c.Trust == nil:
+		return nil, errors.New("the archive cannot be verified without a trust file; pass --trust")
+	case c.Trust.LedgerID != c.Backup.LedgerID():
+		return nil, errors.New("the archive cannot be verified with the trust file of another ledger")
+	}
+	store, err := bucket.Open(c.Archive)
+	if err != nil {
+		return nil, fmt.Errorf("the archive cannot be opened: %w", err)
+	}
+	segments, err := listSegments(ctx, store)
+	if err != nil {
+		return nil, fmt.Errorf("the archive cannot be read: %w", err)
+	}
+	tenants, err := c.Backup.Tenants(ledger.SystemSlot, math.MaxInt)
+	if err != nil {
+		return nil, err
+	}
+	var reports []Tenant
+	for _, tenant := range tenants {
+		t := Tenant{Tenant: tenant.ID.String()}
+		h := &history{store: store, trust: c.Trust, tenant: tenant.ID, names: segments[tenant.ID]}
+		if err := ledger.Guard(func() error { return c.readTenant(ctx, tenant, h, &t) }); err != nil {
+			h.problem("%v", err)
+		}
+		t.Problems = append(t.Problems, h.problems...)
+		reports = append(reports, t)
+		delete(segments, tenant.ID)
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(segments), compareIDs) {
+		problem := "the backup lacks this tenant: it was created later, or is of another ledger"
+		reports = append(reports, Tenant{Tenant: id.String(), Problems: []string{problem}})
+	}
+	return reports, nil
+}
+
+// readTenant fills t with the events that it could read, also if it returns an error.
+func (c *Config) readTenant(ctx context.Context, tenant ledger.Tenant, h *history, t *Tenant) error {
+	view, err := c.Backup.View(tenant)
+	if err != nil {
+		return err
+	}
+	head, err := c.Backup.Head(tenant.Slot)
+	if err != nil {
+		return err
+	}
+	names := NewNames(c.Backup, view, c.Keys)
+	changes, spend := newChanges(view, c.Backup.Time(), names), newSpending(view, names)
+	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
+	err = h.follow(ctx, func(e *segment.Event) {
+		t.Events, t.Through = t.Events+1, time.Unix(0, e.Leaf.Time).UTC()
+		if !e.Leaf.Outcome.Code.Accepted() {
+			return
+		}
+		body, err := bodyOf(e)
+		if err == nil {
+			err = errors.Join(changes.add(e, body), spend.add(e, body))
+		}
+		if err != nil {
+			h.problem("cannot read event %d (%s): %v", e.Leaf.Index, e.Leaf.Kind, err)
+		}
+	})
+	t.Changes, t.Problems = changes.list, changes.omitted()
+	t.Spend, t.OpenCalls = spend.byAccount(), spend.settlements
+	return err
+}
+
+func bodyOf(e *segment.Event) ([]byte, error) {
+	if strings.HasPrefix(e.Leaf.Kind, "system.") { // it has no envelope
+		return e.Payload, nil
+	}
+	signed, err := nhi.DecodeEvent(e.Payload)
+	if err != nil {
+		return nil, err
+	}
+	return signed.Body, nil
+}
+
+func compareIDs(a, b nhi.ID) int { return slices.Compare(a[:], b[:]) }
