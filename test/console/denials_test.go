@@ -63,6 +63,11 @@ func testDenials(t *testing.T, d *devCluster) {
 		return page
 	}
 
+	blocks := admin.get("denials", 200, "a guardrail blocked are not listed or counted here")
+	if !strings.Contains(blocks, `/timeline">timeline</a>`) {
+		t.Error("the note about guardrails does not link to the timeline")
+	}
+
 	push := submatch(t, requestID, ask("other", "tool.Push", "git push --force"))
 	install := submatch(t, requestID, ask("coder", "tool.Install", "npm install leftpad"))
 	rows(reviewer, "approvals?q=git+push", 1)

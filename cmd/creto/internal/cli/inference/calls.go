@@ -82,8 +82,8 @@ With admission: ahead, one line sums up the spare reservations that are not know
 
 --all reads the log and also lists finished calls, with their tokens and cost. The status is running,
 unresolved, settled, unbilled or resolved. TRUNCATED means that the reply reached an output limit that
-the gateway set or lowered. An agent's token lists that agent's calls, and a member lists those of
-their agents.`,
+the gateway set or lowered. GUARDRAILS has each guardrail's name and verdict. An agent's token lists
+that agent's calls, and a member lists those of their agents.`,
 		Example: "  creto inference calls --unresolved\n  creto inference calls --agent bot -o json\n  creto inference calls --all --since 2h",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

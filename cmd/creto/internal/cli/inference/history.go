@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/inference/guardrail/dim"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -44,7 +45,15 @@ type recordView struct {
 	EstimateReason string                  `json:"estimate_reason,omitempty" table:"-"`
 	RequestID      string                  `json:"request_id" table:"-"`
 	Reason         string                  `json:"reason" table:"-"`
+	Guardrails     []guardrailView         `json:"guardrails,omitempty"`
 }
+
+type guardrailView struct {
+	modelcall.Guardrail
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+func (g guardrailView) String() string { return dim.Value(g.Name, g.Verdict) }
 
 func (v recordView) QuietID() string { return v.ID.String() }
 
@@ -67,6 +76,10 @@ func viewRecord(r *modelcall.Record) recordView {
 	v.Model, v.RequestedModel = cmp.Or(end.Dims[kind.DimModel], b.Model), end.Dims[kind.DimRequestedModel]
 	v.Truncated, v.OutputLimit, v.RequestID, v.Reason = end.OutputLimit > 0, cmdenv.Count(end.OutputLimit), end.RequestID, end.Reason
 	v.Reported = viewReported(end.Reported)
+	for _, g := range r.Guardrails() {
+		unchecked := strings.FieldsFunc(g.Unchecked, func(c rune) bool { return c == ',' })
+		v.Guardrails = append(v.Guardrails, guardrailView{g, unchecked})
+	}
 	input, output := modelcall.TokenTotals(end.Quantities)
 	v.Input, v.Output = cmdenv.Count(input), cmdenv.Count(output)
 	for meter, n := range end.Quantities {
