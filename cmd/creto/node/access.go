@@ -11,8 +11,9 @@ import (
 // newAccessService wires sign-in to the node.
 func (s *Server) newAccessService() *accessapi.Service {
 	return accessapi.New(accessapi.Config{
-		Read:   accessReader(s),
-		Submit: s.submitAsNode,
+		Read:       accessReader(s),
+		Submit:     s.submitAsNode,
+		ConsoleURL: s.approvalConfig().ConsoleURL,
 		NameTaken: func(ctx context.Context, tenant nhi.ID, name string) (bool, error) {
 			same, err := s.names.Taken(ctx, tenant, name)
 			return len(same) > 0, err

@@ -20,7 +20,7 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 	g := &Grant{Tenant: tenant, Person: human, Lifetime: signin.TokenLifetime}
 	err := s.cfg.Read(ctx, tenant, func(state State) (err error) {
 		g.PersonName = state.Name(human)
-		g.Roles, err = chooseRoles(state, human, p)
+		g.Roles, err = s.chooseRoles(state, human, p)
 		return err
 	})
 	if err != nil {
@@ -36,12 +36,13 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 	return g, nil
 }
 
-func chooseRoles(state State, human nhi.ID, p Person) (roles.Set, error) {
+func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, error) {
 	available := state.Active() >= level.ReadingRoles
 	held := signin.LoginRoles(state.View, human)
 	switch {
 	case p.Role == 0 && held == 0 && !signin.TeamApprovedBy(state.View, p.Groups).IsZero():
-		return 0, &Refusal{"you are in no team, so you have no agent to log in with; sign in to the console to decide requests"}
+		return 0, &Refusal{"you are in no team, so you have no agent to log in with; " +
+			"to decide requests, sign in to the console at " + s.cfg.ConsoleURL}
 	case p.Role == 0 && (held == 0 || !available):
 		return 0, noRule(p)
 	case p.Role == 0:

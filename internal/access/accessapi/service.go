@@ -40,6 +40,8 @@ type Config struct {
 	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	// NameTaken reports whether an identity has the name, or one that looks like it.
 	NameTaken func(ctx context.Context, tenant nhi.ID, name string) (bool, error)
+	// ConsoleURL is where a person without an agent signs in.
+	ConsoleURL string
 }
 
 // Service records sign-ins. Its methods do not authenticate their caller.

@@ -192,7 +192,10 @@ func explain(err error, fix string) error {
 		return fmt.Errorf("%s is temporarily unavailable: %s", host, text)
 	}
 	text = strings.TrimSuffix(text, ".")
-	if strings.HasPrefix(fix, signInAgain) { // the server may give the same advice
+	switch {
+	case e.ErrorCode == "access_denied" && strings.Contains(text, "; ") && !strings.Contains(text, signInAgain):
+		fix = "" // the server has other advice, and would refuse a new login too
+	case strings.HasPrefix(fix, signInAgain): // the server may give the same advice
 		text = strings.TrimSuffix(text, "; "+signInAgain+" again")
 	}
 	return &Refusal{host + " refused: " + text, fix}

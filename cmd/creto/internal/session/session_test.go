@@ -182,6 +182,24 @@ func TestRefusalAdvisesOnce(t *testing.T) {
 	}
 }
 
+func TestRefusalAdvisesLoginOnlyIfItCanHelp(t *testing.T) {
+	for text, want := range map[string]string{
+		"your access is suspended or revoked; ask an administrator":                 "",
+		"your identity provider has deactivated your access; ask its administrator": "",
+		"you are in no team; to decide requests, sign in at https://creto.test":     "",
+		"the personal agent of this sign-in is revoked; run `creto login` again":    signInAgain,
+		"the request was declined": signInAgain,
+	} {
+		err := explain(&oauth2.RetrieveError{
+			Response:  &http.Response{StatusCode: 400, Request: httptest.NewRequest(http.MethodPost, "https://creto.test/token", nil)},
+			ErrorCode: "access_denied", ErrorDescription: text,
+		}, signInAgain)
+		if got := err.(*Refusal).Fix; got != want || want == "" && err.Error() != "creto.test refused: "+text {
+			t.Errorf("got %q with the fix %q, want the fix %q", err, got, want)
+		}
+	}
+}
+
 func TestReplaceRejectedToken(t *testing.T) {
 	fake := sessiontest.Start(t)
 	source := process(signIn(t, fake, nil))

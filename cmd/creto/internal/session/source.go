@@ -58,10 +58,15 @@ func (g *Grant) usable(now time.Time) bool { return !g.past(now, 19) }
 // A Refusal means that there is no token until somebody acts. Any other error is temporary.
 type Refusal struct {
 	Reason string
-	Fix    string
+	Fix    string // empty if Reason includes it
 }
 
-func (r *Refusal) Error() string { return r.Reason + "; " + r.Fix }
+func (r *Refusal) Error() string {
+	if r.Fix == "" {
+		return r.Reason
+	}
+	return r.Reason + "; " + r.Fix
+}
 
 func isRefusal(err error) bool {
 	_, ok := errors.AsType[*Refusal](err)

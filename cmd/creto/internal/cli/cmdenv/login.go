@@ -338,6 +338,8 @@ func SessionError(err error) error {
 		return err
 	case errors.Is(err, session.ErrNoLogin):
 		return LocalError(errors.New(refusal.Reason), refusal.Fix)
+	case refused && refusal.Fix == "":
+		return &Failure{Code: ExitRefused, Err: errors.New(refusal.Reason)}
 	case refused:
 		return &Failure{Code: ExitRefused, Err: errors.New(refusal.Reason), Hints: []string{refusal.Fix}}
 	case local, errors.Is(err, creto.ErrTokenText):
