@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/access/owned"
+	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
@@ -28,12 +29,13 @@ const (
 // personEntry is a person's directory entry and roles.
 type personEntry struct {
 	*cretov1.Approver
-	ID          nhi.ID
-	Roles       roles.Set
-	GroupRoles  roles.Set // that only their groups grant, so a form cannot change them
-	Unconfirmed bool
-	Deactivated bool          // suspended only by SCIM, so an admin can still suspend them
-	SameAs      []personEntry // with only an ID and a name
+	ID               nhi.ID
+	Roles            roles.Set
+	GroupRoles       roles.Set // that only their groups grant, so a form cannot change them
+	Unconfirmed      bool
+	Deactivated      bool          // suspended only by SCIM, so an admin can still suspend them
+	ProviderInactive bool          // SCIM has them deactivated or deleted, even if an admin has reinstated them
+	SameAs           []personEntry // with only an ID and a name
 
 	hasKey bool
 }
@@ -47,11 +49,12 @@ func readPerson(state *approvalapi.State, who *registry.Identity) (personEntry, 
 	for _, id := range registry.Joined(ledger.RegistryView(state.View), who.ID) {
 		same = append(same, personEntry{Approver: &cretov1.Approver{Id: id.String(), Name: state.Personal(id).Name}, ID: id})
 	}
-	own := ledger.RolesOf(state.View, who)
+	own, user := ledger.RolesOf(state.View, who), provision.GetUser(state.View, who.ID)
 	return personEntry{
 		Approver: entry, ID: who.ID, Roles: own, GroupRoles: signin.RolesOf(state.View, who) &^ own,
 		Unconfirmed: ledger.Unconfirmed(state.View, who.ID), SameAs: same, hasKey: who.HasKey(),
-		Deactivated: state.Active() >= level.SCIMLinks && registry.Deactivated(ledger.RegistryView(state.View), who, state.NextIndex()),
+		Deactivated:      state.Active() >= level.SCIMLinks && registry.Deactivated(ledger.RegistryView(state.View), who, state.NextIndex()),
+		ProviderInactive: user != nil && !user.Active,
 	}, ok
 }
 

@@ -3,9 +3,11 @@ package node
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/access/accessapi"
 	accesskind "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/ledger"
@@ -13,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -167,6 +171,58 @@ func TestSCIMReactivation(t *testing.T) {
 	s.setActive(fay, true)
 	if !before || valid() {
 		t.Errorf("a role token: got valid %t before and %t after, want true and false", before, valid())
+	}
+}
+
+func TestResumingDoesNotHideADeactivation(t *testing.T) {
+	lane.Integration(t)
+	s := newSCIMTeamTest(t)
+	lee, account := s.addUser("lee", "sub-lee"), newSCIMAccount("sub-lee", "lee", "eng")
+	id, admin := must(nhi.ParseID(lee)), s.addUser("admin", "sub-admin")
+	session := s.consoleSession(newSCIMAccount("sub-admin", "admin", "eng"))
+	s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: must(nhi.ParseID(admin)), Roles: []roles.Role{roles.TenantAdmin}})
+	check := func(step string, want bool) {
+		t.Helper()
+		r := must(cretov1.NewIdentityServiceClient(s.api).GetIdentity(t.Context(), &cretov1.GetIdentityRequest{Tenant: s.Tenant[:], Id: id[:]}))
+		if got := must(accessapi.Deactivated(t.Context(), s.api, s.Tenant, r.GetIdentity(), 0)); got != want {
+			t.Errorf("%s: got deactivated %t, want %t", step, got, want)
+		}
+		page := session.want(200, "t/"+s.Tenant.String()+"/people/"+lee, nil)
+		if got := strings.Contains(page, "still has this person deactivated"); got != want {
+			t.Errorf("%s: the console says deactivated: %t, want %t", step, got, want)
+		}
+	}
+	resume := func() { s.byAuthority(registry.KindResume, &registry.StatusBody{ID: id, Reason: "unspecified"}) }
+	s.login(account, 200)
+	check("new", false)
+	s.setActive(lee, false)
+	resume()
+	s.addUser("other", "sub-other")
+	s.login(account, http.StatusBadRequest)
+	check("resumed", true)
+	s.setActive(lee, true)
+	check("reactivated", false)
+	s.do("DELETE /Users/"+lee, "", 204)
+	resume()
+	check("deleted and resumed", true)
+}
+
+func TestLoginSendsAnApproverToTheConsole(t *testing.T) {
+	lane.Integration(t)
+	s := newSCIMTeamTest(t)
+	s.byAuthority(kind.SetTeam, &kind.TeamBody{Account: nhi.ID{0xe}, Supervision: "off", Groups: []string{"leads"}})
+	got := s.login(newSCIMAccount("sub-lou", "lou", "leads"), http.StatusBadRequest).Description
+	if want := "console at https://" + consoleHost + "/console/"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want it to end in %q", got, want)
+	}
+}
+
+func TestSCIMNamesakeWithADomain(t *testing.T) {
+	lane.Integration(t)
+	for subjects, status := range map[bool]int{false: 409, true: 201} {
+		s := newSCIMTeamTest(t, func(c *datadir.OIDCConfig) { c.SCIMExternalIDIsSubject = subjects })
+		s.login(newSCIMAccount("sub-mia", "mia", "eng"), 200)
+		s.do("POST /Users", `{`+scimUser+`"userName":"mia@example.org","externalId":"unrelated"}`, status)
 	}
 }
 

@@ -165,6 +165,7 @@ func (a *scimAccount) Claims(_ []string, claims *mockoidc.IDTokenClaims) (jwt.Cl
 type scimLogin struct {
 	AccessToken string `json:"access_token"`
 	Error       string
+	Description string `json:"error_description"`
 	Creto       struct{ Person string }
 }
 

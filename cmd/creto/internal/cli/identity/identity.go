@@ -46,6 +46,7 @@ type identityView struct {
 	Roles            []string         `json:"roles"`
 	RegisteredBy     string           `json:"registered_by,omitempty" table:"identity"`
 	Unconfirmed      bool             `json:"unconfirmed,omitempty"`
+	Deactivated      bool             `json:"deactivated,omitempty" table:"-"` // by the identity provider; only in show
 	Read             *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 
@@ -357,6 +358,9 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 				if typ := before.GetType(); typ != "" && key == "" { // a name can belong to another kind of identity than the caller meant
 					env.Infof("%s %s is now %s", typ, id, map[string]string{"suspend": "suspended", "resume": "active", "revoke": "revoked"}[verb])
 					noteJoined(ctx, env, w, id)
+					if kind == registry.KindResume {
+						noteDeactivated(ctx, env, w.Client, w.Tenant(), before, 0)
+					}
 				}
 				if kind != registry.KindResume && hasRole(before, roles.Registrar) {
 					noteFormerRegistrar(env, id)
@@ -402,6 +406,7 @@ func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
 					return err
 				}
 				v[0].Read = cmdenv.ReadOf(r.GetRead())
+				v[0].Deactivated = noteDeactivated(ctx, env, cl, nhi.ID(tenant), r.GetIdentity(), asOf)
 				return env.PrintObject(v[0])
 			})
 		},
