@@ -38,6 +38,7 @@ func TestMCPWithKeycloak(t *testing.T) {
 		serveAt(t, "127.0.0.1:7302", whoamiServer(t, "http://127.0.0.1:7302", issuer))
 		config := strings.NewReplacer(
 			"https://wiki.example.org", "http://127.0.0.1:7301", "https://tickets.example.org", "http://127.0.0.1:7302", "https://login.example.org", keycloakURL,
+			"mcp_servers:", "servers:", // as the guide says for a cluster without setup
 		).Replace(FencedScript(read(t, "docs/guides/mcp-oauth.md"), "yaml"))
 		browser, err := filepath.Abs(filepath.Join(root, keycloakScripts, "browser.sh"))
 		if err != nil {
