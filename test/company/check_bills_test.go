@@ -80,7 +80,8 @@ func (c *company) heldCalls(t *testing.T) (calls []ledgerCall) {
 }
 
 // bills returns what the providers have billed, by request ID. It leaves out token counts, which are
-// free, and the gateway's own probes, which no budget pays for. Month end reconciles those.
+// free, and the gateway's own probes, which no budget pays for. Month end reconciles those. It also leaves out
+// the calls that a restore has lost.
 func (c *company) bills() map[string]billedCall {
 	bills := map[string]billedCall{}
 	for name, p := range c.providers {
@@ -89,6 +90,9 @@ func (c *company) bills() map[string]billedCall {
 				bills[call.RequestID] = billedCall{call, name}
 			}
 		}
+	}
+	for _, id := range c.lostCalls {
+		delete(bills, id)
 	}
 	return bills
 }

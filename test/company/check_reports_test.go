@@ -78,6 +78,9 @@ func checkSetup(t *testing.T, c *company, left fault) {
 		if left.setup == "" && (r.code != 0 || !strings.Contains(output, match)) {
 			return fmt.Errorf("want %q:\n%s", match, r)
 		}
+		if left.stoppedHosts > 0 && r.code != 6 {
+			return fmt.Errorf("want exit code 6:\n%s", r)
+		}
 		if left.setup != "" && (strings.Contains(output, match) || !regexp.MustCompile(left.setup).MatchString(output)) {
 			return fmt.Errorf("want %q and no match:\n%s", left.setup, r)
 		}

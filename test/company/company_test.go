@@ -29,6 +29,9 @@ var chapters = []chapter{
 	{name: "the call is resolved", story: callIsResolved},
 	{name: "month end", story: monthEnd},
 	{name: "an investigation", story: investigation},
+	{name: "a host is replaced", story: hostIsReplaced},
+	{name: "a restore is tested", story: restoreIsTested},
+	{name: "every host is lost", story: everyHostIsLost},
 }
 
 type chapter struct {

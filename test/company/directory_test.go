@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -32,9 +31,9 @@ type object = map[string]any
 // it tells Creto about users and groups with SCIM. Its ID tokens name no groups.
 // User names are e-mail addresses, as in Entra ID and Okta. Creto sends a SCIM user's mail there.
 type directory struct {
-	company          *company
-	oidc             *mockoidc.MockOIDC
-	token, tokenFile string // for SCIM
+	company *company
+	oidc    *mockoidc.MockOIDC
+	token   string // for SCIM
 
 	groups map[string]string // SCIM IDs by name
 
@@ -44,8 +43,7 @@ type directory struct {
 func startDirectory(t *testing.T, c *company) *directory {
 	oidc, err := mockoidc.NewServer(nil)
 	expect.NoError(t, err)
-	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text(), tokenFile: c.path("scim.token")}
-	expect.NoError(t, os.WriteFile(d.tokenFile, []byte(d.token), 0o600))
+	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text()}
 	expect.NoError(t, oidc.AddMiddleware(d.identify))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	expect.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"text/template"
 	"time"
@@ -35,6 +36,9 @@ type company struct {
 	url       string // the one address of the cluster
 	tenant    string
 	hosts     []*host
+	backends  atomic.Pointer[[]*host] // hosts, for the load balancer
+	hostsMade int
+	port      int             // of the URL
 	transport *http.Transport // trusts the company's certificate
 
 	directory *directory
@@ -42,20 +46,22 @@ type company struct {
 	providers map[string]*provider.Server // by their names in the set-up file
 	wiki      *wiki.Server
 	archive   string // directory
+	backups   string // directory
 
 	teams    []string
 	people   map[string]*person // by name
 	operator *operator
 	admin    *person
 
-	evidence evidence // of the first chapter
+	evidence  evidence // of the first chapter
+	lostCalls []string // request IDs that a restore has removed from the ledger
 }
 
 // startCompany follows the deployment guide, and lets the identity provider add everybody.
 func startCompany(t *testing.T, s size) *company {
 	c := &company{
 		root: t, bin: binary(t), dir: t.TempDir(), founded: time.Now(),
-		mail: smtp.Start(t), wiki: wiki.Start(t), archive: t.TempDir(),
+		mail: smtp.Start(t), wiki: wiki.Start(t), archive: t.TempDir(), backups: t.TempDir(),
 		providers: map[string]*provider.Server{"anthropic": startProvider(t, "anthropic"), "openai": startProvider(t, "openai")},
 	}
 	c.startNetwork(t, ports.Block(t))
@@ -66,13 +72,8 @@ func startCompany(t *testing.T, s size) *company {
 
 	c.tenant = find(t, c.operator.creto(t, "setup", "creto.yaml"), `/console/oidc/(\w+)/callback`)
 	c.operator.cheapenRecoveryFile(t)
-	for _, h := range c.hosts {
-		h.install(t, filepath.Join(c.operator.home, "cluster", h.name))
-		h.start(t)
-	}
-	for _, h := range c.hosts {
-		h.awaitListener(t)
-	}
+	c.operator.storedRecovery = readFile(t, c.operator.path("creto.recovery"))
+	c.startHosts(t, c.hosts...)
 	printed := c.operator.creto(t, "setup", "creto.yaml", "--yes")
 	c.operator.exportKeys(t)
 
@@ -101,15 +102,16 @@ func (c *company) writeSetupFile(t *testing.T) {
 	var text strings.Builder
 	expect.NoError(t, file.Option("missingkey=error").Execute(&text, map[string]any{
 		"URL": c.url, "Hosts": strings.Join(hosts, ", "), "Teams": c.teams,
-		"Issuer": c.directory.oidc.Issuer(), "ClientID": c.directory.oidc.ClientID, "SCIMTokenFile": c.directory.tokenFile,
+		"Issuer": c.directory.oidc.Issuer(), "ClientID": c.directory.oidc.ClientID,
 		"Anthropic": c.providers["anthropic"].URL, "OpenAI": c.providers["openai"].URL,
-		"Guardrail": guardrail.Start(t), "Wiki": c.wiki.URL, "SMTP": c.mail.Addr, "Archive": c.archive,
+		"Guardrail": guardrail.Start(t), "Wiki": c.wiki.URL, "SMTP": c.mail.Addr, "Archive": c.archive, "Backups": c.backups,
 	}))
 	for name, text := range map[string]string{
 		"creto.yaml":    text.String(),
 		"passphrase":    recoveryPassphrase,
 		"prices.json":   string(provider.CodingPriceList()),
 		"oidc.secret":   c.directory.oidc.ClientSecret,
+		"scim.token":    c.directory.token,
 		"anthropic.key": "anthropic-key",
 		"openai.key":    "openai-key",
 		"wiki.key":      wikiKey,

@@ -4,7 +4,9 @@ package company
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -31,10 +33,7 @@ type host struct {
 func (c *company) newHost(name, addr, api string) *host {
 	h := &host{shell: c.newShell(name), name: name, addr: addr, api: api}
 	c.root.Cleanup(func() {
-		if h.server != nil {
-			_ = h.server.Process.Kill() // fails only if it has crashed, which the log shows
-			_ = h.server.Wait()
-		}
+		h.kill()
 		if c.root.Failed() {
 			c.root.Logf("end of the log of %s:\n%s", name, h.logTail())
 		}
@@ -50,6 +49,19 @@ func (c *company) runningHosts() (running []*host) {
 		}
 	}
 	return running
+}
+
+// startHosts starts a new cluster from the directories that setup has written.
+func (c *company) startHosts(t *testing.T, hosts ...*host) {
+	t.Helper()
+	for i, h := range hosts {
+		h.install(t, c.operator.path(fmt.Sprint("cluster/node", i+1)))
+		h.start(t)
+	}
+	for _, h := range hosts {
+		h.awaitListener(t)
+	}
+	c.setHosts(hosts...)
 }
 
 // install moves a node's directory from the operator's workstation to the host.
@@ -78,6 +90,23 @@ func (h *host) awaitListener(t *testing.T) {
 		}
 		return conn.Close()
 	})
+}
+
+// awaitGateway waits until the host refuses an unknown token, which takes a running gateway.
+func (h *host) awaitGateway(t *testing.T, c *company) {
+	t.Helper()
+	expect.Until(t, h.name+"'s gateway runs", func() bool {
+		return c.modelsAt(h, "unknown").claude(t, "Hello.").status == http.StatusUnauthorized
+	})
+}
+
+// kill ends the node without warning, if it runs.
+func (h *host) kill() {
+	if h.server != nil {
+		_ = h.server.Process.Kill() // fails only if it has crashed, which the log shows
+		_ = h.server.Wait()
+		h.server = nil
+	}
 }
 
 // stop stops the node as systemd would, and expects a clean exit.

@@ -24,11 +24,8 @@ import (
 // startNetwork gives each of three hosts its own loopback address, and puts a TCP load balancer at
 // the company's URL. Consecutive connections go to different hosts, as they would in production.
 func (c *company) startNetwork(t *testing.T, port int) {
-	c.url = fmt.Sprint("https://localhost:", port)
-	for i := 1; i <= 3; i++ {
-		name, ip := fmt.Sprint("node", i), fmt.Sprint("127.0.0.", 10+i)
-		c.hosts = append(c.hosts, c.newHost(name, fmt.Sprint(ip, ":", port+1), fmt.Sprint(ip, ":", port)))
-	}
+	c.url, c.port = fmt.Sprint("https://localhost:", port), port
+	c.setHosts(c.nextHost(), c.nextHost(), c.nextHost())
 	trusted := &tls.Config{RootCAs: c.writeCertificate(t), ServerName: "localhost"}
 	c.transport = &http.Transport{TLSClientConfig: trusted, DisableKeepAlives: true, ResponseHeaderTimeout: patience}
 
@@ -47,11 +44,25 @@ func (c *company) startNetwork(t *testing.T, port int) {
 	}()
 }
 
+// nextHost returns an empty machine with an unused address.
+func (c *company) nextHost() *host {
+	c.hostsMade++
+	ip := fmt.Sprint("127.0.0.", 10+c.hostsMade)
+	return c.newHost(fmt.Sprint("host", c.hostsMade), fmt.Sprint(ip, ":", c.port+1), fmt.Sprint(ip, ":", c.port))
+}
+
+// setHosts puts hosts behind the load balancer.
+func (c *company) setHosts(hosts ...*host) {
+	c.hosts = hosts
+	c.backends.Store(&hosts)
+}
+
 // forward connects a client to the first host in turn that accepts.
 func (c *company) forward(client net.Conn, turn int) {
 	defer client.Close()
-	for i := range c.hosts {
-		server, err := net.Dial("tcp", c.hosts[(turn+i)%len(c.hosts)].api)
+	hosts := *c.backends.Load()
+	for i := range hosts {
+		server, err := net.Dial("tcp", hosts[(turn+i)%len(hosts)].api)
 		if err != nil {
 			continue
 		}

@@ -3,6 +3,8 @@
 package company
 
 import (
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/internal/lib/passphrase"
@@ -17,6 +19,15 @@ type operator struct {
 	// These use keys from the recovery file. The checks read with them. A story may use them only
 	// for a task that the set-up reference lists under "Keys for rare tasks".
 	clusterAdmin, authority *shell
+	storedRecovery          string // the copy of the recovery file from the first day
+}
+
+// edit replaces a text in the set-up file.
+func (o *operator) edit(t *testing.T, from, to string) {
+	t.Helper()
+	text := readFile(t, o.path("creto.yaml"))
+	wantText(t, text, from)
+	o.write(t, "creto.yaml", strings.Replace(text, from, to, 1))
 }
 
 // cheapenRecoveryFile encrypts the file again with the lowest cost. Setup runs after every chapter,
@@ -33,6 +44,7 @@ func (o *operator) cheapenRecoveryFile(t *testing.T) {
 
 func (o *operator) exportKeys(t *testing.T) {
 	t.Helper()
+	expect.NoError(t, os.RemoveAll(o.path("keys")))
 	o.creto(t, "setup", "creto.yaml", "--export", "keys")
 	o.clusterAdmin = o.with("CRETO_CONFIG=keys/admin/config.yaml")
 	o.authority = o.with("CRETO_CONFIG=keys/authority/config.yaml")

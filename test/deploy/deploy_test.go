@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,8 @@ import (
 const (
 	deployGuide = "docs/guides/deploy.md"
 	setupPage   = "docs/reference/setup.md"
+	replacePage = "docs/runbooks/replace-a-node.md"
+	restorePage = "docs/runbooks/restore.md"
 	manualPage  = "docs/operations/manual-deployment.md"
 )
 
@@ -26,9 +29,41 @@ const (
 // provider. The model provider and Claude Code are stand-ins; test/clients runs the real client.
 func TestDeployGuide(t *testing.T) {
 	lane.System(t)
+	s := newSite(t)
+	guide, files := s.prepareGuide()
+	s.startServers(servers...)
+	s.follow(s.workstation(), read(t, "testdata/providers.sh")+withoutBucket+guide+
+		commands(t, setupPage, "sh keys")+read(t, "testdata/check-setup.sh"), files...)
+}
+
+// withoutBucket removes the guide's bucket, which TestRecoveryRunbooks has.
+const withoutBucket = "sed -i /^backups:/d creto.yaml\n"
+
+// TestRecoveryRunbooks runs the guide with backups and an archive in SeaweedFS. It then follows the
+// runbooks to replace two hosts, to test a restore, and to come back after every host is lost.
+func TestRecoveryRunbooks(t *testing.T) {
+	lane.Long(t)
+	weed, err := filepath.EvalSymlinks(lane.Program(t, cmp.Or(os.Getenv("CRETO_SEAWEEDFS"), "weed")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newSite(t)
+	guide, files := s.prepareGuide()
+	for step, page := range map[string]string{
+		"replace": replacePage, "wiped": replacePage, "test": restorePage, "restore": restorePage, "monitor": setupPage,
+	} {
+		guide += "runbook_" + step + "() {\n" + commands(t, page, "sh "+step) + "}\n"
+	}
+	s.startServers(append(servers, "192.0.2.14")...)
+	s.follow(s.workstation(), read(t, "testdata/providers.sh")+read(t, "testdata/bucket.sh")+guide+read(t, "testdata/recovery.sh"),
+		append(files, weed)...)
+}
+
+// prepareGuide returns the commands of the deployment guide, and the files that they need.
+func (s *site) prepareGuide() (script string, files []string) {
+	t := s.t
 	lane.Program(t, "openssl")
 	provider := filepath.Dir(idp.Script(t))
-	s := newSite(t)
 	// The provider's scripts find their packages by their place in the repository.
 	tools := filepath.Join(t.TempDir(), "tools")
 	s.run("mkdir", "-p", tools+"/bin", tools+"/test/internal/idp")
@@ -40,9 +75,7 @@ func TestDeployGuide(t *testing.T) {
 	guide := commands(t, deployGuide, "sh workstation")
 	const first = "creto setup creto.yaml\n"
 	guide = strings.Replace(guide, first, "creto setup creto.yaml | tee first-run.txt\n"+`"$BROWSER" redirect "$(grep -o 'https://.*/callback' first-run.txt)"`+"\n", 1)
-	s.startServers()
-	s.follow(s.workstation(), read(t, "testdata/providers.sh")+guide+commands(t, deployGuide, "sh laptop")+
-		commands(t, setupPage, "sh keys")+read(t, "testdata/check-setup.sh"), file, tools)
+	return guide + commands(t, deployGuide, "sh laptop"), []string{file, tools}
 }
 
 // TestManualDeployment runs the manual page's "sh workstation" fences on a workstation next to three
@@ -52,7 +85,7 @@ func TestManualDeployment(t *testing.T) {
 	lane.Long(t)
 	s := newSite(t)
 	install, _, _ := strings.Cut(commands(t, deployGuide, "sh workstation"), "creto setup")
-	s.startServers()
+	s.startServers(servers...)
 	result := s.follow(s.workstation(), install+commands(t, manualPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
 	s.follow(hosts.Config{Name: "auditor"}, commands(t, manualPage, "sh auditor")+read(t, "testdata/check-pack.sh"),
 		filepath.Join(result, "evidence"), filepath.Join(result, "trust.txt"))
@@ -81,7 +114,7 @@ func TestUpgradeGuide(t *testing.T) {
 	for _, step := range []string{"install", "migrate", "restart", "rollback", "finalize"} {
 		script += "guide_" + step + "() {\n" + commands(t, "docs/operations/upgrade.md", "sh "+step) + "}\n"
 	}
-	s.startServers()
+	s.startServers(servers...)
 	s.follow(s.workstation(), script+read(t, "testdata/upgrade.sh"), release, unit)
 }
 

@@ -65,11 +65,11 @@ func (s *site) boot(c hosts.Config, function string) *hosts.Host {
 	return hosts.Boot(s.t, c)
 }
 
-// startServers boots the servers and waits until they accept SSH connections.
-func (s *site) startServers() {
+// startServers boots servers and waits until they accept SSH connections.
+func (s *site) startServers(addresses ...string) {
 	s.t.Helper()
 	var started []*hosts.Host
-	for i, address := range servers {
+	for i, address := range addresses {
 		c := hosts.Config{Name: fmt.Sprintf("server%d", i+1), Share: s.t.TempDir(), Network: s.network, Address: address}
 		h := s.boot(c, "serve")
 		started = append(started, h)

@@ -2,9 +2,9 @@
 url: {{.URL}}
 hosts: [{{.Hosts}}]
 tls: {cert_file: tls.crt, key_file: tls.key}
-sign_in: {issuer: "{{.Issuer}}", client_id: "{{.ClientID}}", client_secret_file: oidc.secret}
+sign_in: {issuer: "{{.Issuer}}", client_id: "{{.ClientID}}", client_secret_file: oidc.secret, scim_token_file: scim.token}
 mail: {smtp: "{{.SMTP}}", from: creto@example.com}
-admins: [platform-lead]
+admins: [platform-lead@example.com]
 prices: prices.json
 providers:
   - name: anthropic
@@ -20,6 +20,7 @@ providers:
 mcp_servers:
   - {name: wiki, url: "{{.Wiki}}", key_file: wiki.key}
 archive: file://{{.Archive}}
+backups: file://{{.Backups}}
 roles: {auditor: [audit], finance: [fin], investigator: [secops]}
 retention: {arguments: 400d}
 
@@ -30,9 +31,12 @@ teams:
 {{- end}}
 
 node:
-  console: {oidc: [{scopes: [profile, email, groups], scim_token_file: "{{.SCIMTokenFile}}"}]}
+  console: {oidc: [{scopes: [profile, email, groups]}]}
   # The hosts share one clock. A small error leaves a busy machine more time to certify it.
   time: {max_error: 1ms}
   # A test machine may have little disk, and a TMPDIR that is too long for a socket.
   disk: {min_free_percent: -1, ballast_bytes: -1}
   listen: {admin: "off"}
+  # The stories do not wait a minute for a mail, or ten seconds for a new node's vote.
+  alerts: {after: 2s}
+  membership: {stabilization: 1s}

@@ -11,6 +11,7 @@ for deb in /mnt/debian/*.deb; do
 done
 chmod 1777 /tmp /var/tmp
 mkdir -p /etc/pam.d /etc/ssh /var/backups
+mount -t tmpfs -o mode=755 tmpfs /var/backups # the manual deployment asks for other storage there
 
 useradd --user-group --create-home --shell /bin/bash --password '*' alice
 printf '%s required pam_permit.so\n' auth account session >/etc/pam.d/sudo
