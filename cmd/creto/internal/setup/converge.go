@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/ops/backups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -36,6 +37,9 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 		return err
 	}
 	if _, err := s.settings(0); err != nil { // before any change
+		return err
+	}
+	if err := s.checkNewBucket(ctx, leader.status.GetRemoteBackup()); err != nil {
 		return err
 	}
 	var o outcome
@@ -112,6 +116,21 @@ func (s *Setup) applyMembers(ctx context.Context, m *membership, o *outcome) err
 			what, _, _ := strings.Cut(step.text, ";")
 			return fmt.Errorf("%s: %w", what, err)
 		}
+	}
+	return nil
+}
+
+// checkNewBucket refuses a bucket that the nodes would refuse only after their restart.
+func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBackupStatus) error {
+	if s.File.Backups == "" || current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
+		return nil
+	}
+	err := backups.CheckRemote(ctx, s.File.Backups)
+	if errors.Is(err, backups.ErrLocked) {
+		return s.File.ErrorAt("backups", "%v", err)
+	}
+	if err != nil {
+		s.Log("note: the bucket for backups was not checked, and a restore from this machine would fail: %v", err)
 	}
 	return nil
 }
