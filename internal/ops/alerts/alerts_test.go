@@ -189,6 +189,10 @@ func TestFailureThatCannotBeObservedDoesNotEnd(t *testing.T) {
 	w.want()
 	archive.CheckedNs = 1
 	w.want("Resolved: archive")
+	archive.Error = "the bucket does not answer" // only a warning on the first day
+	w.want("Alert: archive")
+	archive.Error = ""
+	w.want("Resolved: archive")
 }
 
 func TestFailuresThatBeginTogetherShareAMessage(t *testing.T) {

@@ -13,6 +13,12 @@ import (
 // mailedChecks are the doctor's checks whose failures are mailed, as are all expiring certificates.
 var mailedChecks = []string{"node", "gateway", "quorum", "backup", "keyring", "archive"}
 
+// failsToWrite is true of a bucket that the leader cannot use. The doctor only warns of that for hours.
+func (s *survey) failsToWrite(f doctor.Finding) bool {
+	return f.Level == doctor.Warning && f.Node == "" &&
+		(f.Check == "archive" && s.leader.GetArchive().GetError() != "" || f.Check == "backup" && s.leader.GetRemoteBackup().GetError() != "")
+}
+
 func isMailed(f doctor.Finding) bool {
 	return f.Level == doctor.Failure && slices.Contains(mailedChecks, f.Check) ||
 		f.Level != doctor.OK && (f.Check == "certificate" || f.Check == "api_tls") ||
@@ -49,7 +55,7 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 	report := &doctor.Report{Now: now, Problems: func(*cretov1.StatusResponse) []doctor.Problem { return nil }}
 	report.CheckCluster(nodes, nil)
 	for _, f := range report.Findings {
-		if key := keyOf(f); isMailed(f) {
+		if key := keyOf(f); isMailed(f) || s.failsToWrite(f) {
 			s.failing[key] = append(s.failing[key], f)
 		} else if f.Skipped {
 			s.skipped[key] = true
