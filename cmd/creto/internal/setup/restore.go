@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/ledger"
 )
 
@@ -95,7 +96,7 @@ func (s *Setup) keepRecoveryIfRunning(ctx context.Context) error {
 	if !runs {
 		return nil
 	}
-	data, err := os.ReadFile(s.recoveryPath)
+	data, err := datadir.ReadFile(s.recoveryPath, passphrase.MaxFileBytes)
 	if err != nil {
 		return err
 	}
