@@ -83,6 +83,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 	if r := o.try(t, "setup", "creto.yaml", "--yes"); r.code == 0 || !strings.Contains(r.stderr, "no backup has them yet") {
 		t.Fatalf("want the failed backup reported:\n%s", r)
 	}
+	c.admin.awaitMail(t, "Alert: backup")
 	for range 3 {
 		c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
 	}
@@ -105,7 +106,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--restore", "newest", "--yes"), "Restored ")
 	c.startHosts(t, hosts...)
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--yes"),
-		"1,000", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup")
+		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup")
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor)
 

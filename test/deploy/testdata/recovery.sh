@@ -59,7 +59,7 @@ runbook_restore 2>&1 | tee run.txt
 grep -F 'remove the tenant-admin role of contractor' run.txt
 grep -F 'set the supervision of engineering: enforce' run.txt
 grep -F 3.15 cluster/checklist.txt
-CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering | grep -F 1,000
+CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering | grep -E "1,?000"
 CRETO_CONFIG=keys/authority/config.yaml creto kill-switch clear --all
 calls
 creto setup creto.yaml 2>&1 | tee run.txt
