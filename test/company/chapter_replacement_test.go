@@ -35,6 +35,7 @@ func hostIsReplaced(t *testing.T, c *company) {
 
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--yes"),
 		"promote node2 to a voter", "The node at "+dead.addr+" is removed", "Replace your stored copy", "Wrote the backup")
+	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor) // the trust file has the new node
 }

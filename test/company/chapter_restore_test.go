@@ -104,9 +104,11 @@ func everyHostIsLost(t *testing.T, c *company) {
 		o.edit(t, c.hosts[i].addr, h.addr)
 	}
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--restore", "newest", "--yes"), "Restored ")
+	o.cheapenRecoveryFile(t)
 	c.startHosts(t, hosts...)
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--yes"),
 		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup")
+	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor)
 
@@ -117,8 +119,10 @@ func everyHostIsLost(t *testing.T, c *company) {
 		}
 	}
 	checklist := readFile(t, o.path("cluster/checklist.txt"))
-	t.Log(checklist)
-	wantText(t, checklist, address(leaver.name), provider.Dollars(lostCost))
+	wantText(t, checklist, "SCIM deactivated "+address(leaver.name))
+	if got := billionths(t, find(t, checklist, `account ada-agent \(\w+\): ([\d.]+) USD, model calls: 3`)); got != lostCost {
+		t.Fatalf("want %s USD of lost spend in:\n%s", provider.Dollars(lostCost), checklist)
+	}
 
 	// Agents stay stopped until the lost changes are repeated.
 	for _, h := range hosts {
