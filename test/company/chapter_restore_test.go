@@ -120,6 +120,9 @@ func everyHostIsLost(t *testing.T, c *company) {
 	}
 	checklist := readFile(t, o.path("cluster/checklist.txt"))
 	wantText(t, checklist, "SCIM deactivated "+address(leaver.name))
+	if strings.Contains(checklist, "read token") {
+		t.Fatalf("want none of setup's own tokens in:\n%s", checklist)
+	}
 	if got := billionths(t, find(t, checklist, `account ada-agent \(\w+\): ([\d.]+) USD, model calls: 3`)); got != lostCost {
 		t.Fatalf("want %s USD of lost spend in:\n%s", provider.Dollars(lostCost), checklist)
 	}
@@ -136,7 +139,8 @@ func everyHostIsLost(t *testing.T, c *company) {
 	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
 	c.modelsAt(hosts[0], leaver.token).claude(t, "Hello.").want(t, http.StatusUnauthorized)
 	c.modelsAt(hosts[1], ada.token).claude(t, "Hello.").wantAnswer(t)
-	eve := c.people["eve"]
+	eve, mia := c.people["eve"], c.people["mia"]
 	eve.login(t)
-	eve.runClaude(t).wantWaits(t, forcePush)
+	mia.signIn(t)
+	mia.decide(t, eve.runClaude(t).wantWaits(t, forcePush), "deny")
 }

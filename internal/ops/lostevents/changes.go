@@ -153,6 +153,8 @@ func (c *changes) format(value any, format string) (text string, known bool) {
 			return text, false
 		}
 		return c.format(token.Agent, "identity")
+	case "reader": // each run of setup adds and revokes one
+		return text, slices.ContainsFunc(ledger.ReadTokens(c.view), func(t ledger.ReadTokenInfo) bool { return t.ID == digest })
 	case "link":
 		link, err := registry.ResolveLink(identities, nhi.LinkID(digest), size)
 		if err != nil {

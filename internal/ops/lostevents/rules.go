@@ -105,7 +105,7 @@ var rules = map[string]func(*event) rule{
 	ledger.KindEraseTenant:  always("Erased the tenant", "creto erase tenant {tenant}"),
 
 	ledger.KindRoleSet:         roleRule,
-	ledger.KindReadTokenRemove: always("Revoked a read token", "creto token revoke {token}"),
+	ledger.KindReadTokenRemove: ifKnown("Revoked the read token {token:reader}", "creto token revoke {token}"),
 	ledger.KindVoid: ifKnown("Found an invalid signature[, and suspended {suspended:identity}]",
 		"investigate it[, and run creto identity suspend {suspended}]"),
 	ledger.KindHoldSet: legalHold, ledger.KindHoldRelease: legalHold,
