@@ -62,7 +62,7 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 	if err := s.saveTrust(ctx, client, leader.status); err != nil {
 		return err
 	}
-	backupErr := s.backUp(ctx, client, leader.status.GetRemoteBackup(), &o)
+	backupErr := s.backUp(ctx, leader.status.GetRemoteBackup(), &o)
 	return errors.Join(s.report(ctx, probes, members, &o), backupErr)
 }
 
@@ -136,7 +136,7 @@ func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBacku
 }
 
 // backUp has the leader write a backup if the run has changed something.
-func (s *Setup) backUp(ctx context.Context, leader *creto.Client, st *cretov1.RemoteBackupStatus, o *outcome) error {
+func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *outcome) error {
 	if s.File.Backups == "" && s.File.Node.Backup.Dir == "" {
 		s.Print("Backups stay on the hosts' data disks, and are lost with them. To store them elsewhere, add `backups` to %s.", s.File.Path)
 	}
@@ -152,7 +152,14 @@ func (s *Setup) backUp(ctx context.Context, leader *creto.Client, st *cretov1.Re
 	}
 	limited, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	r, err := cretov1.NewRemoteBackupServiceClient(leader).WriteRemoteBackup(limited, &cretov1.WriteRemoteBackupRequest{})
+	var r *cretov1.WriteRemoteBackupResponse
+	err := s.atLeader(limited, "a leader to write a backup", func(l *leaderConn) (err error) {
+		r, err = cretov1.NewRemoteBackupServiceClient(l.client).WriteRemoteBackup(limited, &cretov1.WriteRemoteBackupRequest{})
+		if now := s.probeAll(ctx, l.addr)[0]; err != nil && now.leads() && now.status.GetTerm() == l.status.GetTerm() {
+			return errors.New(status.Convert(err).Message()) // no election explains it, so do not repeat it
+		}
+		return err
+	})
 	switch {
 	case err == nil:
 		s.Log("Wrote the backup %s to %s.", r.GetName(), st.GetUrl())
