@@ -112,6 +112,12 @@ func everyHostIsLost(t *testing.T, c *company) {
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor)
 
+	// The operator's CLI has seen the lost history. It refuses the new one until its hint is followed.
+	refused := o.authority.try(t, "inference", "calls")
+	for _, path := range strings.Fields(find(t, refused.stderr, `rm -f (.+)`)) {
+		expect.NoError(t, os.RemoveAll(path))
+	}
+
 	var lostCost int64
 	for id, call := range c.bills() {
 		if _, kept := inBackup[id]; !kept {
