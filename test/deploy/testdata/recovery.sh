@@ -42,10 +42,10 @@ runbook_test
 sha256sum -c before.txt
 calls
 
-# The file changes while the bucket refuses backups, and then every host is lost.
+# The file changes while the hosts cannot store backups, and then every host is lost.
 sed -i 's/admins: \[platform-lead\]/admins: [platform-lead, contractor]/' creto.yaml
 creto setup creto.yaml --yes
-s3 -X PUT "$S3/backups?policy" -d '{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::backups/*"}]}'
+disconnect_backups
 sed -i 's/, contractor//; s/budget: 5000USD/budget: 1000USD/; s|50USD/month}|50USD/month, supervision: enforce}|' creto.yaml
 creto setup creto.yaml --yes 2>run.txt && exit 1
 grep -F 'no backup has them yet' run.txt
@@ -53,12 +53,14 @@ calls
 creto setup creto.yaml --export old-keys
 CRETO_CONFIG=old-keys/authority/config.yaml creto ledger archive
 for host in "${HOSTS[@]}"; do lose "$host"; done
-s3 -X DELETE "$S3/backups?policy"
+connect_backups
 cp stored.recovery creto.recovery
 runbook_restore 2>&1 | tee run.txt
 grep -F 'remove the tenant-admin role of contractor' run.txt
 grep -F 'set the supervision of engineering: enforce' run.txt
 grep -F 3.15 cluster/checklist.txt
+CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering 2>hint.txt && exit 1
+eval "$(grep -o 'rm -f .*' hint.txt)"
 CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering | grep -E "1,?000"
 CRETO_CONFIG=keys/authority/config.yaml creto kill-switch clear --all
 calls
