@@ -91,7 +91,7 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 		return err
 	}
 	if t.restored = !isNew && restore != "" && restore != t.state.Restore; t.restored {
-		t.printf("The cluster was restored from a backup, so the values in %s replace the backup's.", t.File.Path)
+		t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
 	}
 
 	var items []*tenantItem

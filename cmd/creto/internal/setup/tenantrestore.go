@@ -21,18 +21,21 @@ import (
 // A restore undoes what earlier runs applied, so the state file no longer tells setup's values from
 // the console's. The first run after a restore therefore lets the file win.
 
-// lastRestore identifies the ledger's last restore. It is empty if there was none.
-func lastRestore(ctx context.Context, admin *creto.Client) (string, error) {
-	r, err := cretov1.NewEventServiceClient(admin).ListEvents(ctx, &cretov1.ListEventsRequest{
-		Tenant: make([]byte, len(nhi.ID{})), Filter: &cretov1.EventFilter{Kind: ledger.KindRestored}, NewestFirst: true, PageSize: 1,
-	})
-	if err != nil {
-		return "", fmt.Errorf("read the system log: %w", err)
+// lastRestore identifies the ledger's last restore and its last recovery from quorum loss, which can
+// lose changes too. It is empty if there was neither.
+func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) {
+	for _, kind := range []string{ledger.KindRestored, ledger.KindRecovered} {
+		r, err := cretov1.NewEventServiceClient(admin).ListEvents(ctx, &cretov1.ListEventsRequest{
+			Tenant: make([]byte, len(nhi.ID{})), Filter: &cretov1.EventFilter{Kind: kind}, NewestFirst: true, PageSize: 1,
+		})
+		if err != nil {
+			return "", fmt.Errorf("read the system log: %w", err)
+		}
+		for _, e := range r.GetEvents() {
+			id += fmt.Sprintf("%.8x", sha256.Sum256(e.GetLeaf()))
+		}
 	}
-	if len(r.GetEvents()) == 0 {
-		return "", nil
-	}
-	return fmt.Sprintf("%.8x", sha256.Sum256(r.GetEvents()[0].GetLeaf())), nil
+	return id, nil
 }
 
 // planUnlistedAdmins removes the role from every person whom the file does not list, because any of
