@@ -77,7 +77,7 @@ func (s backupSource) Open(ctx context.Context, content backup.Content) (io.Read
 		return nil, err
 	}
 	if !slices.ContainsFunc(trust.Receipts, func(key verify.TrustReceiptKey) bool { return key.Node == s.identity.ID }) {
-		return nil, errors.New("this node has never been a voter, so its backups cannot be verified; they start after its promotion")
+		return nil, backups.ErrNoVote
 	}
 	return s.openBackup(ctx, content, nil)
 }

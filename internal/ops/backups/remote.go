@@ -19,6 +19,9 @@ const (
 	// backups run for at most a sixth of the time.
 	remoteInterval = time.Hour
 	slowBackup     = 10 * time.Minute
+	// takeoverAge is the age of the newest backup from which a new leader writes one at once. The last
+	// leader may have owed one, and only a write shows that the new one can use the bucket.
+	takeoverAge = 5 * time.Minute
 	// leaderPoll is how soon a node notices that it has gained or lost the leadership.
 	leaderPoll = time.Second
 )
@@ -189,13 +192,14 @@ func (r *Remote) lead(ctx context.Context) {
 
 func (r *Remote) schedule(ctx context.Context) {
 	requested := false // stays set until a requested backup has succeeded
+	elected := true    // until the first attempt has
 	for retry := firstRetry; ctx.Err() == nil; {
 		q, start := r.takeRequest(), time.Now()
 		requested = requested || q != nil
-		all, err := r.attempt(ctx, requested)
+		all, err := r.attempt(ctx, requested, elected)
 		switch {
 		case err == nil:
-			requested = false
+			requested, elected = false, false
 			q.finish(all[0], nil)
 			err = r.prune(ctx, all)
 		case ctx.Err() != nil:
@@ -215,13 +219,13 @@ func (r *Remote) schedule(ctx context.Context) {
 		r.cfg.Logger.ErrorContext(ctx, "remote backup failed", "err", err)
 		r.update(func(st *RemoteStatus) { st.Err, st.Failures = err, st.Failures+1 })
 		r.sleep(ctx, max(retry, time.Since(start))) // a long pass over the state is not repeated at once
-		retry = min(2*retry, maxRetry)
+		retry = min(2*retry, checkInterval)
 	}
 }
 
 // attempt takes a backup if one is due or requested. It returns all backups, newest first, and
 // there is at least one.
-func (r *Remote) attempt(ctx context.Context, requested bool) ([]entry, error) {
+func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry, error) {
 	ledger, err := r.cfg.Cluster.Ledger(ctx)
 	if err != nil {
 		return nil, err
@@ -241,7 +245,8 @@ func (r *Remote) attempt(ctx context.Context, requested bool) ([]entry, error) {
 	if !ledger.HasTenant {
 		return nil, ErrNoTenant
 	}
-	if !requested && !due(last, ledger) {
+	takeover := elected && time.Since(last.at) >= takeoverAge && last.took <= slowBackup
+	if !requested && !takeover && !due(last, ledger) {
 		if all[slices.IndexFunc(all, entry.complete)].restore != ledger.Restore {
 			return nil, errOtherCluster
 		}

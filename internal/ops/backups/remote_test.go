@@ -129,12 +129,19 @@ func TestRemoteSchedule(t *testing.T) {
 			t.Fatalf("got %v and %+v, want a follower", err, r.Status())
 		}
 
-		// The next leader keeps the schedule.
+		// The next leader writes a backup at once, unless the newest is recent, and then hourly.
+		for range 2 {
+			c.change(func() { c.follower = false })
+			advance(time.Minute)
+			c.wantPairs(t, 1, 2, 3)
+			c.change(func() { c.follower = true })
+			advance(time.Minute)
+		}
 		c.change(func() { c.follower = false })
-		advance(29 * time.Minute)
-		c.wantPairs(t, 1, 2)
-		advance(2 * time.Minute)
+		advance(55 * time.Minute)
 		c.wantPairs(t, 1, 2, 3)
+		advance(3 * time.Minute)
+		c.wantPairs(t, 1, 2, 3, 4)
 	})
 }
 

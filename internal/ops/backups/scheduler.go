@@ -31,6 +31,10 @@ const (
 	stopGrace = 3 * time.Second
 )
 
+// ErrNoVote is the error of [Source.Open] on a node that has never been a voter. No trust file could
+// verify its backups, so they start after its promotion.
+var ErrNoVote = errors.New("this node has never been a voter")
+
 // Source is the node that is backed up.
 type Source interface {
 	// Ready is closed once the node has joined a working cluster.
@@ -144,9 +148,12 @@ func (s *Scheduler) schedule(ctx context.Context) {
 			continue
 		}
 		at := time.Now().Truncate(time.Second)
-		if s.attempt(ctx, at) {
+		switch err := s.attempt(ctx, at); {
+		case err == nil:
 			last, retry = at, firstRetry
 			continue
+		case errors.Is(err, ErrNoVote):
+			retry = firstRetry
 		}
 		_ = ctxtime.Sleep(ctx, retry)
 		retry = min(2*retry, maxRetry, s.cfg.Every)
@@ -188,12 +195,12 @@ func (s *Scheduler) interval() time.Duration {
 	return s.cfg.Every
 }
 
-// attempt takes a backup, deletes old ones, and reports whether the backup succeeded.
-func (s *Scheduler) attempt(ctx context.Context, at time.Time) bool {
-	size, err := s.write(ctx, at)
-	written := err == nil
-	if !written && ctx.Err() != nil {
-		return false
+// attempt takes a backup, deletes old ones, and returns why no backup was written.
+func (s *Scheduler) attempt(ctx context.Context, at time.Time) error {
+	size, writeErr := s.write(ctx, at)
+	written, err := writeErr == nil, writeErr
+	if !written && (ctx.Err() != nil || errors.Is(err, ErrNoVote)) {
+		return err
 	}
 	if written {
 		s.cfg.Logger.InfoContext(ctx, "backup written and verified", "file", s.states.path(at), "bytes", size)
@@ -212,7 +219,7 @@ func (s *Scheduler) attempt(ctx context.Context, at time.Time) bool {
 	if written {
 		s.observe(at, size)
 	}
-	return written
+	return writeErr
 }
 
 // expireKeyrings deletes the node's keyrings by the erasure deadline, even if no newer backup has

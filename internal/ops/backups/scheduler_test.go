@@ -200,6 +200,21 @@ func TestPruneDeletesOnlyOwnFiles(t *testing.T) {
 	})
 }
 
+func TestNodeWithoutAVoteWaits(t *testing.T) {
+	n := newFakeNode(t)
+	synctest.Test(t, func(t *testing.T) {
+		n.open = func(backup.Content, []byte) (io.Reader, error) { return nil, ErrNoVote }
+		s, _ := start(t, n.config(t))
+		if advance(time.Minute); s.Status() != (Status{}) {
+			t.Fatalf("got %+v, want no backup and no failure", s.Status())
+		}
+		n.change(func() { n.open = nil })
+		if advance(2 * firstRetry); s.Status().Last.IsZero() {
+			t.Fatal("got no backup right after the promotion")
+		}
+	})
+}
+
 func TestFailedBackupKeepsOlderOnes(t *testing.T) {
 	n := newFakeNode(t)
 	trust := n.trust

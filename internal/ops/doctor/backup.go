@@ -144,7 +144,7 @@ func (r *Report) checkBackup(n Node) {
 	case overdue:
 		c.fail(fix, "%s, but `backup.every` is %s", newest, span(every))
 	case b.GetLastNs() == 0:
-		c.warn("wait for the first one, which the node starts once the cluster has a leader, or run `creto cluster backup`", "%s", newest)
+		c.warn("wait for the first one, which the node starts once it has a vote and a leader, or run `creto cluster backup`", "%s", newest)
 	default:
 		c.ok("%s: %s", newest, b.GetLastFile())
 	}
