@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -62,6 +64,7 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 	if err := s.saveTrust(ctx, client, leader.status); err != nil {
 		return err
 	}
+	s.reportArchive(leader.status.GetArchive(), &o)
 	backupErr := s.backUp(ctx, leader.status.GetRemoteBackup(), &o)
 	return errors.Join(s.report(ctx, probes, members, &o), backupErr)
 }
@@ -135,20 +138,17 @@ func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBacku
 	return nil
 }
 
-// backUp has the leader write a backup if the run has changed something.
+// backUp has the leader write a backup if this run has changed something, or an earlier one got none.
 func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *outcome) error {
 	if s.File.Backups == "" && s.File.Node.Backup.Dir == "" {
 		s.Print("Backups stay on the hosts' data disks, and are lost with them. To store them elsewhere, add `backups` to %s.", s.File.Path)
 	}
-	switch {
-	case st == nil: // if the file has the setting, the nodes get an update
+	owed := filepath.Join(s.dir, "backup-pending")
+	if st == nil || o.changes == 0 && st.GetError() == "" && !exists(owed) {
 		return nil
-	case o.changes == 0 && st.GetError() != "":
-		o.incomplete = true
-		s.Print("Backups to %s fail: %s", st.GetUrl(), st.GetError())
-		return nil
-	case o.changes == 0:
-		return nil
+	}
+	if err := os.WriteFile(owed, nil, 0o600); err != nil {
+		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
@@ -163,12 +163,25 @@ func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *o
 	switch {
 	case err == nil:
 		s.Log("Wrote the backup %s to %s.", r.GetName(), st.GetUrl())
+		return os.Remove(owed)
 	case limited.Err() != nil && ctx.Err() == nil:
 		s.Log("The backup to %s has not finished yet. `creto doctor` shows its result.", st.GetUrl())
-	default:
-		return fmt.Errorf("the changes are applied, but no backup has them yet: %s; the leader keeps trying", status.Convert(err).Message())
+		return os.Remove(owed)
 	}
-	return nil
+	o.incomplete = true
+	return fmt.Errorf("the changes are applied, but no backup has them yet: %s; fix that, and run setup again", status.Convert(err).Message())
+}
+
+func (s *Setup) reportArchive(st *cretov1.ArchiveStatus, o *outcome) {
+	switch {
+	case st.GetMissingObjects() > 0:
+		s.Print("Objects missing from the archive: %d. See `creto doctor`.", st.GetMissingObjects())
+	case st.GetError() != "":
+		s.Print("The archive fails: %s", st.GetError())
+	default:
+		return
+	}
+	o.incomplete = true
 }
 
 // report says how the hosts differ from the file. It fails if one that should serve calls does not.

@@ -3,6 +3,7 @@ package setup
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +22,7 @@ func (s *Setup) Export(dir string) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := makeNewDir(dir); err != nil {
 		return err
 	}
 	r := s.recovery
@@ -50,6 +51,13 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 	return err
 }
 
+func makeNewDir(dir string) error {
+	if exists(dir) {
+		return fmt.Errorf("%s already exists; delete it, or name a new directory", dir)
+	}
+	return os.Mkdir(dir, 0o700)
+}
+
 // clientConfig returns the settings with which the CLI reaches the hosts.
 func (s *Setup) clientConfig(files spiffe.Files) map[string]string {
 	return map[string]string{"addr": strings.Join(s.File.grpcAddrs(), ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key}
@@ -74,7 +82,7 @@ func (s *Setup) ExportMonitor(dir string) error {
 	}
 	files, config := datadir.SVIDFiles(dir), filepath.Join(dir, "config.yaml")
 	text, err := yamlfile.MarshalConfig(s.clientConfig(files))
-	if err := errors.Join(err, os.Mkdir(dir, 0o700)); err != nil {
+	if err := errors.Join(err, makeNewDir(dir)); err != nil {
 		return err
 	}
 	if err := errors.Join(datadir.SaveSVID(files, svid, bundle), datadir.WriteSecret(config, text)); err != nil {

@@ -66,7 +66,7 @@ func (s *Setup) updateNodes(probes []probe) (found bool, err error) {
 		}
 		if p.configSum != files.sum() {
 			stale = append(stale, i)
-		} else if p.gatewayProblem() != "" && s.release.name == "" {
+		} else if p.gatewayProblem() != "" && p.status.GetLeaderId() != "" && s.release.name == "" {
 			broken = append(broken, i)
 		}
 	}
