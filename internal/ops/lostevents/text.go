@@ -10,7 +10,8 @@ import (
 )
 
 const advice = `Events after the backup, from the archive. It lacks the system log, so changes of cluster admins and
-  nodes are unknown. Repeat the changes in order, as a tenant admin or the authority (--as).
+  nodes are unknown. Repeat the changes in order, with CRETO_AS naming the key of the authority
+  or of a tenant admin.
   Record spend before you lower a budget or close an account. It is charged to the current period,
   so skip what belongs to a period that has ended.`
 

@@ -49,20 +49,22 @@ disconnect_backups
 sed -i 's/, contractor//; s/budget: 5000USD/budget: 1000USD/; s|50USD/month}|50USD/month, supervision: enforce}|' creto.yaml
 creto setup creto.yaml --yes 2>run.txt && exit 1
 grep -F 'no backup has them yet' run.txt
+creto setup creto.yaml && exit 1
 calls
 creto setup creto.yaml --export old-keys
 CRETO_CONFIG=old-keys/authority/config.yaml creto ledger archive
 for host in "${HOSTS[@]}"; do lose "$host"; done
 connect_backups
 cp stored.recovery creto.recovery
-runbook_restore 2>&1 | tee run.txt
+runbook_restore &>run.txt || { cat run.txt; exit 1; }
 grep -F 'remove the tenant-admin role of contractor' run.txt
 grep -F 'set the supervision of engineering: enforce' run.txt
 grep -F 3.15 cluster/checklist.txt
-CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering 2>hint.txt && exit 1
+creto budget get engineering 2>hint.txt && exit 1
 eval "$(grep -o 'rm -f .*' hint.txt)"
-CRETO_CONFIG=keys/authority/config.yaml creto budget get engineering | grep -E "1,?000"
-CRETO_CONFIG=keys/authority/config.yaml creto kill-switch clear --all
+creto budget get engineering | grep -E "1,?000"
+eval "$(grep -o 'creto usage add cost_usd=3.15.*' cluster/checklist.txt)"
+creto kill-switch clear --all
 calls
 creto setup creto.yaml 2>&1 | tee run.txt
 grep -F 'the cluster matches' run.txt
