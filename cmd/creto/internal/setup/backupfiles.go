@@ -29,8 +29,10 @@ const Newest = "newest"
 type verifiedBackup struct {
 	name           string // for messages
 	state, keyring string // paths
-	trust          *verify.Trust
 	doubt          string // set if the recovery file's own keys did not verify it
+	// trust is the later of the recovery file's and the backup's own. Either can lack a node that
+	// signed the archive's last objects.
+	trust *verify.Trust
 }
 
 // openBackup finds or downloads a backup and its keyring, and verifies both.
@@ -43,22 +45,27 @@ func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifi
 	if err != nil {
 		return nil, err
 	}
-	b.trust = saved
 	err = verifyWithAny(ctx, b.state, saved)
 	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Class == verify.ClassTrust && f.Step != "ledger" {
-		if b.trust, err = trustInBackup(b.state, saved.LedgerID, filepath.Join(scratch, "lineage")); err == nil {
-			err = verifyWithAny(ctx, b.state, b.trust)
-		}
 		b.doubt = fmt.Sprintf("The nodes that signed %s are not those in %s, so one of the two is older. The backup's own log leads to "+
 			"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", b.name, s.recoveryPath)
-	}
-	if err != nil {
+	} else if err != nil {
 		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recoveryPath, err)
+	}
+	b.trust, err = trustInBackup(b.state, saved.LedgerID, filepath.Join(scratch, "lineage"))
+	if err == nil && b.doubt != "" {
+		err = verifyWithAny(ctx, b.state, b.trust)
+	}
+	if err != nil && b.doubt != "" {
+		return nil, fmt.Errorf("verify %s with the keys in its own log: %w", b.name, err)
+	} else if err != nil { // the recovery file has verified it
+		s.Log("note: cannot follow the keys in the backup's own log: %v", err)
+		b.trust = saved
 	}
 	if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
 		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recoveryPath, err)
 	}
-	if extends(saved, b.trust) { // it also verifies the archive's later objects
+	if extends(saved, b.trust) {
 		b.trust = saved
 	}
 	return b, nil
