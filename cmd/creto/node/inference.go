@@ -26,9 +26,6 @@ type InferenceGateway interface {
 	ID() nhi.ID
 	// Status describes the deployments for the console.
 	Status() *models.Status
-	// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
-	// started only because the ledger does not know its tenant or identity.
-	Problem() (cause string, unregistered bool)
 	// Done is closed once the gateway has settled its calls and stopped. Server.Run waits for that
 	// after its context ends.
 	Done() <-chan struct{}

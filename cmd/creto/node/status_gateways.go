@@ -10,6 +10,13 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// problemReporter is an [InferenceGateway] that knows its health. The status leaves out any other.
+type problemReporter interface {
+	// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
+	// started only because the ledger does not know its tenant or identity.
+	Problem() (cause string, unregistered bool)
+}
+
 // gatewayHost describes the gateways in a node.
 type gatewayHost struct{ s *Server }
 
@@ -17,8 +24,8 @@ type gatewayHost struct{ s *Server }
 // setup's second run.
 func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 	s := h.s
-	if s.opt.Inference != nil {
-		cause, unregistered := s.opt.Inference.Problem()
+	if g, ok := s.opt.Inference.(problemReporter); ok {
+		cause, unregistered := g.Problem()
 		if unregistered && h.lacksTenant(s.cfg.Inference.Tenant) {
 			cause = doctor.NoTenant
 		}
