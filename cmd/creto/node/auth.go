@@ -280,7 +280,7 @@ func listsCalls(req any) bool {
 }
 
 // listsRestores reports whether a request asks only for the records of restores. Their bodies have
-// only times and a digest, and whoever reads the log needs them to tell what it lacks.
+// only times and a digest, and readers of the log need them to find its gaps.
 func listsRestores(req any) bool {
 	r, _ := req.(*cretov1.ListEventsRequest)
 	return r.GetFilter().GetKind() == ledger.KindTenantRestored

@@ -59,7 +59,7 @@ func (r *Remote) delete(ctx context.Context, e entry) error {
 	return nil
 }
 
-// expireKeyrings deletes the ledger's keyrings by the erasure deadline, whoever wrote them, even if
+// expireKeyrings deletes the ledger's keyrings by the erasure deadline, including other nodes', even if
 // no newer backup has succeeded. It runs apart from the schedule, so that a slow backup cannot
 // delay it.
 func (r *Remote) expireKeyrings(ctx context.Context) {

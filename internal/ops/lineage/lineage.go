@@ -1,7 +1,7 @@
 // Package lineage derives a ledger's trust file from a system log that is not trusted yet.
 //
 // The ledger's ID is the hash of its genesis, which names the first admins and nodes. Every later key
-// must come in an event that an earlier one has signed. So whoever knows only the ID can authenticate
+// must come in an event that an earlier one has signed. So the ID alone is enough to authenticate
 // a backup from any time. The result is weaker than a current trust file, because it also accepts the
 // signatures of admins and nodes that were removed.
 package lineage

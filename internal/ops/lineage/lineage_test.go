@@ -67,7 +67,7 @@ func TestTrustFollowsSignedKeys(t *testing.T) {
 	wantSigner(t, f, founder.ID, founder.Key, false)
 }
 
-// Whoever writes a false backup can put any event in its log, but cannot sign it.
+// An attacker can put any event in a forged backup, but cannot sign it.
 func TestTrustRefusesForgedKeys(t *testing.T) {
 	f := ledgertest.New(t)
 	intruder := ledgertest.NewIdentity(t, "intruder", registry.Node)

@@ -36,6 +36,8 @@ type Recovery struct {
 	Founders  []datadir.PeerConfig `json:"founders"`          // the first nodes, or those of the last restore
 	OldCAs    [][]byte             `json:"old_cas,omitempty"` // certificates and keys from before a restore
 	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
+	// Restored is set by a restore, but not by one of release 0.5.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // voters returns the gRPC addresses that the voters had at the last run, sorted.

@@ -67,6 +67,7 @@ func (s *Setup) writeRestored(ctx context.Context, source string) error {
 	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: s.staging(), Nodes: s.File.nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
+		s.recovery.Restored = true
 		err = s.adopt(made.NodeIDs)
 	}
 	if err != nil {

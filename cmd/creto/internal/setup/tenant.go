@@ -90,7 +90,7 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	if err != nil {
 		return err
 	}
-	if t.restored = !isNew && restore != "" && restore != t.state.Restore; t.restored {
+	if t.restored = !isNew && t.followsRestore(restore); t.restored {
 		t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
 	}
 

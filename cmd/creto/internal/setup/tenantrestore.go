@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -21,8 +22,10 @@ import (
 // A restore undoes what earlier runs applied, so the state file no longer tells setup's values from
 // the console's. The first run after a restore therefore lets the file win.
 
+const neverRestored = "none"
+
 // lastRestore identifies the ledger's last restore and its last recovery from quorum loss, which can
-// lose changes too. It is empty if there was neither.
+// lose changes too. It returns neverRestored if there was neither.
 func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) {
 	for _, kind := range []string{ledger.KindRestored, ledger.KindRecovered} {
 		r, err := cretov1.NewEventServiceClient(admin).ListEvents(ctx, &cretov1.ListEventsRequest{
@@ -35,7 +38,13 @@ func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) 
 			id += fmt.Sprintf("%.8x", sha256.Sum256(e.GetLeaf()))
 		}
 	}
-	return id, nil
+	return cmp.Or(id, neverRestored), nil
+}
+
+// followsRestore reports whether this is the first run after a restore. Release 0.5 recorded no
+// restores, so one of its time may be long past, with changes from the console that must stay.
+func (t *tenantRun) followsRestore(last string) bool {
+	return last != neverRestored && last != t.state.Restore && (t.state.Restore != "" || t.Recovery.Restored)
 }
 
 // planUnlistedAdmins removes the role from every person whom the file does not list, because any of
