@@ -256,6 +256,9 @@ func canceled(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Ca
 func (a *attempt) upstreamError(ctx context.Context, err error) (e *wire.Error, reason string) {
 	e = temporary(http.StatusBadGateway, "upstream_error", "The response of deployment %q broke off.", a.target.Name)
 	switch {
+	case a.g.upstream.Err() != nil:
+		e.Message = "The gateway was restarted or stopped before the call finished. The provider did not fail."
+		return e, "the gateway stopped during the call"
 	case canceled(ctx):
 		return e, "the call was canceled"
 	case ctx.Err() != nil:

@@ -3,8 +3,6 @@ package inference
 import (
 	"bytes"
 	"context"
-	"crypto/hkdf"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -125,8 +123,7 @@ func (g *Gateway) dial(ctx context.Context) error {
 		return fmt.Errorf("read %s: %w", setting, err)
 	}
 	g.id = file.ID
-	// Replicas share the signing key, so each opens the IDs that another has sealed.
-	if g.idKey, err = hkdf.Key(sha256.New, g.key.Seed(), nil, "creto/inference/ids/v1", sha256.Size); err != nil {
+	if g.idKey, err = loadIDKey(c.KeyFile, g.key.Seed()); err != nil {
 		return err
 	}
 	token, err := g.config.token()
@@ -204,12 +201,20 @@ func (g *Gateway) checkCredentials(ctx context.Context) (nhi.Digest, error) {
 		return nhi.Digest{}, err
 	}
 	who, err := rpc.GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant, Id: g.id[:]})
-	if key := g.key.Public().ID(); !creto.Unavailable(err) && !bytes.Equal(who.GetIdentity().GetKeyId(), key[:]) {
+	if key := g.key.Public().ID(); !creto.Unavailable(err) && !bytes.Equal(who.GetIdentity().GetKeyId(), key[:]) && !g.keyInOverlap(ctx) {
 		err = fmt.Errorf("%s is not the current key of a gateway in tenant %s", g.config.Cluster.KeyFile, g.tenant)
 	}
 	var id nhi.Digest
 	copy(id[:], t.GetLedgerId())
 	return id, err
+}
+
+// keyInOverlap reports whether the gateway's key was rotated but still signs. A replica must be able
+// to start with it until it gets the new one.
+func (g *Gateway) keyInOverlap(ctx context.Context) bool {
+	id := g.key.Public().ID()
+	key, err := cretov1.NewIdentityServiceClient(g.client).GetKey(ctx, &cretov1.GetKeyRequest{Tenant: g.tenant[:], KeyId: id[:]})
+	return err == nil && bytes.Equal(key.GetOwner(), g.id[:]) && key.GetRevokedIndex() == 0 && key.GetUntilNs() > key.GetRead().GetTimeNs()
 }
 
 // URL returns a separate gateway's base URL for OpenAI clients. It ends in /v1.

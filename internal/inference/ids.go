@@ -1,14 +1,42 @@
 package inference
 
 import (
+	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/nhi"
 )
 
 const sealLength = 1 + 2*10 // an underscore and 80 bits in hex
+
+// IDKeySuffix, added to the name of a gateway's key file, names an optional file with the key that
+// seals IDs. It keeps stored conversations usable after the signing key is rotated.
+const IDKeySuffix = ".ids"
+
+// DeriveIDKey returns the key that seals IDs without that file. Replicas share the signing key, so
+// each opens the IDs that another has sealed.
+func DeriveIDKey(signingSeed []byte) ([]byte, error) {
+	return hkdf.Key(sha256.New, signingSeed, nil, "creto/inference/ids/v1", sha256.Size)
+}
+
+func loadIDKey(keyFile string, signingSeed []byte) ([]byte, error) {
+	key, err := boundedfile.Read(keyFile+IDKeySuffix, sha256.Size)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return DeriveIDKey(signingSeed)
+	case err != nil:
+		return nil, err
+	case len(key) != sha256.Size:
+		return nil, fmt.Errorf("%s has %d bytes, not %d; run `creto setup` to replace it", keyFile+IDKeySuffix, len(key), sha256.Size)
+	}
+	return key, nil
+}
 
 // sealedIDs binds the IDs of a provider's stored responses to one agent and one deployment. All
 // agents share the provider's key, so any of them could otherwise read another's conversation.

@@ -15,21 +15,23 @@ import (
 
 // Reload applies the deployments, aliases and token of the configuration that load returns, and
 // logs the result. After an error nothing has changed. Running calls keep their deployments. Calls
-// of Reload must not overlap.
-func (g *Gateway) Reload(ctx context.Context, load func() (*Config, error)) {
+// of Reload must not overlap. needsRestart is true if another setting has changed too.
+func (g *Gateway) Reload(ctx context.Context, load func() (*Config, error)) (needsRestart bool, err error) {
 	c, err := load()
 	if err == nil {
 		err = g.apply(ctx, c)
 	}
+	defer g.telemetry.Reloaded(err == nil)
 	if err != nil {
 		g.log.Error("reload failed; keeping the previous configuration", "err", err)
-	} else {
-		g.log.Info("reloaded the configuration", "deployments", len(c.Deployments), "aliases", len(c.Aliases))
-		if names := needRestart(g.config, c); len(names) > 0 {
-			g.log.Warn("some changed settings need a restart", "settings", strings.Join(names, ","))
-		}
+		return false, err
 	}
-	g.telemetry.Reloaded(err == nil)
+	g.log.Info("reloaded the configuration", "deployments", len(c.Deployments), "aliases", len(c.Aliases))
+	names := needRestart(g.config, c)
+	if len(names) > 0 {
+		g.log.Warn("some changed settings need a restart", "settings", strings.Join(names, ","))
+	}
+	return len(names) > 0, nil
 }
 
 func (g *Gateway) apply(ctx context.Context, c *Config) error {

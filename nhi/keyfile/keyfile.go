@@ -127,13 +127,21 @@ func writeEncrypted(path, passphrase string, k Key, logN int) error {
 // WritePlain creates path with k in the open, mode 0600. It is for development
 // and for machines whose disk is the protection.
 func WritePlain(path string, k Key) error {
-	plain, err := encode(k)
+	text, err := EncodePlain(k)
 	if err != nil {
 		return fmt.Errorf("write key file: %w", err)
 	}
-	text := base64.StdEncoding.AppendEncode([]byte(plainHeader), plain)
-	clear(plain)
-	return create(path, append(text, '\n'))
+	return create(path, text)
+}
+
+// EncodePlain returns the content of the file that WritePlain writes.
+func EncodePlain(k Key) ([]byte, error) {
+	plain, err := encode(k)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(plain)
+	return append(base64.StdEncoding.AppendEncode([]byte(plainHeader), plain), '\n'), nil
 }
 
 // Read reads a key file of either form and says whether it was encrypted. The

@@ -101,6 +101,7 @@ var once = map[string]bool{
 	cretov1.ClusterService_ChangeMember_FullMethodName:       true,
 	cretov1.ClusterService_TransferLeadership_FullMethodName: true,
 	cretov1.ClusterService_SetClock_FullMethodName:           true,
+	cretov1.ClusterService_Drain_FullMethodName:              true,
 	cretov1.MaintenanceService_Finalize_FullMethodName:       true,
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/httpdrain"
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
 	"github.com/creto-systems/creto/internal/access/connection"
 	"github.com/creto-systems/creto/internal/access/oauth"
@@ -39,6 +40,7 @@ type api struct {
 	grpc  *grpc.Server
 	inner *bufconn.Listener
 	conn  *grpc.ClientConn
+	calls httpdrain.Drain
 
 	mcp         *mcpgateway.Gateway // nil if the node has none
 	connections *connection.Service

@@ -29,11 +29,18 @@ func drained(method string) bool {
 
 // Drain hands the leadership over first, so that what follows disturbs nobody, then refuses clients' calls and waits for those
 // under way. Streams end, and their clients continue on another node.
-func (c *clusterService) Drain(ctx context.Context, _ *cretov1.DrainRequest) (*cretov1.DrainResponse, error) {
+func (c *clusterService) Drain(ctx context.Context, req *cretov1.DrainRequest) (*cretov1.DrainResponse, error) {
 	s := c.s
 	leader, err := s.elsewhere(ctx)
 	if err != nil {
 		return nil, err
+	}
+	running := 0
+	if wait := time.Duration(req.GetWaitNs()); wait > 0 {
+		running = gatewayHost{s}.drain(ctx, time.Duration(req.GetDelayNs()), wait)
+		if err := ctx.Err(); err != nil { // refusing RPCs now would fail the MCP calls that still run
+			return nil, err
+		}
 	}
 	s.health.SetServingStatus(healthService, healthpb.HealthCheckResponse_NOT_SERVING)
 	s.serving.Store(false)
@@ -46,7 +53,7 @@ func (c *clusterService) Drain(ctx context.Context, _ *cretov1.DrainRequest) (*c
 		return nil, &Error{Kind: KindUnavailable, Message: "calls are still in progress", Hint: "retry after the remaining calls finish", Cause: ctx.Err()}
 	}
 	s.log.InfoContext(ctx, "drained", "leader", leader)
-	return &cretov1.DrainResponse{LeaderId: leader}, nil
+	return &cretov1.DrainResponse{LeaderId: leader, RunningCalls: uint32(running)}, nil
 }
 
 // elsewhere returns the id of another node that leads, empty if there can be none.

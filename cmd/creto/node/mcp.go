@@ -49,7 +49,7 @@ func (h mcpHost) newGateway(ctx context.Context, conn grpc.ClientConnInterface, 
 		}
 	}
 	g := mcpgateway.New(ctx, s.cfg.Path(datadir.MCPDir), o)
-	g.Reload(h.loadConfig)
+	_ = g.Reload(h.loadConfig) // it logs the error
 	return g
 }
 
@@ -65,17 +65,11 @@ func (h mcpHost) gateway() *mcpgateway.Gateway {
 	return h.s.api.mcp
 }
 
-// run reloads the gateway's file on each signal.
+// run stops the gateway of a node that has failed.
 func (h mcpHost) run(ctx context.Context) error {
-	for {
-		select {
-		case <-h.s.opt.Reload:
-			h.gateway().Reload(h.loadConfig)
-		case <-ctx.Done():
-			h.gateway().Stop() // if the node failed, it has not been stopped yet
-			return nil
-		}
-	}
+	<-ctx.Done()
+	h.gateway().Stop()
+	return nil
 }
 
 // stop lets running calls finish, for which they need the node. New ones go to other nodes meanwhile.

@@ -29,13 +29,13 @@ const maxPromoteLag = 1024
 type clusterService struct {
 	cretov1.UnsafeClusterServiceServer
 	s         *Server
-	configSum string // of node.yaml when the node started
-	fromSetup bool   // setup wrote that file
+	fromSetup bool // setup wrote node.yaml
 }
 
 // Status says what this node knows of the cluster.
 func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (*cretov1.StatusResponse, error) {
-	header := metadata.Pairs(datadir.ConfigSumHeader, c.configSum, doctor.SetupHeader, strconv.FormatBool(c.fromSetup))
+	configSum, reload := c.s.opt.loaded.get()
+	header := metadata.Pairs(datadir.ConfigSumHeader, configSum, doctor.SetupHeader, strconv.FormatBool(c.fromSetup))
 	_ = grpc.SetHeader(ctx, header) // fails for callers in this process
 	s := c.s
 	st := s.raft.State()
@@ -47,7 +47,8 @@ func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (
 	}
 	resp.WitnessedEpoch, resp.Witnesses = s.witnessed().Size, s.witnessStatus()
 	resp.Audit = s.auditStatus()
-	resp.FirstIndex, resp.DiskFreeBytes, resp.Unproven, resp.Draining = st.FirstIndex, st.DiskFree, s.unproven.Load(), s.drains.On()
+	resp.FirstIndex, resp.DiskFreeBytes, resp.Unproven = st.FirstIndex, st.DiskFree, s.unproven.Load()
+	resp.Draining, resp.Reload = s.drains.On() || gatewayHost{s}.draining(), reload
 	resp.HeldStates = uint32(s.pins.Held())
 	s.addHostStatus(resp, st)
 	if p := s.fetcher.Progress(); p != nil {

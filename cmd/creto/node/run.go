@@ -63,6 +63,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("node key", s.watchNodeKey)
 	task("vault tokens", func(ctx context.Context) error { return renewVaultTokens(ctx, s.identity.KEKs, s.log) })
 	task("api certificate", s.watchAPICertificate)
+	task("reload", gatewayHost{s}.runReloads)
 	task("anchors", s.anchors.Run)
 	task("consensus time", func(ctx context.Context) error { return s.time.Run(ctx, s.raft) })
 	task("peers' certificates", s.standing.run)

@@ -55,6 +55,9 @@ func (s *Server) register() error {
 	if err != nil {
 		return err
 	}
+	if s.opt.loaded == nil {
+		s.opt.loaded = &loadedConfig{startSum: s.cfg.StartSum(), sum: s.cfg.FileSum(), reload: new(cretov1.ReloadStatus)}
+	}
 	td := s.identity.Genesis.TrustDomain
 	known := func(p spiffe.Principal) error {
 		if p.TrustDomain != td {
@@ -137,6 +140,7 @@ func (s *Server) register() error {
 		if s.opt.Inference != nil {
 			s.api.http.Handler = mountInference(s.opt.Inference, s.api.http.Handler)
 		}
+		s.api.http.Handler = gatewayHost{s}.countCalls(s.api.http.Handler)
 	}
 	if s.listeners.Metrics != nil {
 		s.metricsS = s.httpServer(s.metricsHandler())
@@ -174,7 +178,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterNameServiceServer(g, s.names)
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})
 	cretov1.RegisterArchiveServiceServer(g, &archiveService{s: s})
-	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, configSum: s.cfg.FileSum(), fromSetup: s.cfg.FromSetup()})
+	cretov1.RegisterClusterServiceServer(g, &clusterService{s: s, fromSetup: s.cfg.FromSetup()})
 	cretov1.RegisterCertificateServiceServer(g, &certificateService{s: s})
 	cretov1.RegisterMaintenanceServiceServer(g, &maintenanceService{s: s})
 	cretov1.RegisterRemoteBackupServiceServer(g, s.remoteBackups)
@@ -239,7 +243,13 @@ func (s *Server) serve(task func(string, func(context.Context) error)) {
 		if !s.cfg.PlainAPI {
 			l = tls.NewListener(l, s.apiTLS())
 		}
-		task("api listener", func(context.Context) error { return s.stopped(s.api.http.Serve(l)) })
+		task("api listener", func(context.Context) error {
+			err := s.api.http.Serve(l)
+			if s.api.calls.Closed() {
+				return nil
+			}
+			return s.stopped(err)
+		})
 	}
 	if s.metricsS != nil {
 		l := limit(s.listeners.Metrics)
@@ -289,6 +299,10 @@ func (s *Server) metricsHandler() http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if (gatewayHost{s}).draining() {
+			http.Error(w, "the node is draining", http.StatusServiceUnavailable)
+			return
+		}
 		if !s.serving.Load() {
 			http.Error(w, "no writable leader is known, or the genesis is not applied yet", http.StatusServiceUnavailable)
 			return

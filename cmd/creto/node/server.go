@@ -73,13 +73,15 @@ type Options struct {
 	Listeners Listeners
 	// Inference is the gateway that Config.Inference describes. The caller runs it.
 	Inference InferenceGateway
-	// Reload makes the MCP gateway read its file again.
+	// Reload makes the node read its gateways' files and its api_tls certificate again.
 	Reload <-chan os.Signal
 
 	// dev is the development cluster that the node belongs to, if any.
 	dev *Dev
 	// drains is kept across Restart, so that a drained node stays drained.
 	drains *admission.Drain
+	// loaded is set by the first New.
+	loaded *loadedConfig
 	// transferStage is told as each stage of a transfer of state ends, and an error of it ends the process there, as far as a test can.
 	transferStage func(stage string) error
 	// editLedger changes how the ledger is opened, for tests in which its disk fails.

@@ -22,6 +22,8 @@ import (
 
 const (
 	startInterval = time.Second
+	// rejoinTime is how long after its start a node can take to find the leader and catch up.
+	rejoinTime = 20 * time.Second
 	// drainTime must leave room for the node's own shutdown in the stop timeout of creto.service.
 	drainTime = 30 * time.Second
 )
@@ -30,9 +32,10 @@ var readyMetric = prometheus.NewDesc("creto_inference_ready", "1 if the gateway 
 
 // Gateway implements node.Gateway. It outlives the node's restarts within the process.
 type Gateway struct {
-	config string
-	node   inference.Node
-	log    *slog.Logger
+	config  string
+	node    inference.Node
+	log     *slog.Logger
+	created time.Time
 
 	running  atomic.Pointer[inference.Gateway]
 	cause    atomic.Pointer[error] // of the last failed start
@@ -45,34 +48,38 @@ type Gateway struct {
 // New returns a gateway with the given configuration file. It sets node.Dial itself.
 func New(config string, node inference.Node, log *slog.Logger) *Gateway {
 	g := &Gateway{config: config, node: node, log: log.With("component", "inference"), started: make(chan struct{}), done: make(chan struct{})}
-	g.node.Dial = g.dial
+	g.node.Dial, g.created = g.dial, time.Now()
 	g.cause.Store(new(error))
 	return g
 }
 
-// Run starts the gateway as soon as it can, and reloads its configuration on each signal. When ctx
-// ends, running calls get time to finish and are settled.
-func (g *Gateway) Run(ctx context.Context, reload <-chan os.Signal) {
+// Run starts the gateway as soon as it can. When ctx ends, running calls get time to finish and are
+// settled.
+func (g *Gateway) Run(ctx context.Context) {
 	defer close(g.done)
-	running := g.start(ctx, reload)
+	running := g.start(ctx)
 	if running == nil {
 		return
 	}
 	g.running.Store(running)
 	close(g.started)
 	g.log.Info("the inference gateway is serving", "path", "/inference/v1")
-	for ctx.Err() == nil {
-		select {
-		case <-reload:
-			running.Reload(ctx, g.load)
-		case <-ctx.Done():
-		}
-	}
+	<-ctx.Done()
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
 	defer cancel()
 	if err := running.Close(drain); err != nil {
 		g.log.Error("cannot close the inference gateway", "err", err)
 	}
+}
+
+// Reload reads the configuration again, as [inference.Gateway.Reload] does. A gateway that has not
+// started needs a restart, because an attempt with the previous file can be under way.
+func (g *Gateway) Reload(ctx context.Context) (needsRestart bool, err error) {
+	if running := g.running.Load(); running != nil {
+		return running.Reload(ctx, g.load)
+	}
+	_, err = g.load()
+	return true, err
 }
 
 // Done is closed when Run returns.
@@ -83,7 +90,7 @@ func (g *Gateway) load() (*inference.Config, error) {
 }
 
 // start returns nil if ctx ends first. It logs a cause only when it changes.
-func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.Gateway {
+func (g *Gateway) start(ctx context.Context) *inference.Gateway {
 	for ctx.Err() == nil {
 		c, err := g.load()
 		if err != nil {
@@ -99,7 +106,6 @@ func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.
 		}
 		select {
 		case <-time.After(startInterval):
-		case <-retry:
 		case <-ctx.Done():
 		}
 	}
@@ -110,9 +116,13 @@ func (g *Gateway) start(ctx context.Context, retry <-chan os.Signal) *inference.
 // the next attempt to start, so that it succeeds right after setup or a restart.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if g.running.Load() == nil && r.Method == http.MethodPost {
+		patience := 3 * startInterval
+		if *g.cause.Load() == nil { // the first attempt still waits for the ledger
+			patience = max(patience, rejoinTime-time.Since(g.created))
+		}
 		select {
 		case <-g.started:
-		case <-time.After(3 * startInterval):
+		case <-time.After(patience):
 		case <-r.Context().Done():
 		}
 	}

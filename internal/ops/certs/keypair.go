@@ -48,19 +48,24 @@ func (p *KeyPair) TLS() *tls.Config {
 // nil error. Invalid files are reported and leave the previous certificate in use.
 func (p *KeyPair) Watch(ctx context.Context, report func(error)) error {
 	return watchFiles(ctx, func() {
-		next, err := p.read()
-		switch {
-		case err != nil:
+		before := p.Leaf()
+		if err := p.Reload(); err != nil || !before.Equal(p.Leaf()) {
 			report(err)
-		case next.Leaf.Equal(p.Leaf()):
-			p.current.Store(next) // the intermediates may differ
-		case time.Now().After(next.Leaf.NotAfter):
-			report(fmt.Errorf("certificate %s expired at %s", p.certFile, next.Leaf.NotAfter.Format(time.RFC3339)))
-		default:
-			p.current.Store(next)
-			report(nil)
 		}
 	}, p.certFile, p.keyFile)
+}
+
+// Reload reads the files now. After an error, the previous certificate stays in use.
+func (p *KeyPair) Reload() error {
+	next, err := p.read()
+	if err != nil {
+		return err
+	}
+	if !next.Leaf.Equal(p.Leaf()) && time.Now().After(next.Leaf.NotAfter) {
+		return fmt.Errorf("certificate %s expired at %s", p.certFile, next.Leaf.NotAfter.Format(time.RFC3339))
+	}
+	p.current.Store(next) // even with the same leaf, the intermediates may differ
+	return nil
 }
 
 func (p *KeyPair) read() (*tls.Certificate, error) {

@@ -17,7 +17,7 @@ func (r *Report) checkGateways(n Node) {
 		c.skip("the node's binary is too old to report its gateways")
 	}
 	for _, g := range gateways {
-		fix := "run `creto setup` and apply the update that it prints; without setup, fix the cause and run `systemctl restart creto`"
+		fix := "run `creto setup` with --ssh, or apply the update that it prints; without setup, fix the cause and run `systemctl restart creto`"
 		if g.GetError() == NoTenant {
 			fix = "run `creto setup` again, which creates the tenant; without setup, correct `" + g.GetName() + ".tenant` in node.yaml"
 		}

@@ -8,7 +8,6 @@ package mcpgate
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -58,8 +57,8 @@ type Config struct {
 	Wait time.Duration
 	// Timeout limits one RPC, including retries.
 	Timeout time.Duration
-	// Drain is how long running calls can continue after the client's input ends. 0 means Timeout.
-	Drain time.Duration
+	// Drain returns how long running calls can continue after the client's input ends. nil means Timeout.
+	Drain func() time.Duration
 	Logf  func(format string, args ...any)
 
 	// The rest is optional.
@@ -139,7 +138,11 @@ func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err err
 
 	// Let running calls finish, so that their results are reported.
 	startClosing()
-	defer time.AfterFunc(cmp.Or(g.Drain, g.Timeout), stop).Stop()
+	drain := g.Timeout
+	if g.Drain != nil {
+		drain = g.Drain()
+	}
+	defer time.AfterFunc(drain, stop).Stop()
 	g.running.Wait()
 	g.abandonSuspended(ctx)
 	exitErr := closeServer()

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/access/connection"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -61,18 +62,19 @@ type Options struct {
 // Gateway is the HTTP handler for Prefix and MetadataPrefix.
 type Gateway struct {
 	Options
-	lasting  context.Context // of sessions; it never ends
-	stopping context.Context
-	stop     context.CancelFunc
-	stateDir string
-	config   atomic.Pointer[Config] // nil until a file was valid
-	problem  atomic.Pointer[string] // why the last Reload failed
-	routes   *http.ServeMux
-	upstream chargedTransport
-	relay    *relay  // nil without Peers
-	memory   *memory // set with the first config
-	metrics  *metrics
-	running  sync.WaitGroup // sessions
+	lasting   context.Context // of sessions; it never ends
+	stopping  context.Context
+	stop      context.CancelFunc
+	stateDir  string
+	config    atomic.Pointer[Config] // nil until a file was valid
+	problem   atomic.Pointer[string] // why the last Reload failed
+	routes    *http.ServeMux
+	upstream  chargedTransport
+	relay     *relay  // nil without Peers
+	memory    *memory // set with the first config
+	metrics   *metrics
+	running   sync.WaitGroup // sessions
+	longDrain atomic.Int64   // a time.Duration that extends Drain; see StopWithin
 
 	mu       sync.Mutex
 	sessions map[sessionKey]*session // the latest of each key; it may be ending
@@ -96,7 +98,7 @@ func New(ctx context.Context, stateDir string, o Options) *Gateway {
 
 // Reload applies the configuration that load returns, or logs why it keeps the current one. Only the
 // sessions of changed and removed servers end. Calls of Reload must not overlap.
-func (g *Gateway) Reload(load func() (*Config, error)) {
+func (g *Gateway) Reload(load func() (*Config, error)) error {
 	problem := "its configuration file is missing or invalid"
 	c, err := load()
 	if err == nil {
@@ -109,9 +111,10 @@ func (g *Gateway) Reload(load func() (*Config, error)) {
 		g.problem.Store(&problem)
 		g.metrics.configOK.Set(0)
 		g.Log.Error("cannot load the MCP gateway's configuration; fix it and send SIGHUP", "err", err)
-		return
+		return err
 	}
 	g.Log.Info("loaded the MCP gateway's configuration", "servers", len(c.Servers))
+	return nil
 }
 
 // serverError is the reason why a server's entry cannot be used.
@@ -185,6 +188,29 @@ func (g *Gateway) Stop() (wait func()) {
 		g.running.Wait()
 		g.upstream.CloseIdleConnections()
 	}
+}
+
+// StopWithin is Stop with a longer time than Options.Drain for the running calls. It waits for them
+// until ctx ends, and returns the number of sessions that still have one. g can be nil.
+func (g *Gateway) StopWithin(ctx context.Context, drain time.Duration) (sessions int) {
+	if g == nil {
+		return 0
+	}
+	g.longDrain.Store(int64(drain))
+	g.Stop()
+	for {
+		g.mu.Lock()
+		sessions = g.count
+		g.mu.Unlock()
+		if sessions == 0 || ctxtime.Sleep(ctx, 20*time.Millisecond) != nil {
+			return sessions
+		}
+	}
+}
+
+// drainTime is how long the calls of a session that ends now can continue.
+func (g *Gateway) drainTime() time.Duration {
+	return max(g.Drain, time.Duration(g.longDrain.Load()), time.Millisecond)
 }
 
 // add registers a session, unless there is one with its key, which it returns. Many clients leave

@@ -57,6 +57,11 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.routes.ServeHTTP(deadlineWriter{w}, r)
 }
 
+// IsCall reports whether a request is for the gateway and ends by itself, unlike a subscription.
+func IsCall(r *http.Request) bool {
+	return r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, Prefix+"/") && r.Header.Get(methodHeader) != listenMethod
+}
+
 // endpoint adds the checks and the error responses of the routes that need a token.
 func (g *Gateway) endpoint(serve func(http.ResponseWriter, *http.Request, *caller) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

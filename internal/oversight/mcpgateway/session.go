@@ -97,7 +97,7 @@ func (g *Gateway) startSession(c *caller, server *ServerConfig, stateless bool) 
 		f := newFilter(ctx, upstream, &s.callers, server)
 		err := mcpgate.Run(ctx, mcpgate.Config{
 			Cluster: &s.callers, Tenant: g.Tenant, Name: server.Name, StateDir: filepath.Join(g.stateDir, c.account),
-			Wait: config.Wait, Timeout: g.Timeout, Drain: max(g.Drain, time.Millisecond), Logf: logf,
+			Wait: config.Wait, Timeout: g.Timeout, Drain: g.drainTime, Logf: logf,
 			RequestContext: withOrigin, Ready: keys.ready, Disconnected: s.disconnected, CallTokens: server.Auth == authCreto,
 			SeparateAudience: server.SeparateAudience,
 		}, connected{s}, connected{f})

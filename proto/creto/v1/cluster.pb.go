@@ -347,7 +347,9 @@ type StatusResponse struct {
 	// Unset if the node has no backups setting.
 	RemoteBackup *RemoteBackupStatus `protobuf:"bytes,80,opt,name=remote_backup,json=remoteBackup,proto3" json:"remote_backup,omitempty"`
 	// Unset if the node sends no mail about the cluster's failures.
-	Alerts        *AlertStatus `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
+	Alerts *AlertStatus `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
+	// Unset in binaries without feature level 6.
+	Reload        *ReloadStatus `protobuf:"bytes,82,opt,name=reload,proto3" json:"reload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -704,6 +706,77 @@ func (x *StatusResponse) GetAlerts() *AlertStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetReload() *ReloadStatus {
+	if x != nil {
+		return x.Reload
+	}
+	return nil
+}
+
+// ReloadStatus is the result of the node's last SIGHUP.
+type ReloadStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of reloads that have finished since the node started.
+	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Names the file that the node refused. Empty if there is none.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// True if a setting has changed that the node reads only when it starts.
+	NeedsRestart  bool `protobuf:"varint,3,opt,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReloadStatus) Reset() {
+	*x = ReloadStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReloadStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReloadStatus) ProtoMessage() {}
+
+func (x *ReloadStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReloadStatus.ProtoReflect.Descriptor instead.
+func (*ReloadStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ReloadStatus) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ReloadStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ReloadStatus) GetNeedsRestart() bool {
+	if x != nil {
+		return x.NeedsRestart
+	}
+	return false
+}
+
 // GatewayStatus is the state of a gateway in a node.
 type GatewayStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -717,7 +790,7 @@ type GatewayStatus struct {
 
 func (x *GatewayStatus) Reset() {
 	*x = GatewayStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +802,7 @@ func (x *GatewayStatus) String() string {
 func (*GatewayStatus) ProtoMessage() {}
 
 func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +815,7 @@ func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayStatus.ProtoReflect.Descriptor instead.
 func (*GatewayStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GatewayStatus) GetName() string {
@@ -786,7 +859,7 @@ type RemoteBackupStatus struct {
 
 func (x *RemoteBackupStatus) Reset() {
 	*x = RemoteBackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +871,7 @@ func (x *RemoteBackupStatus) String() string {
 func (*RemoteBackupStatus) ProtoMessage() {}
 
 func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +884,7 @@ func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoteBackupStatus.ProtoReflect.Descriptor instead.
 func (*RemoteBackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoteBackupStatus) GetUrl() string {
@@ -892,7 +965,7 @@ type AlertStatus struct {
 
 func (x *AlertStatus) Reset() {
 	*x = AlertStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +977,7 @@ func (x *AlertStatus) String() string {
 func (*AlertStatus) ProtoMessage() {}
 
 func (x *AlertStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +990,7 @@ func (x *AlertStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlertStatus.ProtoReflect.Descriptor instead.
 func (*AlertStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AlertStatus) GetRecipients() uint32 {
@@ -957,7 +1030,7 @@ type Alert struct {
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1042,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1055,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Alert) GetKey() string {
@@ -1038,7 +1111,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1123,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1136,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ArchiveStatus) GetUrl() string {
@@ -1141,7 +1214,7 @@ type VaultTokenStatus struct {
 
 func (x *VaultTokenStatus) Reset() {
 	*x = VaultTokenStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1226,7 @@ func (x *VaultTokenStatus) String() string {
 func (*VaultTokenStatus) ProtoMessage() {}
 
 func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1239,7 @@ func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultTokenStatus.ProtoReflect.Descriptor instead.
 func (*VaultTokenStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *VaultTokenStatus) GetFile() string {
@@ -1227,7 +1300,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1312,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1325,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BackupStatus) GetEveryNs() int64 {
@@ -1335,7 +1408,7 @@ type TimeStatus struct {
 
 func (x *TimeStatus) Reset() {
 	*x = TimeStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1420,7 @@ func (x *TimeStatus) String() string {
 func (*TimeStatus) ProtoMessage() {}
 
 func (x *TimeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1433,7 @@ func (x *TimeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeStatus.ProtoReflect.Descriptor instead.
 func (*TimeStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TimeStatus) GetQuality() string {
@@ -1467,7 +1540,7 @@ type Taint struct {
 
 func (x *Taint) Reset() {
 	*x = Taint{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1552,7 @@ func (x *Taint) String() string {
 func (*Taint) ProtoMessage() {}
 
 func (x *Taint) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1565,7 @@ func (x *Taint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taint.ProtoReflect.Descriptor instead.
 func (*Taint) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Taint) GetIndex() uint64 {
@@ -1558,7 +1631,7 @@ type ClockState struct {
 
 func (x *ClockState) Reset() {
 	*x = ClockState{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1643,7 @@ func (x *ClockState) String() string {
 func (*ClockState) ProtoMessage() {}
 
 func (x *ClockState) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1656,7 @@ func (x *ClockState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockState.ProtoReflect.Descriptor instead.
 func (*ClockState) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClockState) GetNodeId() string {
@@ -1622,7 +1695,7 @@ type AuditStatus struct {
 
 func (x *AuditStatus) Reset() {
 	*x = AuditStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1707,7 @@ func (x *AuditStatus) String() string {
 func (*AuditStatus) ProtoMessage() {}
 
 func (x *AuditStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1720,7 @@ func (x *AuditStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditStatus.ProtoReflect.Descriptor instead.
 func (*AuditStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AuditStatus) GetFromEpoch() uint64 {
@@ -1693,7 +1766,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1778,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1791,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -1769,7 +1842,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1854,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1867,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinRequest) GetToken() string {
@@ -1888,7 +1961,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1973,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +1986,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinResponse) GetSvidChain() []byte {
@@ -1989,7 +2062,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2074,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2087,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -2034,7 +2107,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2119,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2132,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewResponse) GetSvidChain() []byte {
@@ -2087,7 +2160,7 @@ type PeerAddress struct {
 
 func (x *PeerAddress) Reset() {
 	*x = PeerAddress{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2172,7 @@ func (x *PeerAddress) String() string {
 func (*PeerAddress) ProtoMessage() {}
 
 func (x *PeerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2185,7 @@ func (x *PeerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAddress.ProtoReflect.Descriptor instead.
 func (*PeerAddress) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PeerAddress) GetNodeId() string {
@@ -2147,7 +2220,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2232,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2245,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeMemberRequest) GetEnvelope() *Envelope {
@@ -2199,7 +2272,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2284,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2297,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeMemberResponse) GetResult() *Result {
@@ -2249,7 +2322,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2334,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2347,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type TransferLeadershipResponse struct {
@@ -2286,7 +2359,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2371,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2384,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2322,14 +2395,19 @@ func (x *TransferLeadershipResponse) GetLeaderId() string {
 }
 
 type DrainRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, the node first closes its HTTP API to new connections, and waits this long for running
+	// model and MCP calls. Binaries without feature level 6 do not.
+	WaitNs int64 `protobuf:"varint,1,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	// With wait_ns: how long the node fails readiness checks before it refuses connections.
+	DelayNs       int64 `protobuf:"varint,2,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2419,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,20 +2432,36 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DrainRequest) GetWaitNs() int64 {
+	if x != nil {
+		return x.WaitNs
+	}
+	return 0
+}
+
+func (x *DrainRequest) GetDelayNs() int64 {
+	if x != nil {
+		return x.DelayNs
+	}
+	return 0
 }
 
 type DrainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if no other node is the leader.
-	LeaderId      string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
+	LeaderId string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
+	// With wait_ns: the model and MCP calls that were still running at its end.
+	RunningCalls  uint32 `protobuf:"varint,2,opt,name=running_calls,json=runningCalls,proto3" json:"running_calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2473,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2486,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainResponse) GetLeaderId() string {
@@ -2400,6 +2494,13 @@ func (x *DrainResponse) GetLeaderId() string {
 		return x.LeaderId
 	}
 	return ""
+}
+
+func (x *DrainResponse) GetRunningCalls() uint32 {
+	if x != nil {
+		return x.RunningCalls
+	}
+	return 0
 }
 
 type SetClockRequest struct {
@@ -2417,7 +2518,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2530,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2543,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetClockRequest) GetAdvanceNs() int64 {
@@ -2483,7 +2584,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2596,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2609,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetClockResponse) GetTimeNs() int64 {
@@ -2533,7 +2634,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2646,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2659,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type ReadIndexResponse struct {
@@ -2570,7 +2671,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2683,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2696,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadIndexResponse) GetRaftIndex() uint64 {
@@ -2619,7 +2720,7 @@ type CosignRequest struct {
 
 func (x *CosignRequest) Reset() {
 	*x = CosignRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2732,7 @@ func (x *CosignRequest) String() string {
 func (*CosignRequest) ProtoMessage() {}
 
 func (x *CosignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2745,7 @@ func (x *CosignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignRequest.ProtoReflect.Descriptor instead.
 func (*CosignRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CosignRequest) GetNodeId() string {
@@ -2695,7 +2796,7 @@ type CosignResponse struct {
 
 func (x *CosignResponse) Reset() {
 	*x = CosignResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2808,7 @@ func (x *CosignResponse) String() string {
 func (*CosignResponse) ProtoMessage() {}
 
 func (x *CosignResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2821,7 @@ func (x *CosignResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignResponse.ProtoReflect.Descriptor instead.
 func (*CosignResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CosignResponse) GetEpoch() uint64 {
@@ -2762,7 +2863,7 @@ type ObserveClockRequest struct {
 
 func (x *ObserveClockRequest) Reset() {
 	*x = ObserveClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2875,7 @@ func (x *ObserveClockRequest) String() string {
 func (*ObserveClockRequest) ProtoMessage() {}
 
 func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2888,7 @@ func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockRequest.ProtoReflect.Descriptor instead.
 func (*ObserveClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ObserveClockRequest) GetNonce() []byte {
@@ -2815,7 +2916,7 @@ type ObserveClockResponse struct {
 
 func (x *ObserveClockResponse) Reset() {
 	*x = ObserveClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2928,7 @@ func (x *ObserveClockResponse) String() string {
 func (*ObserveClockResponse) ProtoMessage() {}
 
 func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2941,7 @@ func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockResponse.ProtoReflect.Descriptor instead.
 func (*ObserveClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ObserveClockResponse) GetStatement() []byte {
@@ -2867,7 +2968,7 @@ type WitnessedRequest struct {
 
 func (x *WitnessedRequest) Reset() {
 	*x = WitnessedRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +2980,7 @@ func (x *WitnessedRequest) String() string {
 func (*WitnessedRequest) ProtoMessage() {}
 
 func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +2993,7 @@ func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedRequest.ProtoReflect.Descriptor instead.
 func (*WitnessedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WitnessedRequest) GetNote() []byte {
@@ -2910,7 +3011,7 @@ type WitnessedResponse struct {
 
 func (x *WitnessedResponse) Reset() {
 	*x = WitnessedResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3023,7 @@ func (x *WitnessedResponse) String() string {
 func (*WitnessedResponse) ProtoMessage() {}
 
 func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3036,7 @@ func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedResponse.ProtoReflect.Descriptor instead.
 func (*WitnessedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 type PinStateRequest struct {
@@ -2948,7 +3049,7 @@ type PinStateRequest struct {
 
 func (x *PinStateRequest) Reset() {
 	*x = PinStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3061,7 @@ func (x *PinStateRequest) String() string {
 func (*PinStateRequest) ProtoMessage() {}
 
 func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3074,7 @@ func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateRequest.ProtoReflect.Descriptor instead.
 func (*PinStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PinStateRequest) GetMinIndex() uint64 {
@@ -2992,7 +3093,7 @@ type PinStateResponse struct {
 
 func (x *PinStateResponse) Reset() {
 	*x = PinStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3105,7 @@ func (x *PinStateResponse) String() string {
 func (*PinStateResponse) ProtoMessage() {}
 
 func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3118,7 @@ func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateResponse.ProtoReflect.Descriptor instead.
 func (*PinStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PinStateResponse) GetManifest() []byte {
@@ -3039,7 +3140,7 @@ type StateChunkRequest struct {
 
 func (x *StateChunkRequest) Reset() {
 	*x = StateChunkRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3152,7 @@ func (x *StateChunkRequest) String() string {
 func (*StateChunkRequest) ProtoMessage() {}
 
 func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3165,7 @@ func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkRequest.ProtoReflect.Descriptor instead.
 func (*StateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StateChunkRequest) GetPin() []byte {
@@ -3097,7 +3198,7 @@ type StateChunkResponse struct {
 
 func (x *StateChunkResponse) Reset() {
 	*x = StateChunkResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3210,7 @@ func (x *StateChunkResponse) String() string {
 func (*StateChunkResponse) ProtoMessage() {}
 
 func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3223,7 @@ func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkResponse.ProtoReflect.Descriptor instead.
 func (*StateChunkResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StateChunkResponse) GetData() []byte {
@@ -3141,7 +3242,7 @@ type ReleaseStateRequest struct {
 
 func (x *ReleaseStateRequest) Reset() {
 	*x = ReleaseStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3254,7 @@ func (x *ReleaseStateRequest) String() string {
 func (*ReleaseStateRequest) ProtoMessage() {}
 
 func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3267,7 @@ func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReleaseStateRequest) GetPin() []byte {
@@ -3184,7 +3285,7 @@ type ReleaseStateResponse struct {
 
 func (x *ReleaseStateResponse) Reset() {
 	*x = ReleaseStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3297,7 @@ func (x *ReleaseStateResponse) String() string {
 func (*ReleaseStateResponse) ProtoMessage() {}
 
 func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,7 +3310,7 @@ func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type DisputeRequest struct {
@@ -3223,7 +3324,7 @@ type DisputeRequest struct {
 
 func (x *DisputeRequest) Reset() {
 	*x = DisputeRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +3336,7 @@ func (x *DisputeRequest) String() string {
 func (*DisputeRequest) ProtoMessage() {}
 
 func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +3349,7 @@ func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeRequest.ProtoReflect.Descriptor instead.
 func (*DisputeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DisputeRequest) GetTenant() []byte {
@@ -3276,7 +3377,7 @@ type DisputeResponse struct {
 
 func (x *DisputeResponse) Reset() {
 	*x = DisputeResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3389,7 @@ func (x *DisputeResponse) String() string {
 func (*DisputeResponse) ProtoMessage() {}
 
 func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3402,7 @@ func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeResponse.ProtoReflect.Descriptor instead.
 func (*DisputeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DisputeResponse) GetVoid() bool {
@@ -3348,7 +3449,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xe9\r\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\x99\x0e\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3401,7 +3502,12 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\aarchive\x18N \x01(\v2\x17.creto.v1.ArchiveStatusR\aarchive\x123\n" +
 	"\bgateways\x18O \x03(\v2\x17.creto.v1.GatewayStatusR\bgateways\x12A\n" +
 	"\rremote_backup\x18P \x01(\v2\x1c.creto.v1.RemoteBackupStatusR\fremoteBackup\x12-\n" +
-	"\x06alerts\x18Q \x01(\v2\x15.creto.v1.AlertStatusR\x06alerts\"9\n" +
+	"\x06alerts\x18Q \x01(\v2\x15.creto.v1.AlertStatusR\x06alerts\x12.\n" +
+	"\x06reload\x18R \x01(\v2\x16.creto.v1.ReloadStatusR\x06reload\"_\n" +
+	"\fReloadStatus\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12#\n" +
+	"\rneeds_restart\x18\x03 \x01(\bR\fneedsRestart\"9\n" +
 	"\rGatewayStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\x8b\x02\n" +
@@ -3543,10 +3649,13 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\"\x1b\n" +
 	"\x19TransferLeadershipRequest\"9\n" +
 	"\x1aTransferLeadershipResponse\x12\x1b\n" +
-	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\x0e\n" +
-	"\fDrainRequest\",\n" +
+	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"T\n" +
+	"\fDrainRequest\x12 \n" +
+	"\await_ns\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06waitNs\x12\"\n" +
+	"\bdelay_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\adelayNs\"Q\n" +
 	"\rDrainResponse\x12\x1b\n" +
-	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"y\n" +
+	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12#\n" +
+	"\rrunning_calls\x18\x02 \x01(\rR\frunningCalls\"y\n" +
 	"\x0fSetClockRequest\x12\x1d\n" +
 	"\n" +
 	"advance_ns\x18\x01 \x01(\x03R\tadvanceNs\x12\x16\n" +
@@ -3631,115 +3740,117 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
 	(*StateTransfer)(nil),              // 2: creto.v1.StateTransfer
 	(*StatusResponse)(nil),             // 3: creto.v1.StatusResponse
-	(*GatewayStatus)(nil),              // 4: creto.v1.GatewayStatus
-	(*RemoteBackupStatus)(nil),         // 5: creto.v1.RemoteBackupStatus
-	(*AlertStatus)(nil),                // 6: creto.v1.AlertStatus
-	(*Alert)(nil),                      // 7: creto.v1.Alert
-	(*ArchiveStatus)(nil),              // 8: creto.v1.ArchiveStatus
-	(*VaultTokenStatus)(nil),           // 9: creto.v1.VaultTokenStatus
-	(*BackupStatus)(nil),               // 10: creto.v1.BackupStatus
-	(*TimeStatus)(nil),                 // 11: creto.v1.TimeStatus
-	(*Taint)(nil),                      // 12: creto.v1.Taint
-	(*ClockState)(nil),                 // 13: creto.v1.ClockState
-	(*AuditStatus)(nil),                // 14: creto.v1.AuditStatus
-	(*WitnessStatus)(nil),              // 15: creto.v1.WitnessStatus
-	(*JoinRequest)(nil),                // 16: creto.v1.JoinRequest
-	(*JoinResponse)(nil),               // 17: creto.v1.JoinResponse
-	(*RenewRequest)(nil),               // 18: creto.v1.RenewRequest
-	(*RenewResponse)(nil),              // 19: creto.v1.RenewResponse
-	(*PeerAddress)(nil),                // 20: creto.v1.PeerAddress
-	(*ChangeMemberRequest)(nil),        // 21: creto.v1.ChangeMemberRequest
-	(*ChangeMemberResponse)(nil),       // 22: creto.v1.ChangeMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 23: creto.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 24: creto.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 25: creto.v1.DrainRequest
-	(*DrainResponse)(nil),              // 26: creto.v1.DrainResponse
-	(*SetClockRequest)(nil),            // 27: creto.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 28: creto.v1.SetClockResponse
-	(*ReadIndexRequest)(nil),           // 29: creto.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),          // 30: creto.v1.ReadIndexResponse
-	(*CosignRequest)(nil),              // 31: creto.v1.CosignRequest
-	(*CosignResponse)(nil),             // 32: creto.v1.CosignResponse
-	(*ObserveClockRequest)(nil),        // 33: creto.v1.ObserveClockRequest
-	(*ObserveClockResponse)(nil),       // 34: creto.v1.ObserveClockResponse
-	(*WitnessedRequest)(nil),           // 35: creto.v1.WitnessedRequest
-	(*WitnessedResponse)(nil),          // 36: creto.v1.WitnessedResponse
-	(*PinStateRequest)(nil),            // 37: creto.v1.PinStateRequest
-	(*PinStateResponse)(nil),           // 38: creto.v1.PinStateResponse
-	(*StateChunkRequest)(nil),          // 39: creto.v1.StateChunkRequest
-	(*StateChunkResponse)(nil),         // 40: creto.v1.StateChunkResponse
-	(*ReleaseStateRequest)(nil),        // 41: creto.v1.ReleaseStateRequest
-	(*ReleaseStateResponse)(nil),       // 42: creto.v1.ReleaseStateResponse
-	(*DisputeRequest)(nil),             // 43: creto.v1.DisputeRequest
-	(*DisputeResponse)(nil),            // 44: creto.v1.DisputeResponse
-	(*ReadInfo)(nil),                   // 45: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 46: creto.v1.Envelope
-	(*Result)(nil),                     // 47: creto.v1.Result
-	(*SubmitRequest)(nil),              // 48: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 49: creto.v1.SubmitResponse
+	(*ReloadStatus)(nil),               // 4: creto.v1.ReloadStatus
+	(*GatewayStatus)(nil),              // 5: creto.v1.GatewayStatus
+	(*RemoteBackupStatus)(nil),         // 6: creto.v1.RemoteBackupStatus
+	(*AlertStatus)(nil),                // 7: creto.v1.AlertStatus
+	(*Alert)(nil),                      // 8: creto.v1.Alert
+	(*ArchiveStatus)(nil),              // 9: creto.v1.ArchiveStatus
+	(*VaultTokenStatus)(nil),           // 10: creto.v1.VaultTokenStatus
+	(*BackupStatus)(nil),               // 11: creto.v1.BackupStatus
+	(*TimeStatus)(nil),                 // 12: creto.v1.TimeStatus
+	(*Taint)(nil),                      // 13: creto.v1.Taint
+	(*ClockState)(nil),                 // 14: creto.v1.ClockState
+	(*AuditStatus)(nil),                // 15: creto.v1.AuditStatus
+	(*WitnessStatus)(nil),              // 16: creto.v1.WitnessStatus
+	(*JoinRequest)(nil),                // 17: creto.v1.JoinRequest
+	(*JoinResponse)(nil),               // 18: creto.v1.JoinResponse
+	(*RenewRequest)(nil),               // 19: creto.v1.RenewRequest
+	(*RenewResponse)(nil),              // 20: creto.v1.RenewResponse
+	(*PeerAddress)(nil),                // 21: creto.v1.PeerAddress
+	(*ChangeMemberRequest)(nil),        // 22: creto.v1.ChangeMemberRequest
+	(*ChangeMemberResponse)(nil),       // 23: creto.v1.ChangeMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 24: creto.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 25: creto.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 26: creto.v1.DrainRequest
+	(*DrainResponse)(nil),              // 27: creto.v1.DrainResponse
+	(*SetClockRequest)(nil),            // 28: creto.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 29: creto.v1.SetClockResponse
+	(*ReadIndexRequest)(nil),           // 30: creto.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),          // 31: creto.v1.ReadIndexResponse
+	(*CosignRequest)(nil),              // 32: creto.v1.CosignRequest
+	(*CosignResponse)(nil),             // 33: creto.v1.CosignResponse
+	(*ObserveClockRequest)(nil),        // 34: creto.v1.ObserveClockRequest
+	(*ObserveClockResponse)(nil),       // 35: creto.v1.ObserveClockResponse
+	(*WitnessedRequest)(nil),           // 36: creto.v1.WitnessedRequest
+	(*WitnessedResponse)(nil),          // 37: creto.v1.WitnessedResponse
+	(*PinStateRequest)(nil),            // 38: creto.v1.PinStateRequest
+	(*PinStateResponse)(nil),           // 39: creto.v1.PinStateResponse
+	(*StateChunkRequest)(nil),          // 40: creto.v1.StateChunkRequest
+	(*StateChunkResponse)(nil),         // 41: creto.v1.StateChunkResponse
+	(*ReleaseStateRequest)(nil),        // 42: creto.v1.ReleaseStateRequest
+	(*ReleaseStateResponse)(nil),       // 43: creto.v1.ReleaseStateResponse
+	(*DisputeRequest)(nil),             // 44: creto.v1.DisputeRequest
+	(*DisputeResponse)(nil),            // 45: creto.v1.DisputeResponse
+	(*ReadInfo)(nil),                   // 46: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 47: creto.v1.Envelope
+	(*Result)(nil),                     // 48: creto.v1.Result
+	(*SubmitRequest)(nil),              // 49: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 50: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	45, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
-	15, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
+	46, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	12, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
+	16, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
-	14, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
-	10, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
-	9,  // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
-	8,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
-	4,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
-	5,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
-	6,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
-	7,  // 12: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
-	13, // 13: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
-	12, // 14: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
-	20, // 15: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	46, // 16: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	47, // 17: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 18: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	16, // 19: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	18, // 20: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	21, // 21: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	23, // 22: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	25, // 23: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	27, // 24: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	48, // 25: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	29, // 26: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	31, // 27: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	33, // 28: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	35, // 29: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	37, // 30: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	39, // 31: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	41, // 32: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	43, // 33: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 34: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	17, // 35: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	19, // 36: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	22, // 37: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	24, // 38: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	26, // 39: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	28, // 40: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	49, // 41: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	30, // 42: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	32, // 43: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	34, // 44: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	36, // 45: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	38, // 46: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	40, // 47: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	42, // 48: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	44, // 49: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	34, // [34:50] is the sub-list for method output_type
-	18, // [18:34] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	15, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
+	11, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
+	10, // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
+	9,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
+	5,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
+	6,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
+	7,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
+	4,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
+	8,  // 13: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
+	14, // 14: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
+	13, // 15: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
+	21, // 16: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
+	47, // 17: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	48, // 18: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	0,  // 19: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	17, // 20: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	19, // 21: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	22, // 22: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	24, // 23: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	26, // 24: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	28, // 25: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	49, // 26: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	30, // 27: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	32, // 28: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	34, // 29: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	36, // 30: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	38, // 31: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	40, // 32: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	42, // 33: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	44, // 34: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	3,  // 35: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	18, // 36: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	20, // 37: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	23, // 38: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	25, // 39: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	27, // 40: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	29, // 41: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	50, // 42: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	31, // 43: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	33, // 44: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	35, // 45: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	37, // 46: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	39, // 47: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	41, // 48: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	43, // 49: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	45, // 50: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	35, // [35:51] is the sub-list for method output_type
+	19, // [19:35] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -3755,7 +3866,7 @@ func file_creto_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

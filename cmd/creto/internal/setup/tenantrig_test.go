@@ -94,7 +94,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	gateway := embedded.New(c.Inference.Config, inference.Node{Tenant: recovery.Tenant, KeyFile: c.Inference.KeyFile, DataDir: filepath.Join(r.dir, "gateway")}, log)
 	server := orPanic(node.New(*c, node.Options{Clock: r.clock, Logger: log, Listeners: l, Inference: gateway}))
 	stopped := make(chan struct{})
-	go gateway.Run(t.Context(), nil)
+	go gateway.Run(t.Context())
 	go func() {
 		defer close(stopped)
 		if err := server.Run(t.Context()); err != nil {

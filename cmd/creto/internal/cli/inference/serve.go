@@ -83,7 +83,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 		for ctx.Err() == nil {
 			select {
 			case <-hangup:
-				g.Reload(ctx, load)
+				_, _ = g.Reload(ctx, load) // it logs the result
 			case <-ctx.Done():
 			}
 		}

@@ -116,7 +116,7 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 		for {
 			select {
 			case <-hangup:
-				g.Reload(load)
+				_ = g.Reload(load) // it logs the error
 			case <-ctx.Done():
 				return
 			}

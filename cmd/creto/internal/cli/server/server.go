@@ -94,10 +94,9 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 	}
 	log := cfg.NewLogger(env.Err)
 	// `systemctl reload` must not stop a node that has no gateway.
-	hangup, reload := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	reload := make(chan os.Signal, 1)
 	if cfg.Inference.Enabled() || cfg.MCP.Enabled() || env.Getenv("NOTIFY_SOCKET") != "" {
 		signal.Ignore(syscall.SIGHUP) // removes the handler that ends the command
-		signal.Notify(hangup, syscall.SIGHUP)
 		signal.Notify(reload, syscall.SIGHUP)
 	}
 	opt := node.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit, Reload: reload}
@@ -112,7 +111,7 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 	}
 	if gateway != nil {
 		running, stop := context.WithCancel(ctx)
-		go gateway.Run(running, hangup)
+		go gateway.Run(running)
 		defer func() { stop(); <-gateway.Done() }() // if the node fails, settlements go to the spool
 	}
 	for {
