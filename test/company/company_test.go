@@ -32,6 +32,8 @@ var chapters = []chapter{
 	{name: "a host is replaced", story: hostIsReplaced},
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},
+	{name: "routine changes", story: routineChanges},
+	{name: "the platform lead leaves", story: platformLeadLeaves},
 }
 
 type chapter struct {

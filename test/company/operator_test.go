@@ -34,10 +34,11 @@ func (o *operator) edit(t *testing.T, from, to string) {
 // and would otherwise spend a second and 256 MiB on the passphrase each time.
 func (o *operator) cheapenRecoveryFile(t *testing.T) {
 	t.Helper()
-	ask := func() (string, error) { return recoveryPassphrase, nil }
+	current := readFile(t, o.path("passphrase"))
+	ask := func() (string, error) { return current, nil }
 	plain, err := passphrase.Decrypt([]byte(readFile(t, o.path("creto.recovery"))), ask)
 	expect.NoError(t, err)
-	cheap, err := passphrase.Encrypt(plain, recoveryPassphrase, 1)
+	cheap, err := passphrase.Encrypt(plain, current, 1)
 	expect.NoError(t, err)
 	o.write(t, "creto.recovery", string(cheap))
 }

@@ -7,8 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/docs"
@@ -22,6 +22,9 @@ const (
 	setupPage   = "docs/reference/setup.md"
 	replacePage = "docs/runbooks/replace-a-node.md"
 	restorePage = "docs/runbooks/restore.md"
+	rotatePage  = "docs/runbooks/rotate-recovery.md"
+	changesPage = "docs/operations/changes.md"
+	upgradePage = "docs/operations/upgrade.md"
 	manualPage  = "docs/operations/manual-deployment.md"
 )
 
@@ -59,6 +62,28 @@ func TestRecoveryRunbooks(t *testing.T) {
 		append(files, weed)...)
 }
 
+// TestChangesUnderLoad starts the latest release from a deb. While clients stream, it upgrades the
+// cluster, replaces a provider's key and the certificate, and rotates the recovery file, each with
+// the documented command. It then lets updates fail, and restores a backup from before the rotation.
+func TestChangesUnderLoad(t *testing.T) {
+	lane.Long(t)
+	lane.Program(t, "nft")
+	s := newSite(t)
+	s.limit = 30 * time.Minute
+	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, files := s.prepareGuide()
+	script := "RELEASE=" + filepath.Base(release) + "\n"
+	for step, page := range map[string]string{"setup": upgradePage, "setup-finalize": upgradePage, "change": changesPage, "rotate": rotatePage} {
+		script += "guide_" + step + "() {\n" + commands(t, page, "sh "+step) + "}\n"
+	}
+	s.startServers(servers...)
+	s.follow(s.workstation(), read(t, "testdata/providers.sh")+withoutBucket+script+read(t, "testdata/changes.sh"),
+		append(files, release, "testdata/streams.sh")...)
+}
+
 // prepareGuide returns the commands of the deployment guide, and the files that they need.
 func (s *site) prepareGuide() (script string, files []string) {
 	t := s.t
@@ -72,10 +97,8 @@ func (s *site) prepareGuide() (script string, files []string) {
 	file := filepath.Join(t.TempDir(), "creto.yaml")
 	write(t, file, commands(t, deployGuide, "yaml"))
 
-	guide := commands(t, deployGuide, "sh workstation")
-	const first = "creto setup creto.yaml\n"
-	guide = strings.Replace(guide, first, "creto setup creto.yaml | tee first-run.txt\n"+`"$BROWSER" redirect "$(grep -o 'https://.*/callback' first-run.txt)"`+"\n", 1)
-	return guide + commands(t, deployGuide, "sh laptop"), []string{file, tools}
+	guide := "{\n" + commands(t, deployGuide, "sh workstation") + "} | tee first-run.txt\nregister_redirect\n"
+	return guide + commands(t, deployGuide, "sh laptop"), []string{file, tools, "testdata/provider.js"}
 }
 
 // TestManualDeployment runs the manual page's "sh workstation" fences on a workstation next to three
@@ -84,9 +107,8 @@ func (s *site) prepareGuide() (script string, files []string) {
 func TestManualDeployment(t *testing.T) {
 	lane.Long(t)
 	s := newSite(t)
-	install, _, _ := strings.Cut(commands(t, deployGuide, "sh workstation"), "creto setup")
 	s.startServers(servers...)
-	result := s.follow(s.workstation(), install+commands(t, manualPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
+	result := s.follow(s.workstation(), commands(t, manualPage, "sh workstation")+read(t, "testdata/check-cluster.sh"))
 	s.follow(hosts.Config{Name: "auditor"}, commands(t, manualPage, "sh auditor")+read(t, "testdata/check-pack.sh"),
 		filepath.Join(result, "evidence"), filepath.Join(result, "trust.txt"))
 }
@@ -112,7 +134,7 @@ func TestUpgradeGuide(t *testing.T) {
 	}
 	script := "RELEASE=" + filepath.Base(release) + "\n"
 	for _, step := range []string{"install", "migrate", "restart", "rollback", "finalize"} {
-		script += "guide_" + step + "() {\n" + commands(t, "docs/operations/upgrade.md", "sh "+step) + "}\n"
+		script += "guide_" + step + "() {\n" + commands(t, upgradePage, "sh "+step) + "}\n"
 	}
 	s.startServers(servers...)
 	s.follow(s.workstation(), script+read(t, "testdata/upgrade.sh"), release, unit)

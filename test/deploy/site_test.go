@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/test/hosts"
 	"github.com/creto-systems/creto/test/lane"
@@ -22,9 +23,10 @@ var servers = []string{"192.0.2.11", "192.0.2.12", "192.0.2.13"}
 type site struct {
 	t       *testing.T
 	network *hosts.Network
-	deb     string // Creto's package
-	debian  string // directory of the packages from testdata/download.sh
-	keys    string // directory of SSH keys
+	deb     string        // Creto's package
+	debian  string        // directory of the packages from testdata/download.sh
+	keys    string        // directory of SSH keys
+	limit   time.Duration // of each host; 0 means the default
 }
 
 func newSite(t *testing.T) *site {
@@ -60,7 +62,7 @@ func (s *site) boot(c hosts.Config, function string) *hosts.Host {
 	s.t.Helper()
 	s.run("cp", "-r", s.debian, filepath.Join(c.Share, "debian"))
 	s.run("cp", "-r", s.keys, filepath.Join(c.Share, "ssh"))
-	c.Script = "main.sh"
+	c.Script, c.Limit = "main.sh", s.limit
 	write(s.t, filepath.Join(c.Share, c.Script), read(s.t, "testdata/setup.sh")+function+"\n")
 	return hosts.Boot(s.t, c)
 }

@@ -23,6 +23,7 @@ archive: file://{{.Archive}}
 backups: file://{{.Backups}}
 roles: {auditor: [audit], finance: [fin], investigator: [secops]}
 retention: {arguments: 400d}
+drain: {delay: 0s} # the load balancer retries a refused connection
 
 # A member's budget is a rolling window, so that the end of a month cannot reset it in mid-story.
 teams:
@@ -36,7 +37,7 @@ node:
   time: {max_error: 1ms}
   # A test machine may have little disk, and a TMPDIR that is too long for a socket.
   disk: {min_free_percent: -1, ballast_bytes: -1}
-  listen: {admin: "off"}
+  listen: {admin: "unix:/proc/self/cwd/admin.sock"}
   # The stories do not wait a minute for a mail, or ten seconds for a new node's vote.
   alerts: {after: 2s}
   membership: {stabilization: 1s}

@@ -2,9 +2,7 @@
 # The guide ends here. Check what it has built.
 creto budget get | tee budget.txt
 grep -F 1.05 budget.txt
-for n in 1 2 3; do
-	grep -F "cluster/node$n . | ssh ${HOSTS[n - 1]} 'sudo -u creto tar -xk -C /var/lib/creto && sudo systemctl enable --now creto'" first-run.txt
-done
+test "$(ls cluster)" = trust.txt
 
 # The printed commands apply an edit, without the first run's directories.
 rm -r cluster
@@ -13,7 +11,7 @@ creto setup creto.yaml --yes | grep '^  tar' >update.sh
 test "$(wc -l <update.sh)" = 3
 bash -e update.sh
 creto setup creto.yaml --yes >last-run.txt
-grep restart last-run.txt && exit 1
+grep update-node last-run.txt && exit 1
 test ! -e cluster/update/node1
 creto run -- claude -p 'Say hello.'
 for host in "${HOSTS[@]}"; do

@@ -3,18 +3,25 @@
 mv tools ~
 export PATH=~/tools/bin:$PATH BROWSER=~/tools/test/internal/idp/testdata/idp.mjs
 export IDP_URL=http://127.0.0.1:8080 IDP_USER=ada IDP_SITE=creto.example.org CRETO_CREDENTIAL_STORE=file
-creto() { timeout 90 creto "$@"; } # a login would wait for a browser that has failed
+HOSTS=(192.0.2.11 192.0.2.12 192.0.2.13)
+sudo dpkg -i creto_*.deb
+creto() { # a login would wait for a browser that has failed
+	if [[ $1 == login ]]; then timeout 90 creto "$@"; else command creto "$@"; fi
+}
+register_redirect() { "$BROWSER" redirect "$(grep -o 'https://.*/callback' first-run.txt)"; }
 
-echo 192.0.2.12 creto.example.org | sudo tee -a /etc/hosts
-openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \
-	-subj /CN=creto.example.org -addext subjectAltName=DNS:creto.example.org -keyout tls.key -out tls.crt
+printf '%s creto.example.org\n' "${HOSTS[@]}" | sudo tee -a /etc/hosts
+echo multi on | sudo tee /etc/host.conf
+new_certificate() {
+	openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \
+		-subj "/CN=$1" -addext subjectAltName=DNS:creto.example.org -keyout "$1.key" -out "$1.crt"
+}
+new_certificate tls
 export SSL_CERT_FILE=$PWD/tls.crt NODE_EXTRA_CA_CERTS=$PWD/tls.crt
 
 "$BROWSER" serve --port 8080 >~/idp.log 2>&1 &
-node -e 'require("http").createServer((request, response) => {
-  response.writeHead(request.headers["x-api-key"] === "provider-key" ? 200 : 401, {"content-type": "application/json"});
-  response.end(JSON.stringify({type: "message", model: "small", content: [], usage: {input_tokens: 1000, output_tokens: 10}}));
-}).listen(8081, "127.0.0.1")' &
+echo provider-key >~/valid-keys
+node provider.js ~/valid-keys &
 for host in 192.0.2.1{1,2,3}; do
 	ssh -fN -o ExitOnForwardFailure=yes -R 8080:127.0.0.1:8080 -R 8081:127.0.0.1:8081 "$host"
 done
@@ -28,6 +35,7 @@ echo '{"small": {"litellm_provider": "anthropic", "mode": "chat", "max_input_tok
   "input_cost_per_token": 1e-03, "output_cost_per_token": 5e-03}}' >prices.json
 sed -i "s|https://login.example.org|$IDP_URL|; s|https://api.anthropic.com|http://127.0.0.1:8081|; s|^prices: .*|prices: prices.json|" creto.yaml
 cat >>creto.yaml <<'YAML'
+drain: {delay: 0s}
 node:
   console: {oidc: [{scopes: [profile, email, groups]}]}
   time: {max_error: 100ms}

@@ -9,7 +9,6 @@ calls() {
 }
 lose() { ssh "$1" 'sudo systemctl kill -s KILL creto; sudo systemctl disable --now creto; sudo find /var/lib/creto -mindepth 1 -delete'; }
 token=$(creto auth token)
-rm -r cluster/node?
 cp creto.recovery stored.recovery
 
 # A dead host is replaced.
@@ -19,8 +18,6 @@ creto setup creto.yaml || status=$?
 test "$status" = 6
 sed -i s/192.0.2.11/192.0.2.14/ creto.yaml
 HOSTS[0]=192.0.2.14
-scp creto_*.deb 192.0.2.14:creto.deb
-ssh 192.0.2.14 sudo dpkg -i creto.deb
 runbook_replace
 calls
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
@@ -35,6 +36,9 @@ func Update(dir, archive, address string) error {
 	if next.Inference.Tenant != current.Inference.Tenant {
 		return fmt.Errorf("%s is for another cluster than the node on this volume; apply this cluster's Secret, or delete the old volume", archive)
 	}
+	if err := updateKeys(tmp, dir); err != nil {
+		return fmt.Errorf("%s: %w", archive, err)
+	}
 	return filepath.WalkDir(tmp, func(from string, d fs.DirEntry, err error) error {
 		name := from[len(tmp):]
 		switch {
@@ -47,4 +51,19 @@ func Update(dir, archive, address string) error {
 		}
 		return durable.Rename(from, dir+name)
 	})
+}
+
+// updateKeys refuses an update with keys from before a rotation, and deletes the keys that it has retired.
+func updateKeys(update, dir string) (err error) {
+	keys := nodeupdate.Files{}
+	names, _ := fs.Glob(os.DirFS(update), datadir.KeysDir+"/*") // the pattern is valid
+	for _, name := range names {
+		if keys[name], err = os.ReadFile(filepath.Join(update, name)); err != nil {
+			return err
+		}
+	}
+	if err := keys.CheckRotations(dir); err != nil {
+		return err
+	}
+	return keys.RemoveUnused(dir)
 }

@@ -3,6 +3,7 @@ package setup
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/internal/ops/lineage"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -33,6 +35,8 @@ type verifiedBackup struct {
 	// trust is the later of the recovery file's and the backup's own. Either can lack a node that
 	// signed the archive's last objects.
 	trust *verify.Trust
+	// retiredKEKs are the retired key-encryption keys that the keyring needs.
+	retiredKEKs [][]byte
 }
 
 // openBackup finds or downloads a backup and its keyring, and verifies both.
@@ -68,7 +72,32 @@ func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifi
 	if extends(saved, b.trust) {
 		b.trust = saved
 	}
-	return b, nil
+	if s.File.ownsKEK() {
+		b.retiredKEKs, err = s.retiredKEKsOf(b.keyring)
+	}
+	return b, err
+}
+
+func (s *Setup) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
+	f, err := os.Open(keyringFile)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	_, uses, err := backup.ReadKeyring(bufio.NewReaderSize(f, 1<<20))
+	if err != nil {
+		return nil, err
+	}
+	for _, use := range uses {
+		i := slices.IndexFunc(s.recovery.Retired, func(old RetiredKeys) bool {
+			kek, err := keyring.NewFileKEK(old.KEK, rand.Reader)
+			return err == nil && kek.ID() == use.KEK
+		})
+		if i >= 0 {
+			keks = append(keks, s.recovery.Retired[i].KEK)
+		}
+	}
+	return keks, nil
 }
 
 func (s *Setup) locateBackup(ctx context.Context, source string, id nhi.Digest, scratch string) (*verifiedBackup, error) {

@@ -54,6 +54,7 @@ func (p probe) silent() bool   { return p.err != nil }
 func (p probe) leads() bool    { return p.answered() && p.status.GetLeaderId() == p.status.GetNodeId() }
 
 func (p probe) reportsGateways() bool { return p.status.GetSupportedLevel() >= level.V6 }
+func (p probe) runsRelease5() bool    { return p.answered() && p.status.GetReload() == nil }
 
 // lacksPrices is no fault of the host: with two admins, a new tenant's prices wait for one of them.
 func lacksPrices(g *cretov1.GatewayStatus) bool {
@@ -78,7 +79,7 @@ func (p probe) clockUnsure() bool {
 }
 
 func (s *Setup) clientOptions(addr string) creto.Options {
-	return creto.Options{Addrs: []string{s.release.reach(addr)}, Source: s.source, CAPEM: s.recovery.CACert}
+	return creto.Options{Addrs: []string{s.release.reach(addr)}, Source: s.source, CAPEM: s.recovery.trustedCAs()}
 }
 
 // probe asks every host for its status.
@@ -130,6 +131,11 @@ func (s *Setup) findLeader(ctx context.Context, probes []probe) (probe, bool) {
 	return probe{}, false
 }
 
+// hasOtherCA reports whether the node runs, but with a CA that the recovery file does not have.
+func (p probe) hasOtherCA() bool {
+	return p.silent() && strings.Contains(p.err.Error(), "signed by unknown authority") // gRPC keeps only the text
+}
+
 func (s *Setup) explainSilence(probes []probe) {
 	for i, p := range probes {
 		if !p.answered() {
@@ -175,22 +181,29 @@ func (s *Setup) awaitLeader(ctx context.Context, probes []probe) (leader probe, 
 	return leader, err
 }
 
+func (s *Setup) trustFile() string { return filepath.Join(s.dir, "trust.txt") }
+
 // saveTrust writes the cluster's public keys, and keeps them and the voters' addresses in the recovery file.
-func (s *Setup) saveTrust(ctx context.Context, client *creto.Client, leader *cretov1.StatusResponse) error {
+func (s *Setup) saveTrust(ctx context.Context, leader probe) error {
+	client, err := creto.Dial(ctx, s.clientOptions(leader.addr))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
 	answer, err := cretov1.NewLedgerServiceClient(client).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
 		return err
 	}
 	now, err1 := verify.ParseTrust([]byte(answer.GetTrust()))
 	saved, err2 := verify.ParseTrust([]byte(s.recovery.Trust))
-	if err := errors.Join(err1, err2, durable.Replace(filepath.Join(s.dir, "trust.txt"), []byte(answer.GetTrust()), 0o644)); err != nil {
+	if err := errors.Join(err1, err2, durable.Replace(s.trustFile(), []byte(answer.GetTrust()), 0o644)); err != nil {
 		return err
 	}
 	if now.Fingerprint() == saved.Fingerprint() {
 		return nil
 	}
 	s.recovery.Trust, s.recovery.Voters = answer.GetTrust(), nil
-	for _, m := range leader.GetMembers() {
+	for _, m := range leader.status.GetMembers() {
 		if m.GetVoter() && m.GetGrpcAddr() != "" {
 			s.recovery.Voters = append(s.recovery.Voters, m.GetGrpcAddr())
 		}

@@ -43,6 +43,9 @@ func (s *Setup) found(ctx context.Context) error {
 	if err := s.checkHostsUnused(ctx); err != nil {
 		return err
 	}
+	if err := s.checkEmptyHosts(ctx, s.File.allHosts()); err != nil {
+		return err
+	}
 	if err := s.create(); err != nil {
 		return err
 	}
@@ -103,7 +106,7 @@ func (s *Setup) create() (err error) {
 	} else if err != nil {
 		return err
 	}
-	s.Log("Wrote %s. Store a copy away from the hosts and the backups; it and its passphrase cannot be replaced.", s.recoveryPath)
+	s.Log("Wrote %s. Store a copy away from the hosts and the backups; nothing can replace it or its passphrase if you lose them.", s.recoveryPath)
 	return nil
 }
 
@@ -124,19 +127,23 @@ func (s *Setup) adopt(ids []nhi.ID) error {
 	return err
 }
 
-// completeNode gives a node's directory, or an update, the settings and the gateway's key.
-func (s *Setup) completeNode(i int, dir string) error {
+// updateFiles returns the settings of host i with the gateway's key.
+func (s *Setup) updateFiles(i int) (settings, error) {
 	files, err := s.settings(i)
+	if err != nil {
+		return nil, err
+	}
+	files[datadir.GatewayKeyFile], err = keyfile.EncodePlain(s.recovery.Gateway)
+	return files, err
+}
+
+// completeNode writes updateFiles to a node's directory, or to an update.
+func (s *Setup) completeNode(i int, dir string) error {
+	files, err := s.updateFiles(i)
 	if err != nil {
 		return err
 	}
-	if err := files.write(dir); err != nil {
-		return err
-	}
-	if key := filepath.Join(dir, datadir.GatewayKeyFile); !exists(key) {
-		return keyfile.WritePlain(key, s.recovery.Gateway)
-	}
-	return nil
+	return files.write(dir)
 }
 
 // publish moves a committed staging directory into place, without the keys that are in the recovery
@@ -157,12 +164,9 @@ func (s *Setup) publish() (bool, error) {
 
 // saveRecovery replaces the recovery file with one that still has all its keys.
 func (s *Setup) saveRecovery() error {
-	data, err := s.recovery.Encrypt(s.passphrase)
-	if err == nil {
-		err = durable.ReplaceAndSync(s.recoveryPath, data, 0o600)
+	if err := s.recovery.replace(s.recoveryPath, s.passphrase); err != nil {
+		return err
 	}
-	if err == nil {
-		s.Log("Updated %s for the new nodes. Replace your stored copy.", s.recoveryPath)
-	}
-	return err
+	s.Log("Updated %s for the new nodes. Replace your stored copy.", s.recoveryPath)
+	return nil
 }

@@ -32,8 +32,7 @@ func (s *Setup) Export(dir string) error {
 func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 	dir, err1 := filepath.Abs(filepath.Join(parent, name))
 	svid, err2 := s.ca.NewSVID(spiffe.Order{Principal: s.principal(key), TTL: spiffe.DefaultTTL}, time.Now())
-	bundle, err3 := s.ca.Bundle()
-	if err := errors.Join(err1, err2, err3, os.Mkdir(dir, 0o700)); err != nil {
+	if err := errors.Join(err1, err2, os.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
 	files, keyPath, trust := datadir.SVIDFiles(dir), filepath.Join(dir, key.Role+".key"), filepath.Join(dir, "trust.txt")
@@ -43,7 +42,7 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 		config["tenant"] = key.Tenant.String()
 	}
 	text, err := yamlfile.MarshalConfig(config)
-	err = errors.Join(err, keyfile.Write(keyPath, s.passphrase, key), datadir.SaveSVID(files, svid, bundle),
+	err = errors.Join(err, keyfile.Write(keyPath, s.passphrase, key), datadir.SaveSVID(files, svid, s.source.Bundle()),
 		datadir.WriteSecret(trust, []byte(s.recovery.Trust)), datadir.WriteSecret(filepath.Join(dir, "config.yaml"), text))
 	if err == nil {
 		s.Print("export CRETO_CONFIG=%s", s.Quote(filepath.Join(dir, "config.yaml")))
@@ -71,8 +70,7 @@ func (s *Setup) ExportMonitor(dir string) error {
 	}
 	dir, err1 := filepath.Abs(dir)
 	id, err2 := nhi.NewID(rand.Reader)
-	bundle, err3 := s.ca.Bundle()
-	if err := errors.Join(err1, err2, err3); err != nil {
+	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
 	principal := spiffe.SystemPrincipal(s.ca.TrustDomain(), spiffe.RoleMonitor, id)
@@ -85,7 +83,7 @@ func (s *Setup) ExportMonitor(dir string) error {
 	if err := errors.Join(err, makeNewDir(dir)); err != nil {
 		return err
 	}
-	if err := errors.Join(datadir.SaveSVID(files, svid, bundle), datadir.WriteSecret(config, text)); err != nil {
+	if err := errors.Join(datadir.SaveSVID(files, svid, s.source.Bundle()), datadir.WriteSecret(config, text)); err != nil {
 		return err
 	}
 	s.Log("The certificate is valid until %s. To revoke it, add `node: {revoked_monitors: [%s]}` to %s.",

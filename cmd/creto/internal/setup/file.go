@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
@@ -47,6 +48,7 @@ type File struct {
 	Archive    string                       `yaml:"archive"`
 	Backups    string                       `yaml:"backups"`
 	KeepLocal  time.Duration                `yaml:"keep_local"`
+	Drain      Drain                        `yaml:"drain"`
 	Node       datadir.Config               `yaml:"node"`
 
 	Path     string   `yaml:"-"` // of the file itself
@@ -60,6 +62,21 @@ type File struct {
 type TLS struct {
 	CertFile string `yaml:"cert_file"`
 	KeyFile  string `yaml:"key_file"`
+}
+
+// Drain has the times of a node's restart. A missing one has its default.
+type Drain struct {
+	Wait  time.Duration  `yaml:"wait"`
+	Delay *time.Duration `yaml:"delay"`
+}
+
+func (d Drain) wait() time.Duration { return cmp.Or(d.Wait, nodeupdate.DefaultWait) }
+
+func (d Drain) delay() time.Duration {
+	if d.Delay == nil {
+		return nodeupdate.DefaultDelay
+	}
+	return *d.Delay
 }
 
 // SignIn is an OpenID Connect provider.
@@ -83,7 +100,7 @@ func Load(path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateNode()); err != nil {
+		f.validateTeams(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -160,6 +177,21 @@ func (f *File) nodes() []datadir.InitNode {
 func (f *File) hostAt(peer string) int {
 	return slices.IndexFunc(f.nodes(), func(n datadir.InitNode) bool { return n.Peer == peer })
 }
+
+// hostsWhere returns the indexes of the hosts for which match is true.
+func (f *File) hostsWhere(match func(i int) bool) (hosts []int) {
+	for i := range f.Hosts {
+		if match(i) {
+			hosts = append(hosts, i)
+		}
+	}
+	return hosts
+}
+
+func (f *File) allHosts() []int { return f.hostsWhere(func(int) bool { return true }) }
+
+// ownsKEK reports whether the nodes use the recovery file's key-encryption key.
+func (f *File) ownsKEK() bool { return len(f.Node.KEKs) == 0 }
 
 func (f *File) grpcAddrs() (addrs []string) {
 	for _, n := range f.nodes() {
@@ -283,6 +315,14 @@ func (f *File) validateBackups() error {
 		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("backups", err.Error()))
 	}
 	return nil
+}
+
+func (f *File) validateDrain() error {
+	wait, delay := f.Drain.wait(), f.Drain.delay()
+	return errors.Join(
+		f.require(wait >= time.Second && wait <= 2*time.Hour, "drain.wait", "write a time from 1s to 2h"),
+		f.require(delay >= 0 && delay <= time.Hour, "drain.delay", "write a time from 0s to 1h"),
+	)
 }
 
 // validateNode refuses the node.yaml settings that setup chooses itself.

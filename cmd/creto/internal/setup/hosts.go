@@ -13,12 +13,16 @@ func RedirectURI(f *File, r *Recovery) string {
 	return f.URL + "/console/oidc/" + r.Tenant.String() + "/callback"
 }
 
-// explainStart says how to start a cluster in which no node runs.
-func (s *Setup) explainStart() {
+func (s *Setup) printRedirectURI() {
 	if s.File.SignIn != nil {
 		s.Print("Register this redirect URI for the client %s:", s.File.SignIn.ClientID)
 		s.Print("  %s", RedirectURI(s.File, s.recovery))
 	}
+}
+
+// explainStart says how to start a cluster in which no node runs.
+func (s *Setup) explainStart() {
+	s.printRedirectURI()
 	var hosts []int
 	for i, n := range s.File.nodes() {
 		if exists(s.nodeDir(i)) || slices.ContainsFunc(s.recovery.Founders, func(p datadir.PeerConfig) bool { return p.Peer == n.Peer }) {
@@ -70,29 +74,34 @@ func (s *Setup) updateNodes(probes []probe) (found bool, err error) {
 			broken = append(broken, i)
 		}
 	}
-	return len(stale) > 0, errors.Join(s.writeUpdates(broken, "If a gateway fails for a missing or damaged file, this replaces its files:"),
-		s.writeUpdates(stale, "These nodes run with other settings. Update one at a time:"))
+	return len(stale) > 0, errors.Join(s.writeUpdates(broken, probes, "If a gateway fails for a missing or damaged file, this replaces its files:"),
+		s.writeUpdates(stale, probes, "These nodes run with other settings. Update one at a time, and stop if one fails:"))
 }
 
 // writeUpdates writes directories that are safe to copy over these hosts' nodes, and prints how.
-func (s *Setup) writeUpdates(hosts []int, heading string) error {
+func (s *Setup) writeUpdates(hosts []int, probes []probe, heading string) error {
 	if s.release.name != "" {
 		s.release.update = len(hosts) > 0
 		return nil
 	}
-	if len(hosts) > 0 {
-		s.Print("%s", heading)
+	if len(hosts) == 0 || s.SSH {
+		return nil
 	}
-	for _, i := range hosts {
+	s.Print("%s", heading)
+	for _, i := range updateOrder(hosts, probes) {
 		n := s.File.nodes()[i]
-		if onThisMachine(n) && exists(s.nodeDir(i)) && !exists(s.firstStart(i)) { // it runs from here
+		if s.runsHere(i) {
 			s.Print("  restart `creto server --dir %s`", s.Quote(s.nodeDir(i)))
 			continue
 		}
 		if err := s.completeNode(i, s.updateDir(i)); err != nil {
 			return err
 		}
-		s.Print("  tar -c -C %s . | ssh %s 'sudo -u creto tar -x -C /var/lib/creto && sudo systemctl restart creto'", s.Quote(s.updateDir(i)), hostOf(n))
+		command := "sudo " + s.updateCommand()
+		if probes[i].runsRelease5() || s.File.Node.Listen.Admin == "off" {
+			command = "'sudo -u creto tar -x -C /var/lib/creto && sudo systemctl restart creto'   # does not drain or wait"
+		}
+		s.Print("  tar -c -C %s . | ssh %s %s", s.Quote(s.updateDir(i)), hostOf(n), command)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (s *Setup) join(ctx context.Context, l *leaderConn, i int) error {
 		return err
 	}
 	listen := datadir.ListenConfig{Peer: n.Peer, GRPC: n.GRPC}
-	if _, err := node.JoinCluster(ctx, node.JoinConfig{Addr: s.release.reach(l.addr), Token: token, Bundle: s.recovery.CACert, Dir: dir, Node: datadir.Config{Listen: listen}}); err != nil {
+	if _, err := node.JoinCluster(ctx, node.JoinConfig{Addr: s.release.reach(l.addr), Token: token, Bundle: s.recovery.trustedCAs(), Dir: dir, Node: datadir.Config{Listen: listen}}); err != nil {
 		return err
 	}
 	// node.yaml will list only the founders, so the other members go to the address book.

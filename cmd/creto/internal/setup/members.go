@@ -83,12 +83,33 @@ func (s *Setup) planMembers(probes []probe, leader probe) (*membership, error) {
 func (m *membership) planRemoval(member *cretov1.Member) {
 	// A node refuses to leave fewer than three voters without force.
 	m.plan(func(ctx context.Context) error {
+		m.drain(ctx, member)
 		if err := m.remove(ctx, member, len(m.File.Hosts) == 1); err != nil {
 			return err
 		}
 		m.Print("The node at %s is removed, and its keys are revoked. If it still runs, stop it and erase its directory.", member.GetRaftAddr())
 		return nil
 	}, "remove the node at %s for good; if it runs, first take it out of DNS or the load balancer", member.GetRaftAddr())
+}
+
+// drain lets the calls of a node finish before its removal, if it runs.
+func (m *membership) drain(ctx context.Context, member *cretov1.Member) {
+	if p := m.probeAll(ctx, member.GetGrpcAddr())[0]; p.status.GetNodeId() != member.GetNodeId() {
+		return
+	}
+	wait := m.File.Drain.wait()
+	m.Log("Draining the node at %s. Its running calls have %v to finish.", member.GetRaftAddr(), wait)
+	ctx, cancel := context.WithTimeout(ctx, wait+waitTimeout)
+	defer cancel()
+	client, err := creto.Dial(ctx, m.clientOptions(member.GetGrpcAddr()))
+	if err == nil {
+		defer client.Close()
+		// There is no delay, because the user has confirmed that the node is out of the load balancer.
+		_, err = cretov1.NewClusterServiceClient(client).Drain(ctx, &cretov1.DrainRequest{WaitNs: int64(wait)})
+	}
+	if err != nil {
+		m.Log("warning: the drain did not finish: %s", status.Convert(err).Message())
+	}
 }
 
 // planWiped removes the node of the host in Config.Replace, so that a new one can have its address.

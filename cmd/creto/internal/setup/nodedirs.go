@@ -27,6 +27,11 @@ func (s *Setup) updateDir(i int) string { return filepath.Join(s.dir, "update", 
 // firstStart is the file that a node deletes when it first runs.
 func (s *Setup) firstStart(i int) string { return filepath.Join(s.nodeDir(i), datadir.FirstStartFile) }
 
+// runsHere reports whether host i runs from its directory on this machine, and not from a copy.
+func (s *Setup) runsHere(i int) bool {
+	return onThisMachine(s.File.nodes()[i]) && exists(s.nodeDir(i)) && !exists(s.firstStart(i))
+}
+
 // findNodeDirs gives each host a directory name. It refuses the directories of another cluster.
 func (s *Setup) findNodeDirs() error {
 	nodes := s.File.nodes()
@@ -46,6 +51,7 @@ func (s *Setup) findNodeDirs() error {
 		}
 		switch i := s.File.hostAt(cfg.Listen.Peer); {
 		case cfg.Inference.Tenant != s.recovery.Tenant:
+			s.dirs = nodeDirs{} // its keys must not get this cluster's passphrase
 			return fmt.Errorf("%s belongs to another cluster than %s; keep each description in its own directory", dir, s.recoveryPath)
 		case i < 0:
 			s.dirs.unlisted[e.Name()] = cfg.Listen

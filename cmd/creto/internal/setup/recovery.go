@@ -17,7 +17,11 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
-const recoveryVersion = 1
+const (
+	recoveryVersion = 1
+	// rotatedVersion keeps release 0.5 from rewriting a file without its retired keys.
+	rotatedVersion = 2
+)
 
 // workFactor is scrypt's cost, the same as for key files. Tests lower it.
 var workFactor = encryption.WorkFactor
@@ -38,6 +42,26 @@ type Recovery struct {
 	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
 	// Restored is set by a restore, but not by one of release 0.5.
 	Restored bool `json:"restored,omitempty"`
+
+	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
+	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
+	Rotation *Rotation `json:"rotation,omitempty"`
+}
+
+// trustedCAs returns the certificates of the CAs that the nodes can be using, in PEM.
+func (r *Recovery) trustedCAs() []byte {
+	if r.Rotation == nil {
+		return r.CACert
+	}
+	return slices.Concat(r.Rotation.CACert, r.CACert)
+}
+
+// issuer returns the newest CA that every node trusts.
+func (r *Recovery) issuer() (cert, key []byte) {
+	if old := r.Rotation; old != nil && old.CACert != nil && !old.CAAdded {
+		return old.CACert, old.CAKey
+	}
+	return r.CACert, r.CAKey
 }
 
 // voters returns the gRPC addresses that the voters had at the last run, sorted.
@@ -100,6 +124,15 @@ func (r *Recovery) Create(path, passphrase string) error {
 	return errors.Join(err, os.Remove(temp), durable.SyncDir(filepath.Dir(path)))
 }
 
+// replace writes the recovery file again, whole or not at all.
+func (r *Recovery) replace(path, passphrase string) error {
+	data, err := r.Encrypt(passphrase)
+	if err != nil {
+		return err
+	}
+	return durable.ReplaceAndSync(path, data, 0o600)
+}
+
 // ReadRecovery decrypts a recovery file.
 func ReadRecovery(path, passphrase string) (*Recovery, error) {
 	data, err := datadir.ReadFile(path, encryption.MaxFileBytes)
@@ -116,7 +149,7 @@ func ReadRecovery(path, passphrase string) (*Recovery, error) {
 		err = json.Unmarshal(plain, r)
 	}
 	switch {
-	case r.Version > recoveryVersion:
+	case r.Version > rotatedVersion:
 		return nil, fmt.Errorf("%s needs a newer version of Creto", path)
 	case err != nil || len(r.Admins) < 2:
 		return nil, fmt.Errorf("%s is damaged or is not a recovery file; replace it with your stored copy", path)

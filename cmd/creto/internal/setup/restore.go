@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,16 +15,18 @@ import (
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
 // Restore writes the directories of a new cluster that has a backup's state, with all agents stopped.
 // source is a file or [Newest]. A keyring with the file's name must be beside it, or in ../keyrings.
 func (s *Setup) Restore(ctx context.Context, source string) error {
-	return s.withRelease(func() error { return s.restore(ctx, source) })
+	return s.withHosts(ctx, func() error { return s.restore(ctx, source) })
 }
 
 func (s *Setup) restore(ctx context.Context, source string) error {
-	if err := s.open(); err != nil {
+	if err := cmp.Or(s.open(), s.loadPrices(ctx)); err != nil {
 		return err
 	}
 	resumed, err := s.publish()
@@ -38,13 +41,19 @@ func (s *Setup) restore(ctx context.Context, source string) error {
 	if err := s.findNodeDirs(); err != nil {
 		return err
 	}
+	if s.SSH {
+		return s.reach(ctx)
+	}
 	s.explainStart()
 	return nil
 }
 
 func (s *Setup) writeRestored(ctx context.Context, source string) error {
 	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
-		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away", s.dir)
+		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away; to continue a restore that has written it, run setup without --restore", s.dir)
+	}
+	if err := s.checkEmptyHosts(ctx, s.File.allHosts()); err != nil {
+		return err
 	}
 	scratch, err := os.MkdirTemp(filepath.Dir(s.dir), ".creto-restore-")
 	if err != nil {
@@ -61,13 +70,16 @@ func (s *Setup) writeRestored(ctx context.Context, source string) error {
 			return err
 		}
 	}
-	if err := errors.Join(s.clearStaging(), s.loadPrices(ctx), s.keepRecoveryIfRunning(ctx)); err != nil {
+	if err := errors.Join(s.clearStaging(), s.keepRecoveryIfRunning(ctx)); err != nil {
 		return err
 	}
 	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: s.staging(), Nodes: s.File.nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
 		s.recovery.Restored = true
+		if len(s.recovery.Retired) > 0 { // the backup can have any of those keys
+			s.recovery.Rotation = &Rotation{KEKs: b.retiredKEKs}
+		}
 		err = s.adopt(made.NodeIDs)
 	}
 	if err != nil {
@@ -144,21 +156,44 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 func (s *Setup) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
 	// The restore reads the key-encryption keys from files laid out as in a node.
 	r, keys := s.recovery, filepath.Join(scratch, "keys")
-	list, err := (&datadir.Config{KEKs: s.File.Node.KEKs}).YAML()
-	if err := errors.Join(err, settings{datadir.ConfigFile: list, datadir.KEKFile: r.KEK}.write(keys)); err != nil {
+	files := settings{}
+	list, err := (&datadir.Config{KEKs: append(files.addKEKs(r.KEK, b.retiredKEKs), s.File.Node.KEKs...)}).YAML()
+	files[datadir.ConfigFile] = list
+	if err := errors.Join(err, files.write(keys)); err != nil {
 		return nil, err
 	}
 	c.Backup, c.Keyring, c.KEKs, c.CAOnNodes, c.StopAgents = b.state, b.keyring, filepath.Join(keys, datadir.ConfigFile), true, true
 	made, err := offline.PrepareRestore(c)
+	if errors.Is(err, keyring.ErrNoKEK) && s.File.ownsKEK() {
+		return nil, fmt.Errorf("%s lacks the key-encryption key of %s; use a copy from after the last rotation", s.recoveryPath, b.name)
+	} else if err != nil {
+		return nil, err
+	}
+	statement, err := made.Statement.Encode()
 	if err != nil {
 		return nil, err
 	}
-	statement, err1 := made.Statement.Encode()
-	signature, err2 := ledger.SignContinuation(s.adminKey, r.Admins[0].ID, statement)
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, err
+	// Only the key from the backup's time counts. Any other is refused before anything is written.
+	var refusals []error
+	for _, key := range r.keysOf(r.Admins[0]) {
+		if err = finishRestore(c.Dir, statement, key); err == nil {
+			return made, nil
+		}
+		refusals = append(refusals, err)
 	}
-	return made, offline.FinishRestore(c.Dir, &ledger.SignedContinuation{Statement: statement, Signatures: []ledger.AdminSignature{signature}})
+	return nil, errors.Join(refusals...)
+}
+
+func finishRestore(dir string, statement []byte, admin keyfile.Key) error {
+	key, err := admin.Private()
+	if err != nil {
+		return err
+	}
+	signature, err := ledger.SignContinuation(key, admin.ID, statement)
+	if err != nil {
+		return err
+	}
+	return offline.FinishRestore(dir, &ledger.SignedContinuation{Statement: statement, Signatures: []ledger.AdminSignature{signature}})
 }
 
 // checkHasTenant fails for a backup from before setup created the tenant.

@@ -11,15 +11,17 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
+	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
 const (
@@ -45,6 +47,9 @@ func nodeSettings(f *File, r *Recovery, i int, list []byte) (settings, error) {
 		return name
 	}
 	cfg := nodeConfig(f, r, i, include)
+	if len(r.Retired) > 0 {
+		errs = append(errs, s.addRotatedKeys(f, r, &cfg))
+	}
 	gateway, err := gatewayConfig(f, list != nil, include)
 	s[datadir.GatewayConfigFile] = gateway
 	if len(f.MCPServers) > 0 {
@@ -78,6 +83,41 @@ func nodeSettings(f *File, r *Recovery, i int, list []byte) (settings, error) {
 	}
 	s[datadir.ConfigFile] = fmt.Appendf(nil, "%s; edit its file instead. Revision %.8x\n%s", datadir.SetupMark, sum.Sum(nil), text)
 	return s, nil
+}
+
+// addRotatedKeys adds the keys that a node has had since its first start, until a rotation.
+func (s settings) addRotatedKeys(f *File, r *Recovery, cfg *datadir.Config) error {
+	var retired [][]byte
+	if r.Rotation != nil {
+		retired = r.Rotation.KEKs
+	}
+	if f.ownsKEK() {
+		cfg.KEKs = s.addKEKs(r.KEK, retired)
+	} else if len(retired) > 0 {
+		return f.ErrorAt("node.keks", "finish the rotation before you add this")
+	}
+	s[nodeupdate.RotationsFile] = []byte(strconv.Itoa(len(r.Retired)))
+
+	// IDs of stored responses stay sealed with the first key, so that conversations continue.
+	keys := r.keysOf(r.Gateway)
+	idKey, err1 := inference.DeriveIDKey(keys[len(keys)-1].Seed)
+	key, err2 := keyfile.EncodePlain(r.Gateway)
+	s[datadir.GatewayKeyFile], s[datadir.GatewayKeyFile+inference.IDKeySuffix] = key, idKey
+	return errors.Join(err1, err2)
+}
+
+// addKEKs adds key-encryption keys, and returns their list for node.yaml. The retired ones come first,
+// because the first one wraps until the ledger names another.
+func (s settings) addKEKs(current []byte, retired [][]byte) (list []datadir.KEKConfig) {
+	s[datadir.KEKFile] = current
+	if len(retired) == 0 {
+		return nil
+	}
+	for i, kek := range retired {
+		name := nodeupdate.RetiredKEKPrefix + strconv.Itoa(i+1)
+		s[name], list = kek, append(list, datadir.KEKConfig{File: name})
+	}
+	return append(list, datadir.KEKConfig{File: datadir.KEKFile})
 }
 
 // nodeConfig returns the node.yaml of host i. include adds a file to the node, and returns its name there.
@@ -157,7 +197,7 @@ func gatewayConfig(f *File, haveLimits bool, include func(name, source string) s
 	}
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
 	for i, p := range f.Providers {
-		d, prefix := deployments[i], "keys/provider-"+url.QueryEscape(p.Name)
+		d, prefix := deployments[i], nodeupdate.ProviderPrefix+url.QueryEscape(p.Name)
 		if p.KeyFile != "" {
 			d["key_file"] = include(prefix+".key", p.KeyFile)
 		}
@@ -188,12 +228,12 @@ func (s settings) write(dir string) error {
 			return err
 		}
 	}
-	for name, data := range s {
-		if name != datadir.ConfigFile {
-			if err := durable.ReplaceAndSync(filepath.Join(dir, name), data, 0o600); err != nil {
-				return err
-			}
-		}
+	files := nodeupdate.Files(s)
+	if err := files.CheckRotations(dir); err != nil {
+		return fmt.Errorf("%s: %w", dir, err)
 	}
-	return durable.ReplaceAndSync(filepath.Join(dir, datadir.ConfigFile), s[datadir.ConfigFile], 0o600)
+	if err := files.Write(dir); err != nil {
+		return err
+	}
+	return files.RemoveUnused(dir)
 }

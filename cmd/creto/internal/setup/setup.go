@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -22,6 +23,16 @@ type Config struct {
 	File *File
 	// Replace is an entry of File.Hosts that has lost its node's directory, and gets a new node.
 	Replace string
+	// SSH makes setup change the hosts itself, instead of printing the commands.
+	SSH bool
+	// Package is a deb or rpm file for the hosts. It needs SSH.
+	Package string
+	// Finalize raises the feature level, and Rotate replaces the recovery file's keys.
+	Finalize, Rotate bool
+	// NewPassphrase asks for the passphrase that a rotation sets.
+	NewPassphrase func(what string) (string, error)
+	// Offer asks about an optional step. It returns false if nobody can answer.
+	Offer func(question string) bool
 	// Passphrase asks for the recovery file's passphrase. A new one is asked for twice.
 	Passphrase func(what string, twice bool) (string, error)
 	// Confirm returns nil if the changes that were just logged may be made.
@@ -41,6 +52,7 @@ type Setup struct {
 	dir, recoveryPath string
 	dirs              nodeDirs
 	release           release
+	pkg               *hostPackage // nil without Package
 
 	passphrase string
 	recovery   *Recovery
@@ -78,19 +90,22 @@ func (s *Setup) open() (err error) {
 	if s.passphrase, err = s.Passphrase("passphrase of "+s.recoveryPath, false); err != nil {
 		return err
 	}
-	if s.recovery, err = ReadRecovery(s.recoveryPath, s.passphrase); err != nil {
+	if s.recovery, err = ReadRecovery(s.recoveryPath, s.passphrase); errors.Is(err, passphrase.ErrWrong) {
+		return fmt.Errorf("%w; after --rotate, use the new one; if it is lost, see docs/runbooks/lost-passphrase.md", err)
+	} else if err != nil {
 		return err
 	}
 	return s.loadKeys()
 }
 
 func (s *Setup) loadKeys() (err error) {
-	if s.ca, err = spiffe.ParseCA(s.recovery.CACert, s.recovery.CAKey, rand.Reader); err != nil {
+	cert, key := s.recovery.issuer()
+	if s.ca, err = spiffe.ParseCA(cert, key, rand.Reader); err != nil {
 		return err
 	}
 	admin := s.recovery.Admins[0]
-	svid, err1 := s.ca.NewSVID(spiffe.Order{Principal: s.principal(admin), TTL: time.Hour}, time.Now())
-	bundle, err2 := s.ca.Bundle()
+	svid, err1 := s.ca.NewSVID(spiffe.Order{Principal: s.principal(admin), TTL: spiffe.DefaultTTL}, time.Now())
+	bundle, err2 := spiffe.ParseBundle(s.ca.TrustDomain(), s.recovery.trustedCAs())
 	s.adminKey, err = admin.Private()
 	if err = errors.Join(err, err1, err2); err == nil {
 		s.source, err = spiffe.NewSource(time.Now, svid, bundle)
@@ -108,7 +123,24 @@ func (s *Setup) principal(key keyfile.Key) spiffe.Principal {
 
 // Run takes the next step toward the description, and says what the user must do after it.
 func (s *Setup) Run(ctx context.Context) error {
-	return s.withRelease(func() error { return s.run(ctx) })
+	return s.withHosts(ctx, func() error { return s.run(ctx) })
+}
+
+// withHosts calls a step that can write keys for the hosts.
+func (s *Setup) withHosts(ctx context.Context, step func() error) error {
+	return s.withRelease(func() error {
+		if !s.SSH {
+			return step()
+		}
+		if err := errors.Join(s.checkSSH(), s.loadPackage(ctx)); err != nil {
+			return err
+		}
+		err := step()
+		if s.dirs.names == nil { // it has not come as far as the nodes' directories
+			return err
+		}
+		return errors.Join(err, s.sealKeys())
+	})
 }
 
 func (s *Setup) run(ctx context.Context) error {
@@ -122,7 +154,7 @@ func (s *Setup) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if exists(s.recoveryPath) {
+	if exists(s.recoveryPath) || s.Rotate || s.Finalize {
 		err = s.open()
 	} else {
 		err = s.found(ctx)
@@ -137,13 +169,23 @@ func (s *Setup) run(ctx context.Context) error {
 	if err := s.findNodeDirs(); err != nil {
 		return err
 	}
-	if isNew {
+	if isNew && !s.SSH {
 		_, err := s.refreshNodeDirs() // the file may have changed since an interrupted run
 		s.explainStart()
 		return err
 	}
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	return s.reach(ctx)
+}
+
+// reach changes the cluster if it runs. Otherwise it starts it, or says how.
+func (s *Setup) reach(ctx context.Context) error {
+	if err := errors.Join(os.MkdirAll(s.dir, 0o700), s.unsealKeys()); err != nil {
 		return err
+	}
+	if s.SSH {
+		if err := s.startFounders(ctx); err != nil {
+			return err
+		}
 	}
 	probes, stop := s.probePods(ctx)
 	defer stop()
@@ -157,6 +199,24 @@ func (s *Setup) run(ctx context.Context) error {
 		return err
 	}
 	s.explainSilence(probes)
+	unstarted := s.File.hostsWhere(func(i int) bool { return exists(s.nodeDir(i)) })
+	if slices.ContainsFunc(probes, probe.hasOtherCA) && (s.SSH || len(unstarted) == 0) {
+		return fmt.Errorf("%w; the hosts use another CA than %s, so use the file from the last rotation or restore", ErrNotRunning, s.recoveryPath)
+	}
+	if !s.SSH {
+		return s.explainStopped(probes)
+	}
+	if err := s.updateHosts(ctx, probes, new(outcome)); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(probes, probe.answered) {
+		return fmt.Errorf("%w; check that the hosts are up, and that port 7401 is open to this machine", ErrNotRunning)
+	}
+	return s.converge(ctx, probes)
+}
+
+// explainStopped prints how to start a cluster of which no node answers.
+func (s *Setup) explainStopped(probes []probe) error {
 	edited, err := s.refreshNodeDirs()
 	if err != nil {
 		return err
@@ -168,5 +228,5 @@ func (s *Setup) run(ctx context.Context) error {
 			unsure = append(unsure, i)
 		}
 	}
-	return cmp.Or(s.writeUpdates(unsure, "If a host got its node before you edited the file, run this instead:"), ErrNotRunning)
+	return cmp.Or(s.writeUpdates(unsure, probes, "If a host got its node before you edited the file, run this instead:"), ErrNotRunning)
 }

@@ -173,7 +173,7 @@ add, creto server (on the new machine) and creto cluster promote.`,
 		newClusterMemberCmd(env, "promote NODE", ledger.MemberPromote, "Promote a member to a voter", "  creto cluster promote NODE"),
 		newClusterMemberCmd(env, "remove NODE", ledger.MemberRemove, "Remove a member and revoke its identity", "  creto cluster remove NODE"),
 		newClusterTransferCmd(env), newClusterDrainCmd(env), newClusterRenewCmd(env), newClusterFinalizeCmd(env), newClusterBackupCmd(env), newClusterUntaintCmd(env),
-		newClusterCACmd(env), newLogKeyCmd(env))
+		newClusterCACmd(env), newLogKeyCmd(env), newUpdateNodeCmd(env))
 }
 
 // leaderCall is call with a connection to the leader: what changes the cluster itself is not forwarded, and not repeated.
@@ -516,42 +516,6 @@ disk is slow or nearly full. If no voter is left, the command fails and the lead
 					return err
 				}
 				return env.PrintObject(leaderView{r.GetLeaderId()})
-			})
-		},
-	}
-}
-
-type drainView struct {
-	Node   string `json:"node_id"`
-	Leader string `json:"leader_id"`
-}
-
-func (d drainView) QuietID() string { return d.Node }
-
-func newClusterDrainCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
-		Use: "drain", Short: "Drain a node before stopping it", Args: cmdenv.NoArgs,
-		Long: `Drain the node at --addr. It transfers leadership and stops accepting calls, so clients move to
-other nodes. The command returns when calls in progress have finished. A restart ends the drain.
-
-For a rolling restart, drain and restart one node at a time, and wait until creto cluster status
-shows it as healthy.`,
-		Example: "  creto cluster drain --addr 10.0.0.2:7401\n  creto cluster drain --addr 10.0.0.2:7401 -o json",
-		RunE: func(c *cobra.Command, _ []string) error {
-			if len(env.Settings.Addrs) != 1 {
-				return cmdenv.UsageError(fmt.Errorf("%d addresses", len(env.Settings.Addrs)), "pass exactly one node with --addr HOST:PORT")
-			}
-			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
-				cc := cretov1.NewClusterServiceClient(cl)
-				st, err := cc.Status(ctx, &cretov1.StatusRequest{})
-				if err != nil {
-					return err
-				}
-				r, err := cc.Drain(ctx, &cretov1.DrainRequest{})
-				if err != nil {
-					return err
-				}
-				return env.PrintObject(drainView{st.GetNodeId(), r.GetLeaderId()})
 			})
 		},
 	}

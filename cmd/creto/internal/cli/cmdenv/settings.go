@@ -42,7 +42,7 @@ type Settings struct {
 	Link           nhi.LinkID
 	Account        nhi.ID
 	LoginPerson    nhi.ID // zero unless the token is from creto login
-	passphraseFile string
+	PassphraseFile string
 	heads          string // folder, "off", or "" for the user's configuration folder
 	Output         string
 	Timeout        time.Duration
@@ -118,7 +118,7 @@ var SettingTable = []Setting{
 		s.Account, _ = nhi.ParseID(v) // Prepare resolves a name
 		return nil
 	}},
-	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", Usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.passphraseFile = v; return nil }},
+	{Name: "passphrase_file", Env: "CRETO_PASSPHRASE_FILE", Usage: "file whose first line is the passphrase of key files", set: func(s *Settings, v string) error { s.PassphraseFile = v; return nil }},
 	{Name: "heads", Env: "CRETO_HEADS", noFlag: true, Usage: "directory that stores each cluster's last checkpoint to detect rollbacks, or off (default creto/heads in the user's configuration directory)", set: func(s *Settings, v string) error { s.heads = v; return nil }},
 	{Name: "discovery", Env: "CRETO_DISCOVERY", noFlag: true, Usage: "on or off: use your running development cluster if no address, tenant or credential is set", def: "on", set: func(_ *Settings, v string) error {
 		if v != "on" && v != "off" {

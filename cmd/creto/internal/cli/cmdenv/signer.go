@@ -103,7 +103,7 @@ func (env *Env) OpenKey(ctx context.Context, path string) (_ keyfile.Key, _ *nhi
 		passphrase, err = env.Passphrase(ctx, "passphrase of "+path, false)
 		return passphrase, err
 	})
-	if f := env.Settings.passphraseFile; f != "" && errors.Is(err, keyfile.ErrPassphrase) {
+	if f := env.Settings.PassphraseFile; f != "" && errors.Is(err, keyfile.ErrPassphrase) {
 		// Earlier releases took a byte order mark or UTF-16 for part of the passphrase.
 		if b, readErr := boundedfile.Read(f, maxPassphraseFile); readErr == nil && firstLine(b) != firstLine(textfile.DecodeOrKeep(b)) {
 			k, _, err = keyfile.Read(path, func() (string, error) { return firstLine(b), nil })
@@ -151,7 +151,7 @@ func firstLine(b []byte) string {
 
 // Passphrase comes from the file that the settings name, or from whoever sits at the terminal. A new one is asked for twice.
 func (env *Env) Passphrase(ctx context.Context, what string, twice bool) (string, error) {
-	if f := env.Settings.passphraseFile; f != "" {
+	if f := env.Settings.PassphraseFile; f != "" {
 		b, err := boundedfile.Read(f, maxPassphraseFile)
 		if err != nil {
 			return "", fmt.Errorf("read passphrase: %w", err)

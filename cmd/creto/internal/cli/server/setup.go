@@ -17,7 +17,8 @@ import (
 // NewSetupCmd returns the "creto setup" command.
 func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
 	var yes, testRestore bool
-	var backup, export, monitor, replace string
+	var backup, export, monitor, newPassphraseFile string
+	var cfg setup.Config
 	c := &cobra.Command{
 		Use: "setup FILE", Short: "Set up or change a production cluster from one file",
 		Long: `Set up or change a production cluster from one file:
@@ -33,16 +34,22 @@ func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
   teams:
     - {name: engineering, group: engineering, budget: 5000USD/month, member_budget: 50USD/month}
 
-The first run writes one directory per node and an encrypted recovery file beside FILE, and prints
-how to start the nodes. The next run creates the tenant and invites the admins. Run it again after
-an edit or an interruption: it lists the changes and asks before it applies them.
+The first run writes an encrypted recovery file beside FILE, starts the nodes, creates the tenant and
+invites the admins. Run it again after an edit or an interruption: it lists the changes and asks
+before it applies them.
+
+With --ssh, setup changes the hosts with your ssh and their sudo. It takes one node at a time, reloads
+it or drains and restarts it, and restores its settings if it fails. Without the flag, it prints the
+commands, and you run setup again after them.
 
 To replace a node, write another address in hosts. With "backups: s3://BUCKET/PREFIX", the cluster
 stores its backups there, and --test-restore checks the newest one without changing anything.
 
 Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A later run exits with
 6 if a host does not answer, or cannot serve calls.`,
-		Example: `  creto setup creto.yaml
+		Example: `  creto setup creto.yaml --ssh
+  creto setup creto.yaml --ssh --package creto_1.2.3_amd64.deb
+  creto setup creto.yaml --ssh --rotate
   creto setup creto.yaml --export keys
   creto setup creto.yaml --monitor monitoring
   creto setup creto.yaml --test-restore
@@ -54,13 +61,26 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
-	c.Flags().StringVar(&replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
+	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
 	c.Flags().StringVar(&monitor, "monitor", "", "write a certificate for 400 days that only reads metrics and runs doctor, to this new directory")
 	c.Flags().StringVar(&export, "export", "", "write the admins' and the authority's keys, with certificates for one day, to this new directory")
+	c.Flags().BoolVar(&cfg.SSH, "ssh", false, "start and update the nodes over ssh, instead of printing the commands")
+	c.Flags().StringVar(&cfg.Package, "package", "", "check this deb or rpm, and install it on each host; implies --ssh")
+	c.Flags().BoolVar(&cfg.Finalize, "finalize", false, "raise the feature level after an upgrade, which cannot be undone; --yes alone does not")
+	c.Flags().BoolVar(&cfg.Rotate, "rotate", false, "replace the recovery file's passphrase and keys, so that old copies lose their access")
+	c.Flags().StringVar(&newPassphraseFile, "new-passphrase-file", "", "with --rotate, a file whose first line is the new passphrase")
+	for _, name := range []string{"ssh", "package", "finalize", "rotate"} {
+		c.MarkFlagsMutuallyExclusive(name, "test-restore", "export", "monitor")
+	}
+	c.MarkFlagsMutuallyExclusive("rotate", "restore")
+	c.MarkFlagsMutuallyExclusive("rotate", "package")
 	c.MarkFlagsMutuallyExclusive("restore", "export", "monitor", "replace")
 	c.MarkFlagsMutuallyExclusive("test-restore", "export", "monitor", "replace")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx := c.Context()
+		if newPassphraseFile != "" && !cfg.Rotate {
+			return cmdenv.UsageError(errors.New("--new-passphrase-file needs --rotate"))
+		}
 		file, err := setup.Load(args[0])
 		if err != nil {
 			return setupError(env, err)
@@ -68,15 +88,10 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		for _, w := range file.Warnings {
 			env.Infof("warning: %s", w)
 		}
-		s := setup.New(setup.Config{
-			File: file, Replace: replace, Log: env.Infof, Quote: cmdenv.ShellQuote,
-			Print:      func(format string, args ...any) { fmt.Fprintln(env.Out, cmdenv.Visible(fmt.Sprintf(format, args...))) },
-			Passphrase: func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) },
-			Confirm:    func() error { return confirmSetup(ctx, env, yes) },
-			Read: func(ctx context.Context, source string, limit int64) ([]byte, error) {
-				return cmdenv.ReadSource(ctx, env, source, limit)
-			},
-		})
+		cfg.File, cfg.SSH = file, cfg.SSH || cfg.Package != ""
+		cfg.NewPassphrase = func(what string) (string, error) { return newPassphrase(ctx, env, what, newPassphraseFile) }
+		connectSetup(ctx, env, &cfg, yes)
+		s := setup.New(cfg)
 		switch {
 		case export != "":
 			err = s.Export(export)
@@ -94,16 +109,39 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	return c
 }
 
-func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool) error {
+// connectSetup lets setup print and ask.
+func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes bool) {
+	cfg.Log, cfg.Quote = env.Infof, cmdenv.ShellQuote
+	cfg.Print = func(format string, args ...any) { fmt.Fprintln(env.Out, cmdenv.Visible(fmt.Sprintf(format, args...))) }
+	cfg.Passphrase = func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) }
+	cfg.Confirm = func() error { return confirmSetup(ctx, env, yes, "Apply the changes above?") }
+	cfg.Offer = func(question string) bool { return !yes && confirmSetup(ctx, env, false, question) == nil }
+	cfg.Read = func(ctx context.Context, source string, limit int64) ([]byte, error) {
+		return cmdenv.ReadSource(ctx, env, source, limit)
+	}
+}
+
+// newPassphrase does not use --passphrase-file, which has the current one.
+func newPassphrase(ctx context.Context, env *cmdenv.Env, what, file string) (string, error) {
+	if file == "" && !cmdenv.IsTerminal(env.In) {
+		return "", cmdenv.UsageError(errors.New("cannot ask for the new passphrase: stdin is not a terminal"), "pass it in a file with --new-passphrase-file")
+	}
+	current := env.Settings.PassphraseFile
+	defer func() { env.Settings.PassphraseFile = current }()
+	env.Settings.PassphraseFile = file
+	return env.Passphrase(ctx, what, true)
+}
+
+func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, question string) error {
 	in, ok := env.In.(*os.File)
 	if yes {
 		return nil
 	} else if !ok || !cmdenv.IsTerminal(in) {
 		return cmdenv.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes above, then pass --yes")
 	}
-	answer, err := env.Ask(ctx, in, `Apply the changes above? Type "yes": `, false)
+	answer, err := env.Ask(ctx, in, question+` Type "yes": `, false)
 	if err == nil && strings.TrimSpace(answer) != "yes" {
-		err = cmdenv.LocalError(errors.New("nothing was changed"))
+		err = cmdenv.LocalError(errors.New("these changes were not applied"))
 	}
 	return err
 }

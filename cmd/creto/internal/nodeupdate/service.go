@@ -1,0 +1,77 @@
+package nodeupdate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/durable"
+)
+
+const (
+	unit   = "creto.service"
+	seeLog = "see `journalctl -u creto` on its host"
+)
+
+// run returns a program's output, which is also in its error.
+func run(ctx context.Context, name string, args ...string) (string, error) {
+	raw, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
+	out := strings.TrimSpace(string(raw))
+	if err != nil {
+		return "", fmt.Errorf("%s: %w %s", name, err, strings.Join(strings.Fields(out), " "))
+	}
+	return out, nil
+}
+
+func systemctl(ctx context.Context, args ...string) (string, error) {
+	return run(ctx, "systemctl", append(args, unit)...)
+}
+
+// startFailure returns the error with which the server exited, or else that of systemctl.
+func startFailure(ctx context.Context, err error) string {
+	log, _ := run(ctx, "journalctl", "--unit", unit, "--lines=10", "--since=-10s", "--output=cat")
+	for _, line := range slices.Backward(strings.Split(log, "\n")) {
+		if cause, ok := strings.CutPrefix(line, "creto: "); ok {
+			return cause
+		}
+	}
+	return err.Error()
+}
+
+// openReplacedProgram returns the program that the node runs, if a package has put this one in its
+// place. Otherwise it returns nil. The open file outlasts the node.
+func openReplacedProgram(ctx context.Context) *os.File {
+	pid, _ := systemctl(ctx, "show", "--property=MainPID", "--value")
+	link := "/proc/" + pid + "/exe"
+	running, _ := os.Readlink(link)
+	// dpkg renames a file before it deletes it.
+	if own, err := os.Executable(); err != nil || !strings.HasPrefix(running, own) || !strings.HasSuffix(running, " (deleted)") {
+		return nil
+	}
+	f, _ := os.Open(link)
+	return f
+}
+
+// restoreProgram puts the result of openReplacedProgram back. Hosts do not keep the previous package.
+func (u *update) restoreProgram(previous *os.File) error {
+	if previous == nil {
+		return nil
+	}
+	path, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	program, err := io.ReadAll(previous)
+	if err != nil {
+		return err
+	}
+	u.Log("Restoring version %s of %s. The package manager still lists the new version.", u.before.status.GetVersion(), path)
+	if err := durable.ReplaceAndSync(path, program, 0o755); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o755) // whatever root's umask is
+}

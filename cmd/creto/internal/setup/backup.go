@@ -1,0 +1,121 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/ops/backups"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// checkNewBucket refuses a bucket that the nodes would refuse only after their restart.
+func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBackupStatus) error {
+	if s.File.Backups == "" || current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
+		return nil
+	}
+	err := backups.CheckRemote(ctx, s.File.Backups)
+	if errors.Is(err, backups.ErrLocked) {
+		return s.File.ErrorAt("backups", "%v", err)
+	}
+	if err != nil {
+		s.Log("note: the bucket for backups was not checked, and a restore from this machine would fail: %v", err)
+	}
+	return nil
+}
+
+// backUp has the leader write a backup if this run has changed something, or an earlier one got none.
+func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *outcome) error {
+	if s.File.Backups == "" && s.File.Node.Backup.Dir == "" {
+		s.Print("Backups stay on the hosts' data disks, and are lost with them. To store them elsewhere, add `backups` to %s.", s.File.Path)
+	}
+	owed := s.pendingBackup()
+	if st == nil || o.changes == 0 && st.GetError() == "" && !exists(owed) {
+		return nil
+	}
+	if err := s.oweBackup(); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	var r *cretov1.WriteRemoteBackupResponse
+	err := s.atLeader(limited, "a leader to write a backup", func(l *leaderConn) (err error) {
+		r, err = cretov1.NewRemoteBackupServiceClient(l.client).WriteRemoteBackup(limited, &cretov1.WriteRemoteBackupRequest{})
+		if now := s.probeAll(ctx, l.addr)[0]; err != nil && now.leads() && now.status.GetTerm() == l.status.GetTerm() {
+			return errors.New(status.Convert(err).Message()) // no election explains it, so do not repeat it
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+		s.Log("Wrote the backup %s to %s.", r.GetName(), st.GetUrl())
+		return os.Remove(owed)
+	case limited.Err() != nil && ctx.Err() == nil:
+		s.Log("The backup to %s has not finished yet. `creto doctor` shows its result.", st.GetUrl())
+		return os.Remove(owed)
+	}
+	o.incomplete = true
+	return fmt.Errorf("the changes are applied, but no backup has them yet: %s; fix that, and run setup again", status.Convert(err).Message())
+}
+
+// pendingBackup marks a change that no backup has yet.
+func (s *Setup) pendingBackup() string { return filepath.Join(s.dir, "backup-pending") }
+
+func (s *Setup) oweBackup() error { return os.WriteFile(s.pendingBackup(), nil, 0o600) }
+
+// backUpAfterRotation makes sure of a backup that an old recovery file cannot restore. Without a
+// bucket, it comes to this machine.
+func (s *Setup) backUpAfterRotation(ctx context.Context) error {
+	if s.File.Backups != "" {
+		return s.oweBackup()
+	}
+	name := filepath.Join(s.dir, time.Now().UTC().Format("20060102T150405Z"))
+	err := s.atLeader(ctx, "a backup", func(l *leaderConn) error {
+		if err := l.download(ctx, &cretov1.BackupRequest{}, name+".creto-backup"); err != nil {
+			return err
+		}
+		return l.download(ctx, &cretov1.BackupRequest{Keyring: true}, name+".creto-keyring")
+	})
+	if err != nil {
+		return fmt.Errorf("take a backup after the rotation: %w", err)
+	}
+	s.Print("Wrote the backup %s.creto-backup and its keyring. Store both, and delete the keyring by the deadline of any erasure.", name)
+	return nil
+}
+
+// download writes one file of a backup, whole or not at all.
+func (l *leaderConn) download(ctx context.Context, req *cretov1.BackupRequest, path string) error {
+	stream, err := cretov1.NewMaintenanceServiceClient(l.client).Backup(ctx, req)
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".backup-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	for {
+		chunk, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return err
+		}
+		if _, err := f.Write(chunk.GetData()); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return durable.Rename(f.Name(), path)
+}

@@ -1,0 +1,107 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/ops/certs"
+	"github.com/creto-systems/creto/nhi/spiffe"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+func (s *Setup) bundleFile() string { return filepath.Join(s.dir, "bundle.pem") }
+
+// activateCA moves the nodes' certificates to the new CA. It stops first, because a client that has
+// only the old bundle then cannot connect.
+func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
+	r := s.recovery.Rotation
+	if err := s.changeCA(ctx, certs.Add); err != nil {
+		return err
+	}
+	if err := durable.Replace(s.bundleFile(), s.recovery.trustedCAs(), 0o644); err != nil {
+		return err
+	}
+	left, err := s.listLeftovers(ctx)
+	if err != nil {
+		return fmt.Errorf("list what the old keys created: %w", err)
+	}
+	left.print(s)
+
+	// Behind a proxy, every call depends on the bundle, so --yes must not skip this stop.
+	behindProxy := s.File.TLS == nil && !s.File.plainHTTP() && !s.File.Node.PlainAPI && s.File.Node.APITLS.Cert == ""
+	s.Print("These need the new bundle, %s, before the old CA is retired. The cluster does not track its clients, so there can be more:", s.bundleFile())
+	if behindProxy {
+		s.Print("  the proxy or load balancer at %s; without it, every call fails", s.File.URL)
+	}
+	for _, name := range left.services {
+		s.Print("  the service %s, if it connects to a node's own port", name)
+	}
+	s.Print("  Prometheus and a scheduled `creto doctor`: get a new certificate with --monitor")
+	s.Print("  holders of exported keys: get new ones with --export")
+	s.Print("  other programs with the old bundle, such as SDK clients, enforcers and log monitors; logins at %s need nothing", s.File.URL)
+	if !r.CAAdded {
+		r.CAAdded = true
+		if err := s.saveProgress(); err != nil {
+			return err
+		}
+		if behindProxy {
+			return fmt.Errorf("%w; give the proxy the new bundle, and run setup again", errRotationWaits)
+		}
+	}
+	if err := s.confirm([]string{"move the nodes to the new CA, and retire the old one"}, o); err != nil {
+		return err
+	}
+	return s.changeCA(ctx, certs.Activate)
+}
+
+func (s *Setup) retireCA(ctx context.Context) error {
+	if err := s.changeCA(ctx, certs.Retire); err != nil {
+		return err
+	}
+	s.Print("Retired the old CA. Give those clients %s again, so that they stop trusting it too.", s.bundleFile())
+	return durable.Replace(s.bundleFile(), s.recovery.CACert, 0o644)
+}
+
+// changeCA takes one step of a CA replacement, and waits until every node has completed it.
+func (s *Setup) changeCA(ctx context.Context, step certs.Step) error {
+	r := s.recovery
+	ca, err := spiffe.ParseCA(r.CACert, r.CAKey, rand.Reader)
+	if err != nil {
+		return err
+	}
+	sent := false
+	err = s.atLeader(ctx, "the nodes to change their CA", func(l *leaderConn) (err error) {
+		rpc := cretov1.NewCertificateServiceClient(l.client)
+		if !sent {
+			req, admin := new(cretov1.ChangeCARequest), certs.Admin{ID: r.Admins[0].ID, Key: s.adminKey, LedgerID: l.admin.LedgerID()}
+			if req.Envelope, err = admin.Sign(string(step), r.CACert, time.Now()); err != nil {
+				return err
+			}
+			if step == certs.Activate {
+				req.CaKey = r.CAKey
+			}
+			answer, err := rpc.ChangeCA(ctx, req)
+			if err != nil {
+				return err
+			}
+			sent = len(answer.GetFailed()) == 0
+		}
+		now, err := rpc.GetCAStatus(ctx, &cretov1.GetCAStatusRequest{})
+		if pending := step.Pending(now.GetMembers(), certs.Fingerprint(ca.Certificate()), false); len(pending) > 0 {
+			return status.Error(codes.Unavailable, strings.Join(pending, "; "))
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("replace the CA (step %q): %s", step.Command(), status.Convert(err).Message())
+	}
+	return nil
+}

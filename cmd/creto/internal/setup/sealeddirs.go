@@ -1,0 +1,88 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	encryption "github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/internal/lib/tartree"
+)
+
+// A run with --ssh can fail before a new node has reached its host. The node's keys then wait for the
+// next run under the recovery file's passphrase.
+
+const (
+	sealedSuffix  = ".encrypted"
+	maxSealedSize = 256 << 20
+)
+
+// keyDirs returns the paths of the nodes' directories that hold keys, each with a suffix.
+func (s *Setup) keyDirs(suffix string) (paths []string) {
+	for _, sub := range []string{datadir.KeysDir, datadir.CADir, datadir.SVIDDir} {
+		names, _ := fs.Glob(os.DirFS(s.dir), "node*/"+sub+suffix) // the pattern is valid
+		for _, name := range names {
+			paths = append(paths, filepath.Join(s.dir, name))
+		}
+	}
+	return paths
+}
+
+// sealKeys leaves no unencrypted key in setup's directory, except those of a node that runs there.
+func (s *Setup) sealKeys() error {
+	for _, dir := range s.keyDirs("") {
+		if exists(filepath.Join(dir, "..", datadir.GatewayDir)) {
+			continue
+		}
+		if err := s.sealDir(dir); err != nil {
+			return fmt.Errorf("encrypt the keys in %s: %w", dir, err)
+		}
+	}
+	return os.RemoveAll(filepath.Join(s.dir, "update"))
+}
+
+func (s *Setup) sealDir(dir string) error {
+	if exists(dir + sealedSuffix) { // unsealing has failed, so dir can be incomplete
+		return os.RemoveAll(dir)
+	}
+	var archive bytes.Buffer
+	if err := tartree.Pack(&archive, dir, nil); err != nil {
+		return err
+	}
+	sealed, err := encryption.Encrypt(archive.Bytes(), s.passphrase, workFactor)
+	if err != nil {
+		return err
+	}
+	if err := durable.ReplaceAndSync(dir+sealedSuffix, sealed, 0o600); err != nil {
+		return err
+	}
+	return os.RemoveAll(dir)
+}
+
+// unsealKeys undoes sealKeys.
+func (s *Setup) unsealKeys() error {
+	for _, path := range s.keyDirs(sealedSuffix) {
+		sealed, err := datadir.ReadFile(path, maxSealedSize)
+		if err != nil {
+			return err
+		}
+		archive, err := encryption.Decrypt(sealed, func() (string, error) { return s.passphrase, nil })
+		if err != nil {
+			return fmt.Errorf("decrypt %s: %w", path, err)
+		}
+		dir, options := strings.TrimSuffix(path, sealedSuffix), tartree.Options{MaxBytes: maxSealedSize, Replace: true}
+		if err := errors.Join(os.MkdirAll(dir, 0o700), tartree.Extract(bytes.NewReader(archive), dir, options)); err != nil {
+			return err
+		}
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
