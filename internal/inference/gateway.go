@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -213,8 +214,8 @@ func (g *Gateway) checkCredentials(ctx context.Context) (nhi.Digest, error) {
 // to start with it until it gets the new one.
 func (g *Gateway) keyInOverlap(ctx context.Context) bool {
 	id := g.key.Public().ID()
-	key, err := cretov1.NewIdentityServiceClient(g.client).GetKey(ctx, &cretov1.GetKeyRequest{Tenant: g.tenant[:], KeyId: id[:]})
-	return err == nil && bytes.Equal(key.GetOwner(), g.id[:]) && key.GetRevokedIndex() == 0 && key.GetUntilNs() > key.GetRead().GetTimeNs()
+	r, err := cretov1.NewCredentialServiceClient(g.client).ListCredentials(ctx, &cretov1.ListCredentialsRequest{Tenant: g.tenant[:], Holder: g.id[:]})
+	return err == nil && slices.ContainsFunc(r.GetOverlappingKeyIds(), func(key []byte) bool { return bytes.Equal(key, id[:]) })
 }
 
 // URL returns a separate gateway's base URL for OpenAI clients. It ends in /v1.

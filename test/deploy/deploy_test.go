@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +38,18 @@ func TestDeployGuide(t *testing.T) {
 	s.startServers(servers...)
 	s.follow(s.workstation(), read(t, "testdata/providers.sh")+withoutBucket+guide+
 		commands(t, setupPage, "sh keys")+read(t, "testdata/check-setup.sh"), files...)
+}
+
+// TestDeployWithRPM runs the guide with the rpm. The hosts are Debian's, with its build of rpm.
+func TestDeployWithRPM(t *testing.T) {
+	lane.Long(t)
+	lane.Program(t, "rpmbuild")
+	s := newSite(t)
+	guide, files := s.prepareGuide()
+	s.startServers(servers...)
+	const again = "creto setup creto.yaml --package creto_*.rpm 2>&1 | tee run.txt\ngrep 'the cluster matches' run.txt\n"
+	s.follow(s.workstation(), read(t, "testdata/providers.sh")+withoutBucket+read(t, "testdata/rpm.sh")+strings.ReplaceAll(guide, ".deb", ".rpm")+again,
+		append(files, strings.TrimSuffix(s.deb, ".deb")+".rpm")...)
 }
 
 // withoutBucket removes the guide's bucket, which TestRecoveryRunbooks has.

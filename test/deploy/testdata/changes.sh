@@ -34,7 +34,7 @@ echo 'drain: {delay: 1s, wait: 100s}' >>creto.yaml
 load=()
 token=$(creto auth token)
 for seconds in 1 1 2 35 38 41; do
-	ANTHROPIC_BASE_URL=https://creto.example.org/inference ANTHROPIC_AUTH_TOKEN=$token bash streams.sh "$seconds" stop &
+	ANTHROPIC_BASE_URL=https://creto.example.org/inference ANTHROPIC_API_KEY=$token bash streams.sh "$seconds" stop &
 	load+=($!)
 done
 no_call_failed() { date +%T && if grep -v '^ok' calls.txt; then exit 1; fi; }
@@ -58,6 +58,7 @@ no_call_failed
 ~/release run -- bash streams.sh 35 upgraded --retry 2 &
 load+=($!)
 prints 'not finalized' guide_setup
+grep -c 'Some clients keep their connections' run.txt
 touch upgraded
 test -z "$(on_hosts sudo nft list tables)"
 prints 'Nothing to do' guide_setup

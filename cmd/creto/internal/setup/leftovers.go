@@ -55,12 +55,18 @@ func (l *leftovers) addf(format string, args ...any) {
 	l.lines = append(l.lines, fmt.Sprintf(format, args...))
 }
 
-func (l *leftovers) print(s *Setup) {
+// printLeftovers also returns the names of the tenant's services.
+func (s *Setup) printLeftovers(ctx context.Context) (services []string, _ error) {
+	l, err := s.listLeftovers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list what the old keys created: %w", err)
+	}
 	s.Print("These admins and tokens come from the old keys, and stay valid. Remove those that you do not know, with the keys from --export:")
 	for _, line := range l.lines {
 		s.Print("  %s", line)
 	}
 	s.Print("For all that the authority has signed, including invitations, run `creto event list --agent %s`.", l.Recovery.Authority.ID)
+	return l.services, nil
 }
 
 func (l *leftovers) clusterAdmins(ctx context.Context) error {

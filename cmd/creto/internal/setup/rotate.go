@@ -147,10 +147,14 @@ func (s *Setup) finishRotation(ctx context.Context, probes []probe, o *outcome) 
 	if err := s.requireUpdated(probes); err != nil {
 		return err
 	}
+	var err error
 	if r.CACert != nil {
-		if err := s.retireCA(ctx); err != nil {
-			return err
-		}
+		err = s.retireCA(ctx)
+	} else { // a restore has also brought back the admins and tokens that were removed since the backup
+		_, err = s.printLeftovers(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	if err := s.backUpAfterRotation(ctx); err != nil {
 		return err

@@ -29,11 +29,10 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 	if err := durable.Replace(s.bundleFile(), s.recovery.trustedCAs(), 0o644); err != nil {
 		return err
 	}
-	left, err := s.listLeftovers(ctx)
+	services, err := s.printLeftovers(ctx)
 	if err != nil {
-		return fmt.Errorf("list what the old keys created: %w", err)
+		return err
 	}
-	left.print(s)
 
 	// Behind a proxy, every call depends on the bundle, so --yes must not skip this stop.
 	behindProxy := s.File.TLS == nil && !s.File.plainHTTP() && !s.File.Node.PlainAPI && s.File.Node.APITLS.Cert == ""
@@ -41,7 +40,7 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 	if behindProxy {
 		s.Print("  the proxy or load balancer at %s; without it, every call fails", s.File.URL)
 	}
-	for _, name := range left.services {
+	for _, name := range services {
 		s.Print("  the service %s, if it connects to a node's own port", name)
 	}
 	s.Print("  Prometheus and a scheduled `creto doctor`: get a new certificate with --monitor")

@@ -101,7 +101,7 @@ func (s *site) do(action func(*Setup, context.Context) error, want ...string) st
 	printf := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
 	err = action(New(Config{
 		File: file, Log: printf, Print: printf, Quote: func(word string) string { return word },
-		Passphrase: func(string, bool) (string, error) { return "secret", nil },
+		Passphrase: func(string, bool) (string, error) { return s.read("passphrase"), nil },
 		Confirm:    func() error { return s.confirm },
 		Read:       func(_ context.Context, path string, limit int64) ([]byte, error) { return textfile.Read(path, limit) },
 	}), s.t.Context())

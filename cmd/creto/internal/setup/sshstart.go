@@ -129,7 +129,8 @@ func (s *Setup) moveNode(ctx context.Context, i int) error {
 		archive, w := io.Pipe()
 		defer archive.Close()
 		go func() { w.CloseWithError(tartree.Pack(w, s.nodeDir(i), nil)) }()
-		if _, err := s.ssh(ctx, i, s.asRoot("sudo -u creto touch "+copyMarker, "sudo -u creto tar -xm -C "+hostDir), archive); err != nil {
+		unpack := "sudo -n -u creto sh -c " + s.Quote("touch "+copyMarker+" && tar -xm -C "+hostDir)
+		if _, err := s.ssh(ctx, i, unpack, archive); err != nil {
 			return err
 		}
 	}
