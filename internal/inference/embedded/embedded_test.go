@@ -41,7 +41,7 @@ func TestProblemNamesTheCauseWithoutSecrets(t *testing.T) {
 		log := slog.New(slog.NewTextHandler(stopAtWarning{stop}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		node := inference.Node{Tenant: nhi.ID{1}, KeyFile: filepath.Join(dir, "gateway.key"), DataDir: filepath.Join(dir, "data")}
 		g := New(filepath.Join(dir, "gateway.yaml"), node, log)
-		g.Run(ctx, nil)
+		g.Run(ctx)
 		if got, unregistered := g.Problem(); !strings.Contains(got, want) || strings.Contains(got, "sk-secret") || unregistered {
 			t.Errorf("%q: got %q and %v, want %q without the secret", config, got, unregistered, want)
 		}

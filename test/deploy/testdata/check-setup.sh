@@ -14,6 +14,13 @@ creto setup creto.yaml --yes >last-run.txt
 grep update-node last-run.txt && exit 1
 test ! -e cluster/update/node1
 creto run -- claude -p 'Say hello.'
+
+# Without the passphrase, setup names the runbook, and a provider's key can still be replaced.
+CRETO_PASSPHRASE_FILE=oidc.secret creto setup creto.yaml 2>run.txt && exit 1
+grep -F lost-passphrase.md run.txt
+echo second-key >~/valid-keys
+for host in "${HOSTS[@]}"; do ssh "$host" sudo -u creto tee /var/lib/creto/keys/provider-anthropic.key <~/valid-keys; done
+until creto run -- claude -p 'Say hello.'; do sleep 1; done
 for host in "${HOSTS[@]}"; do
 	ssh "$host" systemctl is-enabled creto
 	ssh "$host" sudo -u creto creto doctor --dir /var/lib/creto

@@ -58,7 +58,7 @@ func updateKeys(update, dir string) (err error) {
 	keys := nodeupdate.Files{}
 	names, _ := fs.Glob(os.DirFS(update), datadir.KeysDir+"/*") // the pattern is valid
 	for _, name := range names {
-		if keys[name], err = os.ReadFile(filepath.Join(update, name)); err != nil {
+		if keys[name], err = boundedfile.Read(filepath.Join(update, name), maxArchive); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@
 package bootstrap
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -44,5 +45,29 @@ func TestUpdate(t *testing.T) {
 				t.Errorf("got %+v, %v and the key %q, want both files' settings and the new key", got, err, key)
 			}
 		})
+	}
+}
+
+func TestUpdateFollowsARotation(t *testing.T) {
+	tmp := t.TempDir()
+	dir, archive := tmp+"/node", tmp+"/update.tar.gz"
+	if err := unpack(compress(tarball(nodeFiles)), dir); err != nil {
+		t.Fatal(err)
+	}
+	update := func(files map[string]string) error {
+		files["node.yaml"] = nodeFiles["./node.yaml"]
+		return errors.Join(os.WriteFile(archive, compress(tarball(files)), 0o600), Update(dir, archive, address))
+	}
+	if err := errors.Join(
+		update(map[string]string{"keys/rotations": "1", "keys/kek": "new", "keys/retired-kek-1": "old"}),
+		update(map[string]string{"keys/rotations": "1", "keys/kek": "new"}),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(dir + "/keys/retired-kek-1"); err == nil {
+		t.Error("the retired key is still there")
+	}
+	if err := update(map[string]string{}); err == nil || !strings.Contains(err.Error(), "a rotation has replaced") {
+		t.Errorf("got %v for settings from before the rotation", err)
 	}
 }

@@ -49,7 +49,7 @@ func TestHelp(t *testing.T) {
 // TestSecretsAreNoFlags holds every flag's name against what must never stand on a command line.
 func TestSecretsAreNoFlags(t *testing.T) {
 	env := &cmdenv.Env{Getenv: func(string) string { return "" }}
-	allowed := []string{"passphrase-file", "token-file", "join-token-file", "kafka-password-file", "password-file", "secret-file", "signing-secret-file", "client-secret-file", "stripe-webhook-secret-file"}
+	allowed := []string{"passphrase-file", "new-passphrase-file", "token-file", "join-token-file", "kafka-password-file", "password-file", "secret-file", "signing-secret-file", "client-secret-file", "stripe-webhook-secret-file"}
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
 		for _, set := range []interface{ FlagUsages() string }{c.Flags(), c.PersistentFlags()} {

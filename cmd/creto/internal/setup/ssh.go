@@ -21,6 +21,8 @@ const (
 	hostDir = "/var/lib/creto"
 	// sshFailed is the exit code of ssh's own errors.
 	sshFailed = 255
+	// outputMark separates the output of asRoot's statements from that of the user's login scripts.
+	outputMark = "creto-output"
 )
 
 // checkSSH refuses a description whose nodes are not one systemd service on each host.
@@ -37,8 +39,8 @@ func (s *Setup) checkSSH() error {
 	return s.File.require(s.File.Node.Listen.Admin != "off", "node.listen.admin", "--ssh drains a node through this socket; remove the setting")
 }
 
-// ssh runs a command on host i, logs its standard error as progress, and returns its output. The
-// system's ssh applies the user's configuration and host keys.
+// ssh runs a command on host i, logs its standard error as progress, and returns the output of
+// asRoot. The system's ssh applies the user's configuration and host keys.
 //
 // Commands contain no text from the description, and Load accepts only addresses and DNS names as hosts.
 func (s *Setup) ssh(ctx context.Context, i int, command string, input io.Reader) (string, error) {
@@ -65,7 +67,8 @@ func (s *Setup) ssh(ctx context.Context, i int, command string, input io.Reader)
 	_, _ = io.Copy(io.Discard, progress) // after a line that is too long
 	switch err := <-done; {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
-		return strings.TrimSpace(out.String()), nil
+		_, output, _ := strings.Cut(out.String(), outputMark)
+		return strings.TrimSpace(output), nil
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("interrupted at %s, which finishes a restart by itself; run setup again to continue: %w", host, ctx.Err())
 	case cmd.ProcessState.ExitCode() == sshFailed:
@@ -78,6 +81,6 @@ func (s *Setup) ssh(ctx context.Context, i int, command string, input io.Reader)
 // asRoot returns the command that runs shell statements as root, until one fails. They can call
 // fail with a message. The command is one line, which any login shell accepts.
 func (s *Setup) asRoot(statements ...string) string {
-	const fail = `fail() { echo "creto: $*" >&2; exit 1; }; `
-	return "sudo -n sh -ec " + s.Quote(fail+strings.Join(statements, "; "))
+	const prelude = `fail() { echo "creto: $*" >&2; exit 1; }; echo ` + outputMark + "; "
+	return "sudo -n sh -ec " + s.Quote(prelude+strings.Join(statements, "; "))
 }
