@@ -33,13 +33,14 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 
 // startFailure returns the error with which the server exited, or else that of systemctl.
 func startFailure(ctx context.Context, err error) string {
-	log, _ := run(ctx, "journalctl", "--unit", unit, "--lines=10", "--since=-10s", "--output=cat")
+	_, _ = run(ctx, "journalctl", "--sync") // the line may not be stored yet
+	log, _ := run(ctx, "journalctl", "--unit", unit, "--lines=8", "--output=cat")
 	for _, line := range slices.Backward(strings.Split(log, "\n")) {
 		if cause, ok := strings.CutPrefix(line, "creto: "); ok {
 			return cause
 		}
 	}
-	return err.Error()
+	return strings.TrimSuffix(err.Error(), ".")
 }
 
 // openReplacedProgram returns the program that the node runs, if a package has put this one in its
