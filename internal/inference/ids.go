@@ -15,8 +15,8 @@ import (
 
 const sealLength = 1 + 2*10 // an underscore and 80 bits in hex
 
-// IDKeySuffix, added to the name of a gateway's key file, names an optional file with the key that
-// seals IDs. It keeps stored conversations usable after the signing key is rotated.
+// IDKeySuffix follows the name of a gateway's key file in that of an optional file with the key that
+// seals IDs. That keeps stored conversations usable after the signing key is rotated.
 const IDKeySuffix = ".ids"
 
 // DeriveIDKey returns the key that seals IDs without that file. Replicas share the signing key, so
