@@ -62,6 +62,17 @@ func (g *Gateway) awaitRequests(ctx context.Context) {
 	}
 }
 
+// Settle returns the spares, takes no more, and waits until the ledger has confirmed all settlements
+// or ctx ends. A node that is about to be removed can do neither afterward.
+func (g *Gateway) Settle(ctx context.Context) {
+	g.spares.Close()
+	ctx, cancel := context.WithTimeout(ctx, maxNodeFlush)
+	defer cancel()
+	for g.accounting.Unsettled() > 0 && ctxtime.Sleep(ctx, drainInterval) == nil {
+		g.accounting.Flush()
+	}
+}
+
 // ServeNotStarted answers a request for a gateway that has not started. The cause is the last
 // error of [LoadNodeConfig] or [Start], or nil before the first. Callers see only its kind.
 func ServeNotStarted(w http.ResponseWriter, r *http.Request, cause error) {

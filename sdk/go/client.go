@@ -101,12 +101,12 @@ var once = map[string]bool{
 	cretov1.ClusterService_ChangeMember_FullMethodName:       true,
 	cretov1.ClusterService_TransferLeadership_FullMethodName: true,
 	cretov1.ClusterService_SetClock_FullMethodName:           true,
-	cretov1.ClusterService_Drain_FullMethodName:              true,
 	cretov1.MaintenanceService_Finalize_FullMethodName:       true,
 }
 
 // patient are the methods that hold a call for as long as the request says.
 var patient = map[string]bool{
+	cretov1.ClusterService_Drain_FullMethodName:           true,
 	cretov1.OversightService_AwaitApproval_FullMethodName: true,
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:    true,
 	cretov1.ClusterService_Join_FullMethodName:            true,

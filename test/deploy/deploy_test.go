@@ -77,7 +77,8 @@ func TestRecoveryRunbooks(t *testing.T) {
 
 // TestChangesUnderLoad starts the latest release from a deb. While clients stream, it upgrades the
 // cluster, replaces a provider's key and the certificate, and rotates the recovery file, each with
-// the documented command. It then lets updates fail, and restores a backup from before the rotation.
+// the documented command. It then lets updates fail, replaces a host, and restores a backup from
+// before the rotation.
 func TestChangesUnderLoad(t *testing.T) {
 	lane.Long(t)
 	lane.Program(t, "nft")
@@ -89,10 +90,12 @@ func TestChangesUnderLoad(t *testing.T) {
 	}
 	_, files := s.prepareGuide()
 	script := "RELEASE=" + filepath.Base(release) + "\n"
-	for step, page := range map[string]string{"setup": upgradePage, "setup-finalize": upgradePage, "change": changesPage, "rotate": rotatePage} {
+	for step, page := range map[string]string{
+		"setup": upgradePage, "setup-finalize": upgradePage, "change": changesPage, "rotate": rotatePage, "replace": replacePage,
+	} {
 		script += "guide_" + step + "() {\n" + commands(t, page, "sh "+step) + "}\n"
 	}
-	s.startServers(servers...)
+	s.startServers(append(servers, "192.0.2.14")...)
 	s.follow(s.workstation(), read(t, "testdata/providers.sh")+withoutBucket+script+read(t, "testdata/changes.sh"),
 		append(files, release, "testdata/streams.sh")...)
 }

@@ -44,6 +44,9 @@ func (h gatewayHost) drain(ctx context.Context, delay, wait time.Duration) (runn
 		a.calls.AwaitIdle(ctx, 0)
 		return a.calls.Running()
 	}
+	if g, ok := s.opt.Inference.(interface{ Settle(context.Context) }); ok {
+		defer g.Settle(ctx)
+	}
 	a.calls.Begin()
 	if ctxtime.Sleep(ctx, delay) != nil {
 		return a.calls.Running()

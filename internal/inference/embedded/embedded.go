@@ -82,6 +82,13 @@ func (g *Gateway) Reload(ctx context.Context) (needsRestart bool, err error) {
 	return true, err
 }
 
+// Settle calls [inference.Gateway.Settle], if the gateway has started.
+func (g *Gateway) Settle(ctx context.Context) {
+	if running := g.running.Load(); running != nil {
+		running.Settle(ctx)
+	}
+}
+
 // Done is closed when Run returns.
 func (g *Gateway) Done() <-chan struct{} { return g.done }
 

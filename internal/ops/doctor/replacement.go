@@ -53,7 +53,7 @@ func fixNextStep(step certs.Step) string {
 		certs.Activate: "give NEW/bundle.pem to every client, then ",
 		certs.Retire:   "renew every client certificate from the new CA, then ",
 	}[step]
-	return fmt.Sprintf("%srun `creto cluster ca %s --ca-dir NEW`", first, step.Command())
+	return fmt.Sprintf("%srun `creto cluster ca %s --ca-dir NEW`; during `creto setup --rotate`, run setup again instead", first, step.Command())
 }
 
 // checkPeerCA reports whether a node that gave no status uses another CA than the caller or the

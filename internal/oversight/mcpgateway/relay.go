@@ -40,7 +40,7 @@ type relay struct {
 	Peers
 	transport *http.Transport
 	log       *slog.Logger
-	failed    sync.Map // the time of a node's last failed dial
+	failed    sync.Map // the time of a node's last dial that timed out
 }
 
 func relayProtocols() *http.Protocols {
@@ -67,7 +67,10 @@ func (r *relay) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	defer cancel()
 	conn, err := r.Dial(ctx, node)
 	if err != nil {
-		r.failed.Store(node, time.Now())
+		// A quick refusal delays nobody, and a node that restarts has new sessions at once.
+		if ctx.Err() != nil {
+			r.failed.Store(node, time.Now())
+		}
 		r.log.Debug("cannot relay to a node", "node", node, "err", err)
 		return nil, errNodeDown
 	}

@@ -125,11 +125,22 @@ kill $!
 guide_change
 prints 'the cluster matches' guide_change
 
+# A running host is replaced, and leaves no money held.
+ssh -fN -o ExitOnForwardFailure=yes -R 8080:127.0.0.1:8080 -R 8081:127.0.0.1:8081 192.0.2.14
+sed -i s/192.0.2.11/192.0.2.14/ creto.yaml
+HOSTS[0]=192.0.2.14
+prints 'Draining the node at 192.0.2.11' guide_replace
+
 touch stop
 wait "${load[@]}"
 no_call_failed
 sort calls.txt | uniq -c
-test -z "$(creto inference calls --unresolved -q)"
+for ((i = 0; i < 120; i++)); do # the running gateways return their spares after a minute
+	creto inference calls -o json &>open.txt
+	if [[ $(<open.txt) == '[]' ]]; then break; fi
+	sleep 1
+done
+diff open.txt - <<<'[]'
 test "$(creto inference calls --all -q | wc -l)" -ge "$(wc -l <calls.txt)"
 
 # A backup from before the rotation does not bring the old keys back.

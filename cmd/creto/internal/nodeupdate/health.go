@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -107,10 +108,12 @@ func (u *update) awaitSpareVoter(ctx context.Context) error {
 	if !u.before.self().GetVoter() || !u.before.hasLeader() || u.before.alone() {
 		return nil
 	}
+	explain := sync.OnceFunc(func() { u.Log("Waiting for the other nodes to be healthy.") })
 	_, err := await(ctx, u.old, func(now state) error {
 		if self := now.self(); now.status.GetFailureTolerance() > 0 || self.GetKnown() && !self.GetHealthy() {
 			return nil
 		}
+		explain()
 		return errors.New("a restart would stop the cluster, because another node is down; start or replace that node first")
 	})
 	return err

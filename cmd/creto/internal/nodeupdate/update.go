@@ -161,6 +161,10 @@ func (u *update) undoInstall(ctx context.Context, cause error) error {
 // restart restarts a drained node, and goes back if it is unhealthy. undrain ends the drain.
 func (u *update) restart(ctx context.Context, undrain func()) error {
 	defer undrain()
+	if err := u.awaitSpareVoter(ctx); err != nil { // another node can fail during a long drain
+		u.Log("The node keeps its vote, but can stay drained until the next update restarts it.")
+		return u.undoInstall(ctx, err)
+	}
 	program := openReplacedProgram(ctx)
 	defer program.Close()
 	u.Log("Restarting the node.")

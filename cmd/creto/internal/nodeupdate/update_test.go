@@ -26,6 +26,7 @@ import (
 type fakeNode struct {
 	cretov1.UnimplementedClusterServiceServer
 	needsRestart, peerDown, breaks bool
+	peerFailsInDrain               bool
 	drained                        atomic.Bool
 }
 
@@ -40,7 +41,7 @@ func (n *fakeNode) Status(ctx context.Context, _ *cretov1.StatusRequest) (*creto
 		Members: []*cretov1.Member{{NodeId: "a", Voter: true, Known: true, Healthy: true}, {NodeId: "b", Voter: true}},
 		Reload:  &cretov1.ReloadStatus{Count: uint64(strings.Count(commands(), "reload")), NeedsRestart: n.needsRestart},
 	}
-	if n.peerDown {
+	if n.peerDown || n.peerFailsInDrain && n.drained.Load() {
 		st.FailureTolerance = 0
 	}
 	if n.breaks && strings.Count(commands(), "restart") == 1 {
@@ -89,15 +90,16 @@ func TestRun(t *testing.T) {
 		file, from, to string // an edit of the new settings
 		commands, err  string
 	}{
-		"reload":                {node: &fakeNode{}, commands: "reload"},
-		"reload without a peer": {node: &fakeNode{peerDown: true}, commands: "reload"},
-		"restart":               {node: &fakeNode{needsRestart: true}, commands: "reload restart"},
-		"no node to spare":      {node: &fakeNode{needsRestart: true, peerDown: true}, commands: "reload reload", err: "would stop the cluster"},
-		"unhealthy":             {node: &fakeNode{needsRestart: true, breaks: true}, commands: "reload restart restart", err: "no key; the node runs again"},
-		"invalid gateway":       {node: &fakeNode{}, file: "gateway.yaml", from: "url", to: "uri", commands: "reload", err: "keeps its previous"},
-		"another host":          {node: &fakeNode{}, file: "node.yaml", from: "7400", to: "7500", err: "the settings are for 127.0.0.1:7500"},
-		"another cluster":       {node: &fakeNode{}, file: "node.yaml", from: nhi.ID{1}.String(), to: nhi.ID{2}.String(), err: "another cluster"},
-		"old recovery file":     {node: &fakeNode{}, file: RotationsFile, from: "2", to: "1", err: "a rotation has replaced"},
+		"reload":                  {node: &fakeNode{}, commands: "reload"},
+		"reload without a peer":   {node: &fakeNode{peerDown: true}, commands: "reload"},
+		"restart":                 {node: &fakeNode{needsRestart: true}, commands: "reload restart"},
+		"no node to spare":        {node: &fakeNode{needsRestart: true, peerDown: true}, commands: "reload reload", err: "would stop the cluster"},
+		"peer fails in the drain": {node: &fakeNode{needsRestart: true, peerFailsInDrain: true}, commands: "reload reload", err: "would stop the cluster"},
+		"unhealthy":               {node: &fakeNode{needsRestart: true, breaks: true}, commands: "reload restart restart", err: "no key; the node runs again"},
+		"invalid gateway":         {node: &fakeNode{}, file: "gateway.yaml", from: "url", to: "uri", commands: "reload", err: "keeps its previous"},
+		"another host":            {node: &fakeNode{}, file: "node.yaml", from: "7400", to: "7500", err: "the settings are for 127.0.0.1:7500"},
+		"another cluster":         {node: &fakeNode{}, file: "node.yaml", from: nhi.ID{1}.String(), to: nhi.ID{2}.String(), err: "another cluster"},
+		"old recovery file":       {node: &fakeNode{}, file: RotationsFile, from: "2", to: "1", err: "a rotation has replaced"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.node.start(t, settingsWith("old"))
@@ -109,7 +111,7 @@ func TestRun(t *testing.T) {
 			if (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
 				t.Fatalf("got %v, want %q", err, c.err)
 			}
-			if got, drained := commands(), c.node.drained.Load(); got != c.commands || drained != strings.Contains(got, "restart") {
+			if got, drained := commands(), c.node.drained.Load(); got != c.commands || drained != (strings.Contains(got, "restart") || c.node.peerFailsInDrain) {
 				t.Errorf("got %q and drained=%v, want %q with a drain before any restart", got, drained, c.commands)
 			}
 			want, gone := settingsWith("new"), "old"

@@ -36,6 +36,11 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 	if err := s.checkNewBucket(ctx, leader.status.GetRemoteBackup()); err != nil {
 		return err
 	}
+	if s.Finalize && s.Package == "" { // first, because the file can need the new level
+		if _, err := s.finalize(ctx, probes, o); err != nil {
+			return err
+		}
+	}
 	if err := s.applyKeysAndTenant(ctx, probes, leader, o); err != nil {
 		return err
 	}
@@ -45,6 +50,9 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 
 	// What has changed so far needs its backup, also if a host fails.
 	hostsErr := s.changeHosts(ctx, probes, o)
+	if s.recovery.Rotation != nil && !errors.Is(hostsErr, errRotationWaits) {
+		s.Log("warning: %v. Run setup again, with the new passphrase.", errRotationWaits)
+	}
 	if ctx.Err() != nil {
 		return errors.Join(cmp.Or(hostsErr, ctx.Err()), s.oweBackup())
 	}
@@ -166,8 +174,11 @@ func (s *Setup) confirm(changes []string, o *outcome) error {
 	for _, change := range changes {
 		s.Log("  %s", change)
 	}
+	if err := s.Confirm(); err != nil {
+		return err
+	}
 	o.changes += len(changes)
-	return s.Confirm()
+	return nil
 }
 
 func (s *Setup) applyTenant(ctx context.Context, leader probe, o *outcome) error {

@@ -66,18 +66,12 @@ type TLS struct {
 
 // Drain has the times of a node's restart. A missing one has its default.
 type Drain struct {
-	Wait  time.Duration  `yaml:"wait"`
+	Wait  *time.Duration `yaml:"wait"`
 	Delay *time.Duration `yaml:"delay"`
 }
 
-func (d Drain) wait() time.Duration { return cmp.Or(d.Wait, nodeupdate.DefaultWait) }
-
-func (d Drain) delay() time.Duration {
-	if d.Delay == nil {
-		return nodeupdate.DefaultDelay
-	}
-	return *d.Delay
-}
+func (d Drain) wait() time.Duration  { return *cmp.Or(d.Wait, new(nodeupdate.DefaultWait)) }
+func (d Drain) delay() time.Duration { return *cmp.Or(d.Delay, new(nodeupdate.DefaultDelay)) }
 
 // SignIn is an OpenID Connect provider.
 type SignIn struct {

@@ -41,6 +41,7 @@ func (s *Setup) finalize(ctx context.Context, probes []probe, o *outcome) (bool,
 			return false, fmt.Errorf("finalize feature level %d: %w", next, err)
 		}
 	}
+	copy(probes, s.probe(ctx))
 	s.Log("The cluster is at feature level %d.", target)
 	return true, nil
 }

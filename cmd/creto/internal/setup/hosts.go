@@ -103,5 +103,8 @@ func (s *Setup) writeUpdates(hosts []int, probes []probe, heading string) error 
 		}
 		s.Print("  tar -c -C %s . | ssh %s %s", s.Quote(s.updateDir(i)), hostOf(n), command)
 	}
+	if slices.ContainsFunc(hosts, func(i int) bool { return exists(s.updateDir(i)) }) {
+		s.Log("Those directories have unencrypted keys. Run setup again afterward, which deletes them.")
+	}
 	return nil
 }

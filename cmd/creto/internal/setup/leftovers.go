@@ -61,10 +61,11 @@ func (s *Setup) printLeftovers(ctx context.Context) (services []string, _ error)
 	if err != nil {
 		return nil, fmt.Errorf("list what the old keys created: %w", err)
 	}
-	s.Print("These admins and tokens come from the old keys, and stay valid. Remove those that you do not know, with the keys from --export:")
+	s.Print("These admins and tokens come from the old keys, and stay valid. Remove those that you do not know:")
 	for _, line := range l.lines {
 		s.Print("  %s", line)
 	}
+	s.Print("For those commands, run setup with `--export keys`, and set CRETO_CONFIG=keys/authority/config.yaml.")
 	s.Print("For all that the authority has signed, including invitations, run `creto event list --agent %s`.", l.Recovery.Authority.ID)
 	return l.services, nil
 }
@@ -76,7 +77,7 @@ func (l *leftovers) clusterAdmins(ctx context.Context) error {
 			return err
 		}
 		if id, own := nhi.ID(who.GetId()), l.Recovery.Admins; id != own[0].ID && id != own[1].ID && who.GetStatus() != registry.Revoked.String() {
-			l.addf("cluster admin: creto identity revoke %s --as keys/admin/admin.key", id)
+			l.addf("cluster admin: CRETO_CONFIG=keys/admin/config.yaml creto identity revoke %s --as keys/admin/admin.key", id)
 		}
 	}
 	return nil

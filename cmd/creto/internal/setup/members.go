@@ -83,7 +83,9 @@ func (s *Setup) planMembers(probes []probe, leader probe) (*membership, error) {
 func (m *membership) planRemoval(member *cretov1.Member) {
 	// A node refuses to leave fewer than three voters without force.
 	m.plan(func(ctx context.Context) error {
-		m.drain(ctx, member)
+		if err := m.drain(ctx, member); err != nil {
+			return err
+		}
 		if err := m.remove(ctx, member, len(m.File.Hosts) == 1); err != nil {
 			return err
 		}
@@ -92,24 +94,29 @@ func (m *membership) planRemoval(member *cretov1.Member) {
 	}, "remove the node at %s for good; if it runs, first take it out of DNS or the load balancer", member.GetRaftAddr())
 }
 
-// drain lets the calls of a node finish before its removal, if it runs.
-func (m *membership) drain(ctx context.Context, member *cretov1.Member) {
-	if p := m.probeAll(ctx, member.GetGrpcAddr())[0]; p.status.GetNodeId() != member.GetNodeId() {
-		return
+// drain lets the calls of a node finish before its removal, if it serves any.
+func (m *membership) drain(ctx context.Context, member *cretov1.Member) error {
+	addr := member.GetGrpcAddr()
+	if p := m.probeAll(ctx, addr)[0]; p.status.GetNodeId() != member.GetNodeId() || p.status.GetLeaderId() == "" {
+		return nil
 	}
-	wait := m.File.Drain.wait()
+	wait, delay := m.File.Drain.wait(), m.File.Drain.delay()
 	m.Log("Draining the node at %s. Its running calls have %v to finish.", member.GetRaftAddr(), wait)
-	ctx, cancel := context.WithTimeout(ctx, wait+waitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, delay+wait+waitTimeout)
 	defer cancel()
-	client, err := creto.Dial(ctx, m.clientOptions(member.GetGrpcAddr()))
-	if err == nil {
-		defer client.Close()
-		// There is no delay, because the user has confirmed that the node is out of the load balancer.
-		_, err = cretov1.NewClusterServiceClient(client).Drain(ctx, &cretov1.DrainRequest{WaitNs: int64(wait)})
-	}
+	client, err := creto.Dial(ctx, m.clientOptions(addr))
 	if err != nil {
-		m.Log("warning: the drain did not finish: %s", status.Convert(err).Message())
+		return err
 	}
+	defer client.Close()
+	r, err := cretov1.NewClusterServiceClient(client).Drain(ctx, &cretov1.DrainRequest{WaitNs: int64(wait), DelayNs: int64(delay)})
+	if err != nil {
+		return fmt.Errorf("drain it: %s; run setup again, or first stop that node", status.Convert(err).Message())
+	}
+	if n := r.GetRunningCalls(); n > 0 {
+		m.Log("warning: calls still running after %v: %d. The removal ends them.", wait, n)
+	}
+	return nil
 }
 
 // planWiped removes the node of the host in Config.Replace, so that a new one can have its address.

@@ -174,14 +174,12 @@ func (s *Setup) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch 
 		return nil, err
 	}
 	// Only the key from the backup's time counts. Any other is refused before anything is written.
-	var refusals []error
 	for _, key := range r.keysOf(r.Admins[0]) {
-		if err = finishRestore(c.Dir, statement, key); err == nil {
-			return made, nil
+		if err = finishRestore(c.Dir, statement, key); !errors.Is(err, ledger.ErrContinuation) {
+			return made, err
 		}
-		refusals = append(refusals, err)
 	}
-	return nil, errors.Join(refusals...)
+	return nil, fmt.Errorf("%s accepts no admin key in %s; use a copy from after the last rotation: %w", b.name, s.recoveryPath, err)
 }
 
 func finishRestore(dir string, statement []byte, admin keyfile.Key) error {

@@ -44,7 +44,7 @@ func TestRotateAndRestore(t *testing.T) {
 	call()
 	s.cli("first/admin", "cluster", "backup", "--out", "b.creto-backup", "--keyring", "b.creto-keyring")
 	s.cli("first/admin", "cluster", "token", "--role", "voter")
-	s.cli("first/admin", "admin", "create", "--ca-dir", "cluster/node1/ca", "--out", "hidden", "--plain")
+	hidden := s.cli("first/admin", "admin", "create", "--ca-dir", "cluster/node1/ca", "--out", "hidden", "--plain", "-q")
 
 	const unfinished = "error: the rotation is not finished"
 	rotate("secret", "error: the new passphrase is the current one")
@@ -61,7 +61,7 @@ func TestRotateAndRestore(t *testing.T) {
 		}
 
 		s.confirm = errors.New("declined")
-		s.run("cluster admin: creto identity revoke", "tenant-admin ada", "unused join token", "need the new bundle", "error: declined")
+		s.run("cluster admin: .*creto identity revoke", "tenant-admin ada", "unused join token", "need the new bundle", "error: declined")
 		s.confirm = nil
 		s.run("restart `creto server", unfinished)
 		restart(0)
@@ -76,8 +76,10 @@ func TestRotateAndRestore(t *testing.T) {
 		t.Errorf("got the backups %v, want one for each rotation", taken)
 	}
 
-	// Names still decrypt, and the calls of each gateway key have their evidence.
 	export("rotated")
+	s.cli("rotated/admin", "identity", "revoke", hidden, "--as", "rotated/admin/admin.key")
+
+	// Names still decrypt, and the calls of each gateway key have their evidence.
 	if got := s.cli("rotated/authority", "identity", "list"); !strings.Contains(got, "bot") {
 		t.Errorf("want the name bot in:\n%s", got)
 	}
@@ -85,6 +87,13 @@ func TestRotateAndRestore(t *testing.T) {
 		s.cli("rotated/authority", "inference", "proof", id, "--out", id+".creto-call")
 		s.cli("rotated/authority", "verify", id+".creto-call", "--trust", "first/admin/trust.txt")
 	}
+
+	s.cli("rotated/authority", "identity", "revoke", "ada")
+	s.run("ada is listed in admins, but is revoked", "The cluster differs")
+	s.edit("[ada]", "[ben]")
+	s.run("invite ben", succeeds)
+	s.edit("[ben]", "[ada]")
+	s.run("invite ada", succeeds)
 
 	stop()
 	s.edit(s.host(0), s.host(1))

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/change"
@@ -69,7 +70,7 @@ func (s *Setup) rotateKey(ctx context.Context, l *leaderConn, key keyfile.Key) e
 	if err := l.submit(ctx, signer, registry.KindRotate, body); err != nil {
 		return err
 	}
-	s.Log("Replaced the %s.", key)
+	s.Log("Replaced the %s.", strings.Replace(key.String(), "service", "gateway", 1))
 	return nil
 }
 

@@ -198,11 +198,11 @@ func (s *Setup) reach(ctx context.Context) error {
 	if err := s.checkUnlistedDirs(); err != nil {
 		return err
 	}
-	s.explainSilence(probes)
 	unstarted := s.File.hostsWhere(func(i int) bool { return exists(s.nodeDir(i)) })
 	if slices.ContainsFunc(probes, probe.hasOtherCA) && (s.SSH || len(unstarted) == 0) {
 		return fmt.Errorf("%w; the hosts use another CA than %s, so use the file from the last rotation or restore", ErrNotRunning, s.recoveryPath)
 	}
+	s.explainSilence(probes)
 	if !s.SSH {
 		return s.explainStopped(probes)
 	}

@@ -70,7 +70,7 @@ func (s *Setup) ssh(ctx context.Context, i int, command string, input io.Reader)
 		_, output, _ := strings.Cut(out.String(), outputMark)
 		return strings.TrimSpace(output), nil
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("interrupted at %s, which finishes a restart by itself; run setup again to continue: %w", host, ctx.Err())
+		return "", ctx.Err()
 	case cmd.ProcessState.ExitCode() == sshFailed:
 		return "", fmt.Errorf("%w: `ssh %s` failed: %s", ErrHostDown, host, last)
 	default:

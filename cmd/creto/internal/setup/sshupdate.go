@@ -29,12 +29,14 @@ func (s *Setup) updateCommand() string {
 func updateOrder(hosts []int, probes []probe) []int {
 	rank := func(p probe) int {
 		switch {
-		case p.silent() || p.status.GetDraining() || p.gatewayProblem() != "":
+		case p.silent(): // the others cannot restart without its vote
 			return 0
+		case p.status.GetDraining() || p.gatewayProblem() != "":
+			return 1
 		case p.leads():
-			return 2
+			return 3
 		}
-		return 1
+		return 2
 	}
 	slices.SortStableFunc(hosts, func(a, b int) int { return cmp.Compare(rank(probes[a]), rank(probes[b])) })
 	return hosts
@@ -60,7 +62,7 @@ func (s *Setup) planUpdate(ctx context.Context, i int, p probe) (string, error) 
 	case p.silent():
 		return "start the node on " + host, nil
 	case p.configSum != files.sum():
-		return "update the settings on " + host, nil
+		return "update the settings on " + host + ", with a drain and restart if a reload is not enough", nil
 	case p.status.GetDraining():
 		return "restart the drained node on " + host, nil
 	case p.gatewayProblem() != "" && p.status.GetLeaderId() != "":
@@ -99,6 +101,9 @@ func (s *Setup) updateHosts(ctx context.Context, probes []probe, o *outcome) err
 	defer func() { copy(probes, s.probe(ctx)) }()
 	for n, i := range hosts {
 		if err := s.updateHost(ctx, i); err != nil {
+			if ctx.Err() != nil {
+				s.Log("If %s has begun to drain, it finishes its update by itself.", s.File.Hosts[i])
+			}
 			s.Log("Stopped after %d of %d hosts. The next run continues here.", n, len(hosts))
 			return err
 		}

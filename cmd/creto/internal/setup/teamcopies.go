@@ -28,7 +28,7 @@ func (t *tenantRun) addCopiedPolicy(ctx context.Context, spec *manifest.Manifest
 		return "", nil // no team needs a policy, so it belongs to the admins
 	}
 	t.printf("Below feature level %d, only about 18 teams can enforce, each with at most 128 approvers, and an edit of the policy "+
-		"blocks changes to them. To end these limits, upgrade every node, run `creto cluster finalize`, and run setup again.", level.Teams)
+		"blocks changes to them. To end these limits, upgrade every node, and run setup with --finalize.", level.Teams)
 	published, epoch, err := t.policyCluster().Published(ctx)
 	if err != nil {
 		return "", fmt.Errorf("read the policy: %w", err)

@@ -73,7 +73,7 @@ func describeRecord(r team.Record) string {
 func (t *tenantRun) planRecord(ctx context.Context, teams *team.Tenant, i int) (*tenantItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
 	if t.info.GetActiveLevel() < level.Teams {
-		return nil, t.File.require(file.Approvers == nil, key+".approvers", "approvers need feature level %d; upgrade every node and run `creto cluster finalize`", level.Teams)
+		return nil, t.File.require(file.Approvers == nil, key+".approvers", "approvers need feature level %d; upgrade every node and run setup with --finalize", level.Teams)
 	}
 	account := teamAccount(t.id, file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.ownGroup()), []string{"group " + file.ownGroup()}

@@ -135,12 +135,15 @@ func (t *tenantRun) planAdmin(ctx context.Context, editor approvers.Editor, key,
 		}, "make %s a tenant admin", person.GetName())
 	}
 	demoted := granted && !held.Has(roles.TenantAdmin) && !t.restored
+	if status != registry.Active.String() {
+		t.Kept(fmt.Sprintf("%s is listed in admins, but is %s. To invite a revoked person again, run setup once without their entry.", name, status))
+	}
 	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 {
 		return []*tenantItem{item}, nil
 	}
 	if end := time.Unix(0, person.GetInvitationEndsAtNs()).UTC(); granted && !last.Started && end.After(t.now()) {
-		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run `creto approver invite` with the authority's key from --export.",
-			name, end.Format("2006-01-02 15:04 UTC"))
+		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run `creto approver invite %s` with the authority's key from --export.",
+			name, end.Format("2006-01-02 15:04 UTC"), id)
 		return []*tenantItem{item}, nil
 	}
 	invitation := &tenantItem{name: "invitation of " + name, always: true}

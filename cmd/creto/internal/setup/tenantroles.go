@@ -65,7 +65,7 @@ func (t *tenantRun) planRoles(ctx context.Context) ([]*tenantItem, error) {
 		return nil, nil
 	}
 	if item.file != "" && t.info.GetActiveLevel() < level.ReadingRoles {
-		return nil, t.File.ErrorAt("roles", "this needs feature level %d; upgrade every node and run `creto cluster finalize`",
+		return nil, t.File.ErrorAt("roles", "this needs feature level %d; upgrade every node and run setup with --finalize",
 			level.ReadingRoles)
 	}
 	if err := item.refresh(ctx); err != nil {
