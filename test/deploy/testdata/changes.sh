@@ -137,11 +137,11 @@ no_call_failed
 sort calls.txt | uniq -c
 for ((i = 0; i < 120; i++)); do # the running gateways return their spares after a minute
 	creto inference calls -o json &>open.txt
-	if [[ $(<open.txt) == '[]' ]]; then break; fi
+	if [[ $(cat open.txt) == '[]' ]]; then break; fi
 	sleep 1
 done
 diff open.txt - <<<'[]'
-test "$(creto inference calls --all -q | wc -l)" -ge "$(wc -l <calls.txt)"
+test "$(creto inference calls --all --limit 0 -q | wc -l)" -ge "$(wc -l <calls.txt)"
 
 # A backup from before the rotation does not bring the old keys back.
 on_hosts 'sudo systemctl kill -s KILL creto; sudo systemctl disable --now creto; sudo find /var/lib/creto -mindepth 1 -delete'
