@@ -37,5 +37,10 @@ func hostIsReplaced(t *testing.T, c *company) {
 		"promote node2 to a voter", "The node at "+dead.addr+" is removed", "Replace your stored copy", "Wrote the backup")
 	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
+	var registered struct{ Members []object }
+	o.clusterAdmin.cretoJSON(t, &registered, "cluster", "ca", "status")
+	if len(registered.Members) != len(c.hosts) {
+		t.Fatalf("got the nodes %v, want the removed one revoked", registered.Members)
+	}
 	c.evidence.start(t, c, c.evidence.auditor) // the trust file has the new node
 }

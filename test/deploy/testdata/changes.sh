@@ -103,7 +103,7 @@ old_keys_are_refused() {
 	done
 	for host in "${HOSTS[@]}"; do
 		curl -sSk --fail --cert new/admin/cert.pem --key new/admin/key.pem "https://$host:7403/livez"
-		fails 'alert|reset' curl -sSk --cert old/admin/cert.pem --key old/admin/key.pem "https://$host:7403/livez"
+		fails 'curl: .(35|55|56)' curl -sSk --cert old/admin/cert.pem --key old/admin/key.pem "https://$host:7403/livez"
 	done
 	test -z "$(on_hosts sudo find /var/lib/creto/keys -name 'retired-*')"
 	test -z "$(find cluster -name '*.key' -o -name key.pem -o -name kek)"
@@ -143,7 +143,13 @@ done
 diff open.txt - <<<'[]'
 test "$(creto inference calls --all --limit 0 -q | wc -l)" -ge "$(wc -l <calls.txt)"
 
-# A backup from before the rotation does not bring the old keys back.
+# The removed node does not hold up another rotation.
+cp new-passphrase second-passphrase
+echo 'a third passphrase' >new-passphrase
+CRETO_PASSPHRASE_FILE=second-passphrase prints 'The rotation is finished' guide_rotate
+grep -F 'revoke the node' run.txt && exit 1
+
+# A backup from before both rotations does not bring the old keys back.
 on_hosts 'sudo systemctl kill -s KILL creto; sudo systemctl disable --now creto; sudo find /var/lib/creto -mindepth 1 -delete'
 mv cluster cluster.old
 prints 'The rotation is finished' creto setup creto.yaml --ssh --yes --restore old.creto-backup

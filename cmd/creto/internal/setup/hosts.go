@@ -51,6 +51,9 @@ func (s *Setup) printStart(hosts []int) {
 			s.Print("  ssh %s sudo systemctl start creto", hostOf(n))
 		}
 	}
+	if slices.ContainsFunc(hosts, func(i int) bool { return exists(s.nodeDir(i)) && !onThisMachine(s.File.nodes()[i]) }) {
+		s.Log("Those directories have unencrypted keys. Delete them once the hosts run. With --ssh, setup does all of this.")
+	}
 }
 
 // updateNodes writes an update for each running node that has other settings than the description,

@@ -69,9 +69,14 @@ func (t *tenantRun) planMail(ctx context.Context) ([]*tenantItem, error) {
 		return nil, t.File.ErrorAt("mail", "%v", err)
 	}
 	// The cluster never returns the password. The key keeps readers of the state file from guessing it.
-	mac := hmac.New(sha256.New, t.Recovery.Authority.Seed)
-	fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password})
-	item.file = fmt.Sprintf("%.8x", mac.Sum(nil))
+	// Unchanged settings keep their digest from before a rotation.
+	for n, key := range t.Recovery.keysOf(t.Recovery.Authority) {
+		mac := hmac.New(sha256.New, key.Seed)
+		fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password})
+		if digest := fmt.Sprintf("%.8x", mac.Sum(nil)); n == 0 || digest == last.File {
+			item.file = digest
+		}
+	}
 	if i < 0 || channels[i].Settings == nil || !channels[i].Settings.Equal(config.Settings) || known && last.File != item.file || t.restored {
 		item.add(func(ctx context.Context) error {
 			_, err := channel.Set(ctx, t.authority, mailChannel, channel.Email, config)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -165,7 +166,7 @@ func (m *membership) remove(ctx context.Context, member *cretov1.Member, force b
 	if err != nil {
 		return err
 	}
-	return m.atLeader(ctx, "the removal of "+member.GetRaftAddr(), func(l *leaderConn) error {
+	err = m.atLeader(ctx, "the removal of "+member.GetRaftAddr(), func(l *leaderConn) error {
 		switch {
 		case l.member(id) == nil:
 			return nil
@@ -176,6 +177,24 @@ func (m *membership) remove(ctx context.Context, member *cretov1.Member, force b
 			return err
 		}
 		return status.Error(codes.Unavailable, "the node was still the leader")
+	})
+	if err != nil {
+		return err
+	}
+	if err := m.revokeNode(ctx, id); err != nil {
+		return fmt.Errorf("it has no vote, but its keys are not revoked; run `creto cluster remove %s` with the keys from --export: %w", id, err)
+	}
+	return nil
+}
+
+// revokeNode ends the identity of a node that is no member. Until then, the nodes accept it as a peer.
+func (s *Setup) revokeNode(ctx context.Context, id nhi.ID) error {
+	return s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		r, err := cretov1.NewIdentityServiceClient(l.client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: make([]byte, len(id)), Id: id[:]})
+		if err != nil || r.GetIdentity().GetStatus() == registry.Revoked.String() {
+			return err
+		}
+		return l.submit(ctx, s.recovery.Admins[0], ledger.KindNodeRemove, &ledger.NodeRemoveBody{ID: id})
 	})
 }
 

@@ -46,6 +46,10 @@ func TestRotateAndRestore(t *testing.T) {
 	s.cli("first/admin", "cluster", "token", "--role", "voter")
 	hidden := s.cli("first/admin", "admin", "create", "--ca-dir", "cluster/node1/ca", "--out", "hidden", "--plain", "-q")
 
+	s.write("join.token", s.cli("first/admin", "cluster", "token", "--role", "voter", "-q"))
+	stray := orPanic(ParseHost(s.host(2)))
+	s.cli("first/admin", "cluster", "join", "--join-token-file", "join.token", "--dir", "stray", "--listen-peer", stray.Peer, "--listen-grpc", stray.GRPC)
+
 	const unfinished = "error: the rotation is not finished"
 	rotate("secret", "error: the new passphrase is the current one")
 	for _, passphrase := range []string{"second", "third"} {
@@ -61,9 +65,9 @@ func TestRotateAndRestore(t *testing.T) {
 		}
 
 		s.confirm = errors.New("declined")
-		s.run("cluster admin: .*creto identity revoke", "tenant-admin ada", "unused join token", "need the new bundle", "error: declined")
+		s.run(map[string]string{"second": "revoke the node", "third": "move the nodes to the new CA"}[passphrase], "error: declined")
 		s.confirm = nil
-		s.run("restart `creto server", unfinished)
+		s.run("cluster admin: .*creto identity revoke", "tenant-admin ada", "unused join token", "need the new bundle", "restart `creto server", unfinished)
 		restart(0)
 		s.run("The rotation is finished", "Wrote the backup", succeeds)
 		call()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/ops/certs"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -23,6 +24,9 @@ func (s *Setup) bundleFile() string { return filepath.Join(s.dir, "bundle.pem") 
 // only the old bundle then cannot connect.
 func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 	r := s.recovery.Rotation
+	if err := s.revokeStrayNodes(ctx, o); err != nil {
+		return err
+	}
 	if err := s.changeCA(ctx, certs.Add); err != nil {
 		return err
 	}
@@ -59,6 +63,28 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 		return err
 	}
 	return s.changeCA(ctx, certs.Activate)
+}
+
+// revokeStrayNodes revokes the nodes that have joined as voters, but are no members. One that runs would
+// get the new CA's key, and any other would hold up the replacement.
+func (s *Setup) revokeStrayNodes(ctx context.Context, o *outcome) error {
+	stray := &membership{Setup: s}
+	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		r, err := cretov1.NewCertificateServiceClient(l.client).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{})
+		for _, m := range r.GetMembers() {
+			switch id, _ := nhi.ParseID(m.GetNodeId()); {
+			case m.GetSandbox():
+				s.Print("The sandbox node %s keeps its access, and gets the new bundle by itself.", id)
+			case l.member(id) == nil:
+				stray.plan(func(ctx context.Context) error { return s.revokeNode(ctx, id) }, "revoke the node %s, which is no member", id)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.applyMembers(ctx, stray, o)
 }
 
 func (s *Setup) retireCA(ctx context.Context) error {

@@ -61,6 +61,7 @@ admins: [ada]
 prices: prices.json
 providers: [{name: one, url: %q, key_file: provider.key}]
 teams: [{name: engineering, budget: 50USD/month}]
+drain: {delay: 0s}
 node:
   listen: {admin: "off"}
   time: {max_error: 100ms}
