@@ -96,7 +96,7 @@ no_call_failed
 old_keys_are_refused() {
 	rm -rf new
 	creto setup creto.yaml --export new
-	local old=(env CRETO_PASSPHRASE_FILE=/home/alice/passphrase XDG_STATE_HOME="$(mktemp -d)")
+	local old=(env CRETO_PASSPHRASE_FILE=/home/alice/passphrase CRETO_HEADS=off) # the CLI would report the restore
 	fails 'replaced by a rotation' "${old[@]}" CRETO_CONFIG=new/authority/config.yaml creto kill-switch set --all --as old/authority/authority.key
 	for admin in admin admin2; do
 		fails 'replaced by a rotation' "${old[@]}" CRETO_CONFIG=new/admin/config.yaml creto cluster token --role voter --as "old/$admin/admin.key"
