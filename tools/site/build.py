@@ -44,7 +44,7 @@ def stage(source: Path) -> Path:
     if source.suffix == ".md":
         parts = FENCE.split(source.read_text())
         text = "".join(part if n % 2 else convert(part, source) for n, part in enumerate(parts))
-        out.write_text(re.sub(r"(?m)^( *```\w+) \w+$", r"\1", text))  # drops the tests' labels
+        out.write_text(re.sub(r"(?m)^( *```\w+) [\w-]+$", r"\1", text))  # drops the tests' labels
     return page
 
 
