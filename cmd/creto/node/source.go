@@ -87,8 +87,14 @@ func (s *Server) watchAPICertificate(ctx context.Context) error {
 
 // apiTLS returns the TLS configuration of the HTTP API.
 func (s *Server) apiTLS() *tls.Config {
+	c := spiffe.ServerOnlyTLS(s.source)
 	if s.apiCert != nil {
-		return httpTLS(s.apiCert.TLS())
+		c = s.apiCert.TLS()
 	}
-	return httpTLS(spiffe.ServerOnlyTLS(s.source))
+	if s.cfg.APIMinTLS == datadir.TLS12 {
+		certs.AllowTLS12(c)
+	} else {
+		certs.WarnOfTLS12(c, s.log, "api_min_tls")
+	}
+	return httpTLS(c)
 }

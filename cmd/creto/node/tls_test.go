@@ -9,9 +9,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,7 +100,8 @@ func forge(t *testing.T, caDir string, p spiffe.Principal, from, to time.Time) *
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair.PrivateKey}
 }
 
-// Every listener speaks TLS 1.3 only and lets in whom docs/reference/ports.md says.
+// In a new cluster, only the api listener accepts TLS 1.2. Each listener admits whom
+// docs/reference/ports.md says.
 func TestListenersSpeakTLS(t *testing.T) {
 	lane.Integration(t)
 	s, made := startTLS(t)
@@ -141,7 +144,7 @@ func TestListenersSpeakTLS(t *testing.T) {
 		}
 		for who, cert := range clients {
 			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-				want := in[who] && version == tls.VersionTLS13
+				want := in[who] && (version == tls.VersionTLS13 || name == "api")
 				hello := l.hello
 				if !want {
 					hello = "" // what lies unread when a server closes can make the system drop its alert
@@ -198,4 +201,47 @@ func knock(addr, alpn, hello string, cert *tls.Certificate, version uint16, in b
 	}
 	n, err := c.Read(make([]byte, 1))
 	return n > 0, err
+}
+
+func TestAPIMinTLS(t *testing.T) {
+	lane.Integration(t)
+	running, _ := startTLS(t)
+	const gcm, cbc = tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA
+	for _, tc := range []struct {
+		setting        string
+		version, suite uint16
+		accepted       bool
+		warnings       int
+	}{
+		{"", tls.VersionTLS13, gcm, true, 0},
+		{"", tls.VersionTLS12, gcm, false, 1},
+		{"1.3", tls.VersionTLS12, gcm, false, 1},
+		{"1.2", tls.VersionTLS12, gcm, true, 0},
+		{"1.2", tls.VersionTLS12, cbc, false, 0},
+		{"1.2", tls.VersionTLS11, cbc, false, 0},
+	} {
+		cfg, err := datadir.ParseConfig([]byte("api_min_tls: " + tc.setting))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		server := (&Server{cfg: *cfg, source: running.source, log: slog.New(slog.NewTextHandler(&log, nil))}).apiTLS()
+		client := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, MaxVersion: tc.version, CipherSuites: []uint16{tc.suite}}
+		for range 3 {
+			a, b := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, tls.Client(a, client)) }()
+			if err := tls.Server(b, server).Handshake(); (err == nil) != tc.accepted {
+				t.Errorf("%+v: handshake: %v", tc, err)
+			}
+			_ = b.Close()
+		}
+		if strings.Count(log.String(), "set api_min_tls to 1.2") != tc.warnings {
+			t.Errorf("%+v: log: %q", tc, log.String())
+		}
+	}
+	cfg := running.cfg
+	cfg.APIMinTLS = "1.1"
+	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "api_min_tls must be 1.2 or 1.3") {
+		t.Errorf("api_min_tls 1.1: %v", err)
+	}
 }

@@ -58,6 +58,9 @@ type Config struct {
 	// Serve `listen.api`, including the console, with your own certificate instead of the node's
 	// SVID. The node reloads both files within seconds of a change.
 	APITLS APITLSConfig `yaml:"api_tls,omitempty"`
+	// Oldest TLS version that `listen.api` accepts: `1.3` (the default), or `1.2` with ECDHE and
+	// AES-GCM only. New clusters are created with `1.2`. The other listeners always require TLS 1.3.
+	APIMinTLS string `yaml:"api_min_tls,omitempty"`
 	// Get the node's SVID and trust bundle from a SPIFFE Workload API instead of the cluster's CA.
 	// Cannot be combined with `ca_dir`.
 	SPIFFE SPIFFEConfig `yaml:"spiffe,omitempty"`
@@ -163,6 +166,9 @@ type CertificatesConfig struct {
 	// certificates. `creto init --ca-on-nodes` sets it.
 	ShareCA bool `yaml:"share_ca,omitempty"`
 }
+
+// TLS12 is the Config.APIMinTLS of new clusters.
+const TLS12 = "1.2"
 
 // APITLSConfig names the HTTP API's certificate files.
 type APITLSConfig struct {

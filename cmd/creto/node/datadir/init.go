@@ -260,6 +260,7 @@ func (c *InitConfig) writeNode(dir string, i int, start string, r *InitResult, c
 	n := c.Nodes[i]
 	cfg := Config{
 		Listen:    n.listen(),
+		APIMinTLS: TLS12,
 		PlainRead: c.Plain, PlainMetrics: c.Plain, Raft: c.Raft, KEKs: c.KEKs,
 	}
 	if c.Test {

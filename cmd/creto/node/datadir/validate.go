@@ -55,6 +55,9 @@ func (c *Config) Validate() error {
 	if c.PlainMetrics && c.Listen.Metrics != "" && !isLoopback(c.Listen.Metrics) {
 		bad("plain_metrics needs a loopback address, not %q", c.Listen.Metrics)
 	}
+	if v := c.APIMinTLS; v != "" && v != TLS12 && v != "1.3" {
+		bad("api_min_tls must be 1.2 or 1.3, not %q", v)
+	}
 	if (c.APITLS.Cert == "") != (c.APITLS.Key == "") {
 		bad("api_tls needs both cert and key")
 	}

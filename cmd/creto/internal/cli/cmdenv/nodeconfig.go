@@ -36,6 +36,7 @@ var NodeSettings = []nodeSetting{
 	textSetting("ca_dir", "CA_DIR", "ca-dir", "certificate authority directory, if this node has one", func(c *datadir.Config) *string { return &c.CADir }),
 	textSetting("api_tls.cert", "API_TLS_CERT", "api-tls-cert", "certificate file for the HTTP API", func(c *datadir.Config) *string { return &c.APITLS.Cert }),
 	textSetting("api_tls.key", "API_TLS_KEY", "api-tls-key", "private key file for the HTTP API", func(c *datadir.Config) *string { return &c.APITLS.Key }),
+	textSetting("api_min_tls", "API_MIN_TLS", "api-min-tls", "oldest TLS version of the HTTP API: 1.2 or 1.3", func(c *datadir.Config) *string { return &c.APIMinTLS }),
 	boolSetting("plain_api", "PLAIN_API", "plain-api", "serve the HTTP API without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainAPI }),
 	boolSetting("plain_read", "PLAIN_READ", "plain-read", "serve tiles without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainRead }),
 	boolSetting("plain_metrics", "PLAIN_METRICS", "plain-metrics", "serve metrics without TLS; loopback only", func(c *datadir.Config) *bool { return &c.PlainMetrics }),
