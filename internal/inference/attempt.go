@@ -88,14 +88,7 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 	x.callID = a.grant.id
 	a.observed.Reserve = time.Since(a.observed.Start)
 	a.settlement = kind.CallSettleBody{Call: a.grant.id, Reserved: a.grant.reserved}
-	h := x.w.Header()
-	h.Set("Creto-Call-Id", strconv.FormatUint(a.grant.id, 10))
-	h.Set("Creto-Deployment", t.Name)
-	h.Set("Creto-Salt", hex.EncodeToString(x.salt[:]))
-	h.Del("Creto-Output-Limit") // of an earlier attempt
-	if a.grant.lowered > 0 {
-		h.Set("Creto-Output-Limit", strconv.FormatUint(a.grant.lowered, 10))
-	}
+	a.setCallHeaders()
 	a.observed.Unknown = a.grant.unknown
 	if f := a.applyGuardrail(x.r.Context()); f != nil {
 		return f
@@ -132,6 +125,25 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 		}
 	}()
 	return a.send(ctx, cred, body)
+}
+
+// setCallHeaders tells the caller about the attempt. If a keep-alive has already sent the headers of an
+// earlier attempt, these follow as trailers.
+func (a *attempt) setCallHeaders() {
+	h, prefix := a.w.Header(), ""
+	if a.stream.hasStarted() {
+		prefix = http.TrailerPrefix
+	}
+	h.Set(prefix+"Creto-Call-Id", strconv.FormatUint(a.grant.id, 10))
+	h.Set(prefix+"Creto-Deployment", a.target.Name)
+	h.Set("Creto-Salt", hex.EncodeToString(a.salt[:]))
+	setLimit := func(name string, limit uint64) {
+		h.Del(prefix + name) // of an earlier attempt
+		if limit > 0 {
+			h.Set(prefix+name, strconv.FormatUint(limit, 10))
+		}
+	}
+	setLimit("Creto-Output-Limit", a.grant.lowered)
 }
 
 // notSent settles a reserved attempt that ends before send.
@@ -189,8 +201,18 @@ func (a *attempt) providerFailed() {
 	}
 }
 
+// awaitHeaders posts the request. A keep-alive during that wait fixes the caller's status at 200, so it
+// needs the recommended defaults.
+func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, body []byte) (_ *http.Response, connected bool, _ error) {
+	if a.stream != nil && (a.target.recommended() || a.stream.hasStarted()) {
+		a.stream.startKeepAlives()
+		defer a.stream.stopKeepAlives()
+	}
+	return a.target.post(ctx, a.exchange, a.api, cred, body)
+}
+
 func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []byte) *failure {
-	resp, connected, err := a.target.post(ctx, a.exchange, a.api, cred, body)
+	resp, connected, err := a.awaitHeaders(ctx, cred, body)
 	a.posted = connected
 	if a.settlement.Prompt = a.promptDigest(); err != nil {
 		return a.broken(ctx, err, connected)
@@ -308,15 +330,16 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 }
 
 func (a *attempt) relayStream(ctx context.Context, resp *http.Response) {
-	out := &callerWriter{w: a.w, control: http.NewResponseController(a.w), digest: a.hash()}
-	events := a.route.WrapStream(resp.Header, out)
-	a.writeHeader(resp)
+	out := a.stream
+	events := out.start(resp.StatusCode, resp.Header)
 	out.flush()
+	out.startKeepAlives()
 	flush := func() {
 		a.limiter.Hear()
 		out.flush()
 	}
 	result, err := a.request.RelayStream(a.target.responseSource(resp), watchedStream{events, a}, flush, resp.Body, a.ids)
+	out.stopKeepAlives()
 	if result.Complete {
 		a.target.report(!result.Failed)
 	} else {
@@ -324,7 +347,7 @@ func (a *attempt) relayStream(ctx context.Context, resp *http.Response) {
 		if !errors.Is(err, wire.ErrEventTooLarge) {
 			result.Problem = reason
 		}
-		_ = a.request.WriteErrorEvent(events, e) // out does not fail
+		out.fail(e)
 	}
 	a.settlement.Response = nhi.Digest(out.digest.Sum(nil))
 	a.settleResult(ctx, result)
@@ -340,24 +363,42 @@ type watchedStream struct {
 func (s watchedStream) Answering() { s.attempt.permit.Release() }
 
 // Ending comes before the caller can start its next turn.
-func (s watchedStream) Ending() { s.attempt.announceSettlement() }
+func (s watchedStream) Ending() {
+	s.attempt.stream.stopKeepAlives()
+	s.attempt.announceSettlement()
+}
 
 // respond sends a whole response with the provider's status.
 func (a *attempt) respond(resp *http.Response, body []byte) {
+	if a.stream.hasStarted() {
+		a.stream.fail(a.lateError(resp.StatusCode, body))
+		return
+	}
 	a.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	a.writeHeader(resp)
+	a.writeHeader(resp.StatusCode, resp.Header)
 	_ = http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(writeTimeout + time.Duration(len(body)>>20)*time.Second))
 	_, _ = a.w.Write(body) // the call is settled whether or not the caller reads it
 }
 
+// lateError describes a provider's whole response to a caller whose stream has started.
+func (a *attempt) lateError(status int, body []byte) *wire.Error {
+	if status/100 == 2 {
+		return permanent(http.StatusBadGateway, "upstream_error", "Deployment %q did not answer with a stream. Call it without streaming.", a.target.Name)
+	}
+	e := permanent(status, "upstream_error", "Deployment %q answered with status %d: %s",
+		a.target.Name, status, cmp.Or(platform.ErrorMessage(body), "it gave no reason."))
+	e.Retry = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
+	return e
+}
+
 // writeHeader forwards the status, and the headers of the protocol.
-func (a *attempt) writeHeader(resp *http.Response) {
-	h := a.w.Header()
-	copyResponseHeader(h, resp.Header)
+func (x *exchange) writeHeader(status int, provider http.Header) {
+	h := x.w.Header()
+	copyResponseHeader(h, provider)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Accel-Buffering", "no")
-	a.w.WriteHeader(resp.StatusCode)
+	x.w.WriteHeader(status)
 }
 
 // hash starts a digest of the request or the response.
@@ -372,28 +413,3 @@ func (x *exchange) digest(body []byte) nhi.Digest {
 	h.Write(body)
 	return nhi.Digest(h.Sum(nil))
 }
-
-// callerWriter writes a stream to the caller. It never fails, so that the provider's stream is
-// read to its usage even after the caller has left.
-type callerWriter struct {
-	w        io.Writer
-	control  *http.ResponseController
-	digest   hash.Hash
-	extended time.Time // when the write deadline was last set
-	gone     bool
-}
-
-func (c *callerWriter) Write(p []byte) (int, error) {
-	c.digest.Write(p)
-	if !c.gone {
-		if now := time.Now(); now.Sub(c.extended) > time.Second {
-			c.extended = now
-			_ = c.control.SetWriteDeadline(now.Add(writeTimeout))
-		}
-		_, err := c.w.Write(p)
-		c.gone = err != nil
-	}
-	return len(p), nil
-}
-
-func (c *callerWriter) flush() { c.gone = c.gone || c.control.Flush() != nil }

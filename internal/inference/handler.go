@@ -45,6 +45,7 @@ type exchange struct {
 	request  *wire.Request
 	buffers  requestBuffers // body and request are invalid once these are freed
 	salt     [16]byte
+	stream   *callerStream // nil unless the caller asked for one
 	attempts int
 	callID   uint64 // of the latest attempt; 0 for a probe
 	hasSpare bool   // while useSpare checks the call
@@ -72,6 +73,15 @@ func (f *failure) isTemporary() bool {
 	return f.Retry || f.providerStatus >= http.StatusInternalServerError || f.providerStatus == http.StatusTooManyRequests
 }
 
+// hasSameCause ignores the amounts in two refusals by one budget or quota, which depend on the price.
+func (f *failure) hasSameCause(other *failure) bool {
+	if f.Details["meter"] == nil {
+		return f.Message == other.Message
+	}
+	differs := func(key string) bool { return f.Details[key] != other.Details[key] }
+	return !slices.ContainsFunc([]string{"meter", "period", "account", "link"}, differs)
+}
+
 // ServeHTTP serves the provider APIs.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.requests.Add(1)
@@ -93,6 +103,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case f.forward != nil:
 		f.forward()
+	case x.stream.hasStarted():
+		x.stream.fail(f.Error)
 	default:
 		f.Error = forClient(f.Error, r.UserAgent())
 		f.Write(w, x.errorAPI())
@@ -104,7 +116,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// errorAPI returns the API whose error format the caller reads.
+// errorAPI returns the API whose errors and keep-alives the caller reads.
 func (x *exchange) errorAPI() wire.API {
 	if x.route.Platform == platform.Bedrock {
 		return wire.Converse
@@ -217,6 +229,10 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: e}
 	}
 	rand.Read(x.salt[:]) // never fails
+	if x.request.Stream {
+		x.stream = newCallerStream(x)
+		defer x.stream.stopKeepAlives() // after a panic
+	}
 	x.promptDigest = sync.OnceValue(func() nhi.Digest { return x.digest(x.body) })
 	if len(x.body) >= minBackgroundDigest { // only the settlement needs it
 		go x.promptDigest()
@@ -304,7 +320,7 @@ func withOtherFailures(targets []target, failures []*failure, reported int) *fai
 	if failures[reported].forward != nil {
 		return failures[reported]
 	}
-	e := *failures[reported].Error
+	e, stated := *failures[reported].Error, []*failure{failures[reported]}
 	for i, f := range failures {
 		// A misconfigured fallback must not make another deployment's outage look permanent.
 		e.Retry = e.Retry || e.Code == "upstream_error" && f.isTemporary()
@@ -313,7 +329,8 @@ func withOtherFailures(targets []target, failures []*failure, reported int) *fai
 			why = fmt.Sprintf("Its provider answered with status %d.", f.providerStatus)
 		}
 		// A cause that does not depend on the deployment is stated once.
-		if i != reported && why != failures[reported].Message {
+		if !slices.ContainsFunc(stated, f.hasSameCause) {
+			stated = append(stated, f)
 			e.Message = fmt.Sprintf("%s. Deployment %q also failed: %s", strings.TrimSuffix(e.Message, "."), targets[i].Name, why)
 		}
 	}

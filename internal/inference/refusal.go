@@ -35,27 +35,6 @@ func temporary(status int, code, format string, args ...any) *wire.Error {
 	return e
 }
 
-func isClaudeCode(userAgent string) bool {
-	return strings.HasPrefix(userAgent, "claude-cli/") || strings.HasPrefix(userAgent, "claude-code/")
-}
-
-// stopsClaudeCode has the codes of the refusals that no change by the client should get around.
-var stopsClaudeCode = map[string]bool{
-	"budget_exceeded": true, "quota_exceeded": true, "unbounded_request": true, "unsupported_option": true, "model_not_priced": true,
-	"guardrail_blocked": true, "guardrail_required": true,
-}
-
-// forClient returns e with the status that makes a client stop and show the message. For most
-// that is 400. After a 400, Claude Code retries without its reasoning or with another model.
-func forClient(e *wire.Error, userAgent string) *wire.Error {
-	if !isClaudeCode(userAgent) || e.Status != http.StatusBadRequest || !stopsClaudeCode[e.Code] {
-		return e
-	}
-	stop := *e
-	stop.Status = http.StatusPaymentRequired
-	return &stop
-}
-
 // unavailable logs why the ledger cannot be used. Callers see the cause only if the gateway's
 // operator must act.
 func (g *Gateway) unavailable(cause error) *wire.Error {

@@ -126,5 +126,10 @@ func Write(w io.Writer, m Message) error {
 		frame.Payload = m.Payload
 	}
 	frame.Headers.Set(":message-type", aws.StringValue(m.Type))
-	return aws.NewEncoder().Encode(w, frame)
+	var whole bytes.Buffer // one write, so that no keep-alive can come between its parts
+	if err := aws.NewEncoder().Encode(&whole, frame); err != nil {
+		return err
+	}
+	_, err := whole.WriteTo(w)
+	return err
 }

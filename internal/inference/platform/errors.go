@@ -54,6 +54,12 @@ func errorMessage(o object) string {
 	return cmp.Or(o.child("error").text("message"), o.text("message"), o.text("Message"))
 }
 
+// ErrorMessage returns the text in the body of any provider's error, or "".
+func ErrorMessage(body []byte) string {
+	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
+	return errorMessage(o)
+}
+
 // toMessagesError converts a platform's error. It keeps the text, from which Claude Code learns
 // what to leave out of its next request. A body in another format, such as a proxy's, stays as it is.
 func toMessagesError(resp *http.Response, body []byte) []byte {

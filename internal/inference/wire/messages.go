@@ -11,6 +11,8 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 )
 
+const statusOverloaded = 529
+
 var anthropic = &Vendor{
 	Name: "anthropic", TierAttribute: "gen_ai.response.service_tier", KeyHeader: "X-Api-Key",
 	Headers:        []string{"anthropic-", "x-claude-code-", "x-app"},
@@ -57,6 +59,8 @@ func anthropicError(e *Error) map[string]any {
 		errorType = "request_too_large"
 	case status == http.StatusGatewayTimeout:
 		errorType = "timeout_error"
+	case status == statusOverloaded:
+		errorType = "overloaded_error"
 	case status >= 500:
 		errorType = "api_error"
 	}
