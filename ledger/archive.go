@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/internal/store"
@@ -196,6 +197,9 @@ var ErrLockTooLong = errors.New("shorten the bucket's default retention, or keep
 func CheckArchiveLock(lockDays uint64, keep ClassDays) error {
 	if keep.Class == RetainArguments || keep.Days == 0 || lockDays <= keep.Days {
 		return nil
+	}
+	if lockDays == math.MaxInt32 { // bucket.EventHold
+		return fmt.Errorf("the archive's Object Lock has a default event hold, which outlasts retention class %s; %w", keep.Class, ErrLockTooLong)
 	}
 	return fmt.Errorf("the archive's Object Lock of %d days is longer than the %d days of retention class %s; %w", lockDays, keep.Days, keep.Class, ErrLockTooLong)
 }

@@ -75,6 +75,32 @@ func TestSeaweedFS(t *testing.T) {
 		}
 	})
 
+	t.Run("check", func(t *testing.T) {
+		for _, name := range []string{"plain", "versioned", "locked"} {
+			for range 2 {
+				expect.NoError(t, check(t, open(t, store.URL(name+"/check"))))
+			}
+			if got, err := open(t, store.URL(name)).ListVersions(t.Context(), "check"); len(got) != 1 || err != nil {
+				t.Errorf("%s: got versions %v, %v, want one", name, got, err)
+			}
+		}
+	})
+
+	t.Run("encryption", func(t *testing.T) {
+		b := open(t, store.URL("plain/sse")+"&sse=AES256&acl=bucket-owner-full-control")
+		expect.NoError(t, check(t, b))
+		create(t, b, "single", "text")
+		expect.NoError(t, b.Upload(t.Context(), "parts", strings.NewReader("text")))
+		for _, name := range []string{"single", "parts"} {
+			wantObject(t, b, name, "text")
+			head, err := store.Client.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("plain"), Key: new("sse/" + name)})
+			expect.NoError(t, err)
+			if head.ServerSideEncryption != types.ServerSideEncryptionAes256 {
+				t.Errorf("%s: got the encryption %q", name, head.ServerSideEncryption)
+			}
+		}
+	})
+
 	t.Run("largest object", func(t *testing.T) {
 		b, data := open(t, store.URL("plain")), strings.Repeat("0123456789abcdef", 4<<20)
 		create(t, b, "large", data)

@@ -40,7 +40,7 @@ func startArchiveStore(t *testing.T) *archiveStore {
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		part := strings.Count(r.URL.Path, "/") > 1 && !strings.HasSuffix(r.URL.Path, segment.ManifestSuffix)
+		part := strings.Count(r.URL.Path, "/") > 2 && !strings.HasSuffix(r.URL.Path, segment.ManifestSuffix)
 		if part && r.Method == http.MethodGet {
 			b.downloads.Add(1)
 		}

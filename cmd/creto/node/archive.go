@@ -151,6 +151,7 @@ func archiveStatus(s *Server) *cretov1.ArchiveStatus {
 	if !st.Checked.IsZero() {
 		out.CheckedNs = st.Checked.UnixNano()
 	}
+	out.CheckError = s.archiver.Bucket.LastCheck()
 	out.MissingObjects, out.FirstMissing = st.Missing.Count, st.Missing.First
 	return out
 }

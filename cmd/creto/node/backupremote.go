@@ -20,6 +20,7 @@ import (
 type remoteBackups struct {
 	cretov1.UnsafeRemoteBackupServiceServer
 	url    string
+	bucket bucket.Bucket
 	writer *backups.Remote // nil without the backups setting
 }
 
@@ -38,7 +39,7 @@ func newRemoteBackups(source backupSource) (*remoteBackups, error) {
 		cfg.CheckSpace = func() error { return CheckBackupSpace(&source.cfg, dir) }
 		cfg.OnDataDisk = func() bool { return backups.SameFileSystem(dir, source.cfg.DataDir) }
 	}
-	r.writer = backups.NewRemote(cfg)
+	r.bucket, r.writer = objects, backups.NewRemote(cfg)
 	return r, nil
 }
 
@@ -114,6 +115,7 @@ func (r *remoteBackups) status() *cretov1.RemoteBackupStatus {
 	out := &cretov1.RemoteBackupStatus{
 		Url: strings.ToValidUTF8(r.url, "?"), EveryNs: int64(st.Every), Keep: backups.RemoteKeep, LastNs: nanosOrZero(st.Last), LastName: st.File,
 		OverdueKeyrings: uint32(st.OverdueKeyrings), ListedNs: nanosOrZero(st.Listed), OnDataDisk: st.OnDataDisk,
+		CheckError: r.bucket.LastCheck(),
 	}
 	if st.Err != nil {
 		out.Error = validText(st.Err)

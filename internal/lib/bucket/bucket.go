@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,7 +29,7 @@ type Bucket interface {
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
 	// Upload is like Create for an object of up to 625 GiB. It holds at most 64 MiB in memory, and
 	// has no limit on the total time. The object appears only if r ends without an error. Upload
-	// sends no checksum, so read the object back to verify it.
+	// sends no checksum, so read the object back to verify it. In Google Cloud Storage, it overwrites.
 	Upload(ctx context.Context, name string, r io.Reader) error
 	// Download is like Get for an object of any size. A read fails after a minute without data.
 	Download(ctx context.Context, name string) (io.ReadCloser, error)
@@ -46,9 +48,17 @@ type Bucket interface {
 	LockDays(ctx context.Context) (uint64, error)
 	// HasObjectLock reports whether Object Lock is enabled, with or without a default retention.
 	HasObjectLock(ctx context.Context) (bool, error)
+	// Watch tries an S3 bucket at intervals until ctx ends. It leaves a directory alone, because a
+	// write would create one that is not mounted.
+	Watch(ctx context.Context) error
+	// LastCheck returns the problem that Watch last found: "" for none, and nil before a result.
+	LastCheck() *string
 	// String returns the URL, for messages.
 	String() string
 }
+
+// EventHold is the result of LockDays if new objects stay locked until somebody releases them.
+const EventHold = math.MaxInt32
 
 // Object is an entry of a list.
 type Object struct {
@@ -96,6 +106,7 @@ var (
 type bucket struct {
 	url   string
 	store store
+	last  atomic.Pointer[string] // see LastCheck
 }
 
 func (b *bucket) String() string { return b.url }

@@ -34,6 +34,10 @@ var invalidURLs = map[string]string{
 	"s3://b//a":                             "prefix",
 	"s3://b?secret_key=hunter2":             `unknown parameter "secret_key"`,
 	"s3://b?region=a&region=b":              "repeated",
+	"s3://b?sse=kms":                        "invalid sse",
+	"s3://b?sse=AES256&kms_key=k":           "without kms_key",
+	"s3://b?kms_key=a%0Ab":                  "invalid kms_key",
+	"s3://b?acl=public-read":                "invalid acl",
 	"s3://b?region=":                        "invalid region",
 	"s3://b?region=a;endpoint=http://h":     "?endpoint=URL&region=REGION",
 	"s3://b?endpoint=store:9000":            "invalid endpoint",
@@ -81,7 +85,7 @@ func TestLockUntil(t *testing.T) {
 
 func TestList(t *testing.T) {
 	dir := t.TempDir()
-	b := &bucket{"test", dirStore(dir)}
+	b := &bucket{url: "test", store: dirStore(dir)}
 	for _, name := range []string{"a/2", "a/b/3", "a/1", "a.b", "ab/4"} {
 		if err := b.Create(t.Context(), name, []byte(name), time.Time{}); err != nil {
 			t.Fatal(err)
@@ -103,7 +107,7 @@ func TestList(t *testing.T) {
 	if _, err := b.List(t.Context(), "../a"); err == nil || !strings.Contains(err.Error(), "invalid name") {
 		t.Errorf("got %v, want an invalid name", err)
 	}
-	missing := &bucket{"test", dirStore(filepath.Join(dir, "unmounted"))}
+	missing := &bucket{url: "test", store: dirStore(filepath.Join(dir, "unmounted"))}
 	if _, err := missing.List(t.Context(), "a"); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v, want an error about the directory", err)
 	}
@@ -133,7 +137,7 @@ func (s slowStore) Read([]byte) (int, error) {
 func TestDownloadLimitsEachRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for delay, want := range map[time.Duration]error{50 * time.Second: nil, 70 * time.Second: errStalled} {
-			r, err := (&bucket{"test", slowStore{delay: delay}}).Download(t.Context(), "object")
+			r, err := (&bucket{url: "test", store: slowStore{delay: delay}}).Download(t.Context(), "object")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,12 +16,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+)
+
+const (
+	sseHeader    = "X-Amz-Server-Side-Encryption"
+	kmsKeyHeader = "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"
+	aclHeader    = "X-Amz-Acl"
 )
 
 // s3Store keeps objects in Amazon S3 or a compatible store.
 type s3Store struct {
 	bucket, prefix   string // prefix is empty or ends with a slash
 	endpoint, region string // from the URL; they override the environment
+	sse, kmsKey, acl string // of new objects; a bucket's policy can require them
 
 	client atomic.Pointer[s3.Client] // nil until the first call, and after a credential failure
 }
@@ -43,15 +51,26 @@ func (s *s3Store) create(ctx context.Context, name string, data []byte, lockFrom
 		ChecksumAlgorithm: types.ChecksumAlgorithmSha256, ChecksumSHA256: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
 	}
 	permission := "s3:PutObject"
-	if days > 0 {
+	if days > 0 && days != EventHold { // an explicit lock would replace the default's hold
 		in.ObjectLockMode, in.ObjectLockRetainUntilDate = types.ObjectLockMode(mode), aws.Time(lockUntil(lockFrom, time.Now(), days))
 		permission += " and s3:PutObjectRetention"
 	}
-	_, err = client.PutObject(ctx, in)
+	_, err = client.PutObject(ctx, in, s.addHeaders)
 	if httpStatus(err) == http.StatusPreconditionFailed {
 		return errExists
 	}
-	return s.explain(err, permission)
+	return s.explain(err, permission+writeAdvice)
+}
+
+const writeAdvice = " (with KMS, also kms:GenerateDataKey and kms:Decrypt), and the URL must set " +
+	"any sse, kms_key or acl that the bucket's policy requires"
+
+func (s *s3Store) addHeaders(o *s3.Options) {
+	for name, value := range map[string]string{sseHeader: s.sse, kmsKeyHeader: s.kmsKey, aclHeader: s.acl} {
+		if value != "" {
+			o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue(name, value))
+		}
+	}
 }
 
 // lockUntil returns the end of a new object's lock. S3 refuses a time in the past.
@@ -77,7 +96,7 @@ func (s *s3Store) open(ctx context.Context, name string) (io.ReadCloser, int64, 
 	}
 	if err != nil {
 		// Without s3:ListBucket, S3 reports a missing object as access denied.
-		return nil, 0, s.explain(err, "s3:GetObject and s3:ListBucket")
+		return nil, 0, s.explain(err, "s3:GetObject and s3:ListBucket (with KMS, also kms:Decrypt)")
 	}
 	return out.Body, aws.ToInt64(out.ContentLength), nil
 }
@@ -196,7 +215,7 @@ func (s *s3Store) hasObjectLock(ctx context.Context) (bool, error) {
 // operator can change the setting at any time.
 func (s *s3Store) lockConfiguration(ctx context.Context, client *s3.Client) (*types.ObjectLockConfiguration, error) {
 	out, err := client.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &s.bucket})
-	if errorCode(err) == "ObjectLockConfigurationNotFoundError" || notImplemented(err) {
+	if strings.HasPrefix(errorCode(err), "ObjectLockConfigurationNotFound") || notImplemented(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -211,6 +230,9 @@ func (s *s3Store) defaultLock(ctx context.Context, client *s3.Client) (mode type
 		return "", 0, err
 	}
 	r := c.Rule.DefaultRetention
+	if r.DefaultEventHold != nil {
+		return r.Mode, EventHold, nil
+	}
 	if days = int(aws.ToInt32(r.Days)) + 365*int(aws.ToInt32(r.Years)); days < 0 {
 		return "", 0, fmt.Errorf("the store reports an invalid Object Lock retention of %d days", days)
 	}

@@ -48,6 +48,7 @@ func (s *s3Store) newClient(ctx context.Context, region string) (*s3.Client, err
 		if s.endpoint != "" {
 			o.BaseEndpoint = &s.endpoint
 		}
+		o.HTTPSignerV4 = signer{o.HTTPSignerV4}
 		o.UsePathStyle = o.BaseEndpoint != nil
 		// An object that another tool copied can have an MD5 or SHA-1 checksum, which FIPS mode forbids.
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -106,12 +107,12 @@ func (s *s3Store) explain(err error, permission string) error {
 			cause = "the store does not support the request"
 		case status >= http.StatusInternalServerError:
 			cause = "the store is failing, overloaded or full"
-		default: // only the store's own words say more
-			api, _ := errors.AsType[smithy.APIError](err)
-			cause += fmt.Sprintf(": %.200q", cloudcreds.Redact(api.ErrorMessage()))
 		}
 	}
-	return fmt.Errorf("%s (status %d, %.64s)", cause, status, code)
+	if api, _ := errors.AsType[smithy.APIError](err); api.ErrorMessage() != "" {
+		cause += fmt.Sprintf("; the store says: %.1000q", cloudcreds.Redact(api.ErrorMessage()))
+	}
+	return fmt.Errorf("%s (status %d, %.64s)", cause, status, url.PathEscape(code))
 }
 
 // errorCode returns S3's name for an error, or "".

@@ -63,12 +63,12 @@ func (m *multipart) step(ctx context.Context, do func(context.Context, *s3.Clien
 	case httpStatus(err) == http.StatusPreconditionFailed:
 		return errExists
 	default:
-		return m.store.explain(err, "s3:PutObject")
+		return m.store.explain(err, "s3:PutObject"+writeAdvice)
 	}
 }
 
 func (m *multipart) start(ctx context.Context, client *s3.Client) error {
-	out, err := client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &m.store.bucket, Key: &m.key})
+	out, err := client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &m.store.bucket, Key: &m.key}, m.store.addHeaders)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 var (
 	validBucket = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
+	validKMSKey = regexp.MustCompile(`^[\w:/.-]+$`)
 	validRegion = regexp.MustCompile(`^[A-Za-z0-9-]+$`)
 
 	errForm        = errors.New("write s3://BUCKET/PREFIX or file:///DIR")
@@ -21,14 +22,14 @@ var (
 )
 
 // Open returns the bucket at file:///DIR or s3://BUCKET/PREFIX, which can have the parameters
-// endpoint and region. It uses neither network nor disk, so that a node starts while the bucket is
+// of parseS3. It uses neither network nor disk, so that a node starts while the bucket is
 // down. Its errors do not repeat the URL, because an invalid one can contain a secret.
 func Open(rawURL string) (Bucket, error) {
 	s, err := parse(rawURL)
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{rawURL, s}, nil
+	return &bucket{url: rawURL, store: s}, nil
 }
 
 // Dir returns the directory of a file URL, and "" for any other URL.
@@ -116,8 +117,20 @@ func parseS3(u *url.URL) (store, error) {
 			if s.endpoint = value; err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Hostname() == "" || strings.ContainsAny(value, "@?#") {
 				return nil, errors.New("invalid endpoint; write https://HOST[:PORT] or http://HOST[:PORT], and & before the next parameter")
 			}
+		case key == "sse":
+			if s.sse = value; value != "aws:kms" && value != "aws:kms:dsse" && (value != "AES256" || query.Has("kms_key")) {
+				return nil, errors.New("invalid sse; write aws:kms, aws:kms:dsse, or AES256 without kms_key")
+			}
+		case key == "kms_key": // sse sorts later, and overrides the default
+			if s.kmsKey, s.sse = value, "aws:kms"; !validKMSKey.MatchString(value) {
+				return nil, errors.New("invalid kms_key; write the key's ARN or resource name")
+			}
+		case key == "acl":
+			if s.acl = value; value != "private" && value != "bucket-owner-full-control" {
+				return nil, errors.New("invalid acl; write bucket-owner-full-control or private")
+			}
 		default:
-			return nil, fmt.Errorf("unknown parameter %q; the parameters are endpoint and region", key)
+			return nil, fmt.Errorf("unknown parameter %q; the parameters are endpoint, region, sse, kms_key and acl", key)
 		}
 	}
 	return s, nil

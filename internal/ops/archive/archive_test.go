@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/creto-systems/creto/internal/evidence/archivecopy"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -413,6 +414,20 @@ func TestLockLongerThanRetentionIsRefused(t *testing.T) {
 				t.Errorf("%d days: got %v, want %v", days, err, want)
 			}
 		})
+	}
+}
+
+func TestEventHoldRefusesRetentionButNotArchiving(t *testing.T) {
+	w := newWorld(t)
+	w.keep(ledger.RetainUsage, 100)
+	w.bucket.lock = bucket.EventHold
+	w.pass(2 * time.Hour)
+	if err := w.settle(); err != nil || len(w.objects("")) == 0 {
+		t.Errorf("got %v and %d objects", err, len(w.objects("")))
+	}
+	err := ledger.CheckArchiveLock(bucket.EventHold, ledger.ClassDays{Class: ledger.RetainUsage, Days: 90})
+	if !errors.Is(err, ledger.ErrLockTooLong) || !strings.Contains(err.Error(), "event hold") {
+		t.Errorf("got %v, want a refusal that names the hold", err)
 	}
 }
 

@@ -107,6 +107,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	g.Go(func() error { return a.runRounds(ctx) })
 	g.Go(func() error { return a.watchObjects(ctx) })
 	g.Go(func() error { return a.watchReads(ctx) })
+	g.Go(func() error { return a.Bucket.Watch(ctx) })
 	return g.Wait()
 }
 
@@ -206,7 +207,7 @@ func (a *Archiver) probe(ctx context.Context, tenants []ledger.Tenant) error {
 
 // checkLock fails if a lock of some days would outlast one of the tenant's retention periods.
 func checkLock(snap *ledger.Snapshot, t ledger.Tenant, lockDays uint64) error {
-	if lockDays == 0 {
+	if lockDays == 0 || lockDays == bucket.EventHold { // Bucket.Watch reports a hold, and archiving continues
 		return nil
 	}
 	classes, err := snap.Retention(t)

@@ -160,6 +160,7 @@ func (r *Remote) sleep(ctx context.Context, d time.Duration) {
 // Run takes backups whenever the node leads, until ctx ends. It returns even if a directory hangs.
 func (r *Remote) Run(ctx context.Context) error {
 	var loop sync.WaitGroup
+	loop.Go(func() { _ = r.cfg.Bucket.Watch(ctx) })
 	loop.Go(func() {
 		select {
 		case <-ctx.Done():

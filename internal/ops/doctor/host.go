@@ -20,6 +20,7 @@ func (r *Report) checkHost(n Node, view *cretov1.StatusResponse) {
 	r.checkCertificates(n)
 	r.checkVaultTokens(n)
 	r.checkBackup(n)
+	r.CheckBuckets(n)
 }
 
 func (r *Report) checkClock(n Node, clocks []*cretov1.ClockState) {

@@ -852,7 +852,9 @@ type RemoteBackupStatus struct {
 	// When this node last listed the backups. 0 if it has not since it became the leader.
 	ListedNs int64 `protobuf:"varint,8,opt,name=listed_ns,json=listedNs,proto3" json:"listed_ns,omitempty"`
 	// True if the URL is a directory on the file system of this node's data.
-	OnDataDisk    bool `protobuf:"varint,9,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	OnDataDisk bool `protobuf:"varint,9,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	// Why this node's last test of the bucket failed. Empty if it passed, and unset if none has run.
+	CheckError    *string `protobuf:"bytes,10,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -948,6 +950,13 @@ func (x *RemoteBackupStatus) GetOnDataDisk() bool {
 		return x.OnDataDisk
 	}
 	return false
+}
+
+func (x *RemoteBackupStatus) GetCheckError() string {
+	if x != nil && x.CheckError != nil {
+		return *x.CheckError
+	}
+	return ""
 }
 
 // AlertStatus is what a node knows about the mail that tells the admins of failures.
@@ -1104,7 +1113,9 @@ type ArchiveStatus struct {
 	// Name of the first of them.
 	FirstMissing string `protobuf:"bytes,7,opt,name=first_missing,json=firstMissing,proto3" json:"first_missing,omitempty"`
 	// Why this node could not read an object for a query. Empty once it can.
-	ReadError     string `protobuf:"bytes,8,opt,name=read_error,json=readError,proto3" json:"read_error,omitempty"`
+	ReadError string `protobuf:"bytes,8,opt,name=read_error,json=readError,proto3" json:"read_error,omitempty"`
+	// Why this node's last test of the bucket failed. Empty if it passed, and unset if none has run.
+	CheckError    *string `protobuf:"bytes,9,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1191,6 +1202,13 @@ func (x *ArchiveStatus) GetFirstMissing() string {
 func (x *ArchiveStatus) GetReadError() string {
 	if x != nil {
 		return x.ReadError
+	}
+	return ""
+}
+
+func (x *ArchiveStatus) GetCheckError() string {
+	if x != nil && x.CheckError != nil {
+		return *x.CheckError
 	}
 	return ""
 }
@@ -3510,7 +3528,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\rneeds_restart\x18\x03 \x01(\bR\fneedsRestart\"9\n" +
 	"\rGatewayStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\x8b\x02\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xc1\x02\n" +
 	"\x12RemoteBackupStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
 	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12\x12\n" +
@@ -3521,7 +3539,11 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x10overdue_keyrings\x18\a \x01(\rR\x0foverdueKeyrings\x12\x1b\n" +
 	"\tlisted_ns\x18\b \x01(\x03R\blistedNs\x12 \n" +
 	"\fon_data_disk\x18\t \x01(\bR\n" +
-	"onDataDisk\"l\n" +
+	"onDataDisk\x12$\n" +
+	"\vcheck_error\x18\n" +
+	" \x01(\tH\x00R\n" +
+	"checkError\x88\x01\x01B\x0e\n" +
+	"\f_check_error\"l\n" +
 	"\vAlertStatus\x12\x1e\n" +
 	"\n" +
 	"recipients\x18\x01 \x01(\rR\n" +
@@ -3532,7 +3554,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asummary\x18\x02 \x01(\tR\asummary\x12\x17\n" +
 	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xfe\x01\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xb4\x02\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\"\n" +
 	"\rkeep_local_ns\x18\x02 \x01(\x03R\vkeepLocalNs\x12\x15\n" +
@@ -3543,7 +3565,10 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x0fmissing_objects\x18\x06 \x01(\x04R\x0emissingObjects\x12#\n" +
 	"\rfirst_missing\x18\a \x01(\tR\ffirstMissing\x12\x1d\n" +
 	"\n" +
-	"read_error\x18\b \x01(\tR\treadError\"\x8a\x01\n" +
+	"read_error\x18\b \x01(\tR\treadError\x12$\n" +
+	"\vcheck_error\x18\t \x01(\tH\x00R\n" +
+	"checkError\x88\x01\x01B\x0e\n" +
+	"\f_check_error\"\x8a\x01\n" +
 	"\x10VaultTokenStatus\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x1d\n" +
 	"\n" +
@@ -3860,6 +3885,8 @@ func file_creto_v1_cluster_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_event_proto_init()
+	file_creto_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
+	file_creto_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -63,6 +63,7 @@ func (s *Setup) converge(ctx context.Context, probes []probe) error {
 	if err := s.saveTrust(ctx, leader); err != nil {
 		return errors.Join(hostsErr, err)
 	}
+	s.reportBuckets(ctx, probes, o)
 	s.reportArchive(leader.status.GetArchive(), o)
 	backupErr := s.backUp(ctx, leader.status.GetRemoteBackup(), o)
 	return errors.Join(hostsErr, s.report(ctx, probes, members, o), backupErr)
