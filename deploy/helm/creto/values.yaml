@@ -2,7 +2,7 @@
 # Helm stores values in the cluster.
 #
 # The chart also takes the file of `creto setup`. Its hosts then replace ledger.replicas, and its url
-# replaces ingress.host and ingress.paths. Without its tls, the Ingress is on.
+# replaces ingress.host and ingress.paths. Without its tls, the Ingress is on unless the route is.
 
 image:
   # Required, such as registry.example.org/creto.
@@ -49,6 +49,9 @@ ledger:
   # A kubernetes.io/tls Secret for the HTTP API and the console. Default: the node's certificate,
   # which names only its pod.
   apiTLSSecret: ""
+  serviceAccount:
+    # The nodes' cloud identity, such as eks.amazonaws.com/role-arn for the buckets.
+    annotations: {}
   # Kubernetes does not allow changes to this after the installation.
   storage:
     size: 50Gi
@@ -105,6 +108,16 @@ ingress:
   # The backend speaks only TLS 1.3. Tell other controllers so in their own way.
   annotations:
     nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+
+# Publishes ingress.host and ingress.paths with an HTTPRoute. Needs Gateway API 1.4 or later.
+route:
+  enabled: false
+  # Such as [{name: public, namespace: gateways, sectionName: https}].
+  parentRefs: []
+  # A ConfigMap whose ca.crt verifies the pods. Default with tls or ledger.apiTLSSecret: public CAs.
+  caConfigMap: ""
+  # Limits a whole response. 0s allows streams of any length, and "" leaves it to the controller.
+  timeout: 0s
 
 gateway:
   enabled: false
@@ -202,7 +215,7 @@ networkPolicy:
   # Callers of the ledger's APIs and the gateway, besides the chart's own pods.
   clients:
     - podSelector: {}
-  # Callers of the HTTP API and the console. Required with ingress.enabled, unless there is a url:
+  # Callers of the HTTP API and the console. Required with ingress or route, unless there is a url:
   # an empty list then allows everybody.
   ingressController: []
   # Callers of the metrics ports. Required with serviceMonitor.enabled.

@@ -5,7 +5,7 @@
 {{- if .Values.serviceMonitor.enabled -}}
   {{- $_ := set $own "health_metrics" true -}}
 {{- end -}}
-{{- if and .Values.ingress.enabled (not .Values.url) -}}
+{{- if and (or .Values.ingress.enabled (.Values.route).enabled) (not .Values.url) -}}
   {{- $_ := set $own "console" (dict "url" (printf "https://%s" .Values.ingress.host)) -}}
 {{- end -}}
 {{- if .Values.ledger.apiTLSSecret -}}

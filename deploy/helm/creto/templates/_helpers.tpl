@@ -11,7 +11,7 @@
 {{- $v := .Values -}}
 {{- if $v.url -}}
   {{- $_ := set $v.ledger "replicas" (len $v.hosts) -}}
-  {{- $_ := set $v.ingress "enabled" (or $v.ingress.enabled (not $v.tls)) -}}
+  {{- $_ := set $v.ingress "enabled" (or $v.ingress.enabled (not (or $v.tls ($v.route).enabled))) -}}
   {{- $_ := set $v.ingress "host" (lower (urlParse $v.url).hostname) -}}
   {{- $_ := set $v.ingress "paths" (list "/") -}}
   {{- /* Model calls are large and slow. The node has its own limits. */ -}}
@@ -53,11 +53,15 @@ labels:
 {{/* A pod's metadata. The checksum replaces the pods when their configuration changes. */}}
 {{- define "creto.podMetadata" -}}
 {{- $values := get (first .).Values (last .) -}}
-{{- $checksum := include (printf "creto.%sConfig" (last .)) (first .) | sha256sum -}}
+{{- $checksums := dict "checksum/config" (include (printf "creto.%sConfig" (last .)) (first .) | sha256sum) -}}
+{{- /* The clouds' webhooks read the annotations only when a pod is created. */ -}}
+{{- with ($values.serviceAccount).annotations -}}
+  {{- $_ := set $checksums "checksum/service-account" (toJson . | sha256sum) -}}
+{{- end -}}
 labels:
   {{- merge (include "creto.selector" . | fromYaml) $values.podLabels | toYaml | nindent 2 }}
 annotations:
-  {{- merge (dict "checksum/config" $checksum) $values.podAnnotations | toYaml | nindent 2 }}
+  {{- merge $checksums $values.podAnnotations | toYaml | nindent 2 }}
 {{- end -}}
 
 {{- define "creto.podSpec" -}}
@@ -184,7 +188,7 @@ the init container copies the Secrets into memory.
 {{- $metadata := include "creto.metadata" . | fromYaml -}}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {{ toJson $metadata }}
+metadata: {{ merge (dict) $metadata ((get (first .).Values (last .)).serviceAccount | default dict) | toJson }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1

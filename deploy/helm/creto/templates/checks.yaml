@@ -13,7 +13,7 @@
   {{- end -}}
 {{- end -}}
 
-{{- if and $v.ingress.enabled (not $v.url) -}}
+{{- if and (or $v.ingress.enabled ($v.route).enabled) (not $v.url) -}}
   {{- $_ := required "ingress.host is required: passkeys are bound to the console's host name" $v.ingress.host -}}
   {{- if and $v.networkPolicy.enabled (not $v.networkPolicy.ingressController) -}}
     {{- fail "the network policy would block the ingress; select its pods in networkPolicy.ingressController" -}}

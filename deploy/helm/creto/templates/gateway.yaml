@@ -11,10 +11,6 @@
 {{- if hasKey $annotations "azure.workload.identity/client-id" -}}
   {{- $_ := merge $pod.labels (dict "azure.workload.identity/use" "true") -}}
 {{- end -}}
-{{- /* The clouds' webhooks read the annotations only when a pod is created. */ -}}
-{{- with $annotations -}}
-  {{- $_ := set $pod.annotations "checksum/service-account" (toJson . | sha256sum) -}}
-{{- end -}}
 {{ include "creto.disruptionBudget" $gateway }}
 {{- if dig "create" true $account }}
 {{- $metadata := include "creto.metadata" $gateway | fromYaml }}

@@ -43,7 +43,7 @@ spec:
     - {name: grpc, port: 7401, appProtocol: tcp}
     - {name: read, port: 7402, appProtocol: https}
     - {name: https, port: 7404, appProtocol: https}
-{{- if and .Values.url (not .Values.ingress.enabled) }}
+{{- if and .Values.url (not (or .Values.ingress.enabled (.Values.route).enabled)) }}
 ---
 apiVersion: v1
 kind: Service
