@@ -15,14 +15,14 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 const maxLoggedReason = 1024
 
-// networkCause says why a request got no response. Callers see it, so it has no address.
+// networkCause says why a request got no response. Callers see it, so its only address is the proxy's.
 func networkCause(err error) string {
 	var timeout net.Error
-	var op *net.OpError
 	cause := "the connection failed"
 	switch text := err.Error(); {
 	case errors.As(err, new(*net.DNSError)):
@@ -37,9 +37,11 @@ func networkCause(err error) string {
 		cause = "timeout"
 	case strings.Contains(text, "tls: "):
 		cause = "TLS handshake failed"
+	case strings.Contains(text, http.StatusText(http.StatusProxyAuthRequired)):
+		cause = "status 407 (missing or wrong password)"
 	}
-	if errors.As(err, &op) && op.Op == "proxyconnect" {
-		cause += " at the HTTP proxy"
+	if proxy, ok := errors.AsType[*outproxy.Error](err); ok {
+		cause += " " + proxy.Route
 	}
 	return cause
 }

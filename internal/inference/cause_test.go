@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -80,7 +81,7 @@ func TestNetworkCause(t *testing.T) {
 	}
 	for want, err := range map[string]error{
 		"DNS lookup failed":                   &net.OpError{Op: "dial", Err: &net.DNSError{IsTimeout: true}},
-		"DNS lookup failed at the HTTP proxy": &net.OpError{Op: "proxyconnect", Err: new(net.DNSError)},
+		"DNS lookup failed through the proxy": &outproxy.Error{Route: "through the proxy", Err: new(net.DNSError)},
 		"TLS certificate verification failed": &tls.CertificateVerificationError{Err: io.EOF},
 		"TLS handshake failed":                tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
 		"timeout":                             context.DeadlineExceeded,

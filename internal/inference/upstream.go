@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptrace"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // upstreamModel returns the provider's name for the target's model.
@@ -39,8 +41,8 @@ func (t target) post(ctx context.Context, x *exchange, api wire.API, cred clouda
 	if err != nil {
 		return nil, false, err
 	}
-	if resp, err = t.transport.RoundTrip(req); err != nil {
-		return nil, hasConn.Load(), err
+	if resp, err = outproxy.RoundTrip(t.transport, req); err != nil {
+		return nil, hasConn.Load() && !errors.As(err, new(*outproxy.Error)), err
 	}
 	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
 		cred.Invalidate()

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -109,7 +110,7 @@ func New(cfg Config) (*Submitter, error) {
 		cfg.Refresh = DefaultRefresh
 	}
 	if cfg.HTTP == nil {
-		cfg.HTTP = http.DefaultTransport
+		cfg.HTTP = outproxy.Default()
 	}
 	hc := &http.Client{
 		Transport:     cfg.HTTP,

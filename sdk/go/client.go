@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/pemfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -187,6 +188,7 @@ func dialGRPC(o *Options, tlsConfig credentials.TransportCredentials) (*Client, 
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithDefaultServiceConfig(streamRetries),
 			grpc.WithConnectParams(reconnect),
+			outproxy.ExplainCalls(),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 30 * time.Second, Timeout: 5 * time.Second}),
 		)...)
 		if err != nil {
@@ -445,6 +447,7 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 		if err == nil {
 			return s, nil
 		}
+		err = outproxy.Explain(direct, err)
 		delay, again := retryable(ctx, err)
 		if !again || n >= c.attempts {
 			return nil, err

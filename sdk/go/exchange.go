@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/grpcweb"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -257,7 +258,7 @@ func exchangeClient(caFile string) (*http.Client, error) {
 		return nil, err
 	}
 	return &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config, DisableKeepAlives: true},
+		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config, DisableKeepAlives: true}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       exchangeTimeout,
 	}, nil

@@ -55,7 +55,8 @@ var Rooms = []Room{
 	{Path: "internal/lib/callerteam", Own: []string{"nhi", "nhi/registry"}},
 	{Path: "internal/lib/rpcarg", Own: []string{"nhi"}},
 	{Path: "internal/lib/ctxtime", Own: []string{}, External: []string{}},
-	{Path: "internal/lib/grpcweb", Own: []string{"internal/lib/ctxtime"}},
+	{Path: "internal/lib/grpcweb", Own: []string{"internal/lib/ctxtime", "internal/lib/outproxy"}},
+	{Path: "internal/lib/outproxy", Own: []string{}},
 
 	{Path: "nhi", Own: []string{"internal/lib/fips"}, External: identity},
 	{Path: "nhi/registry", Own: []string{"ledger/level", "nhi"}, External: identity},
@@ -69,7 +70,7 @@ var Rooms = []Room{
 		// A verifier is a function of the files it is given.
 		Denied: []string{"net", "net/http", "os/exec", "math/rand", "math/rand/v2"},
 	},
-	{Path: "ledger", Own: []string{"internal/lib/ctxtime", "internal/lib/durable", "internal/lib/fips", "internal/lib/pemfile", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
+	{Path: "ledger", Own: []string{"internal/lib/ctxtime", "internal/lib/durable", "internal/lib/fips", "internal/lib/outproxy", "internal/lib/pemfile", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/textfile", "ledger/level", "nhi/...", "ledger/verify", "ledger/keyring", "ledger/timecert", "proto"}},
 	// Keys that wrap keys: clients and adapters have no use for the store.
 	{Path: "ledger/keyring", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/secretfile", "nhi"}},
 	{Path: "ledger/timecert", Own: []string{"nhi/...", "ledger/verify"}},
@@ -77,7 +78,7 @@ var Rooms = []Room{
 
 	{Path: "consensus", Own: []string{"internal/lib/durable"}},
 
-	{Path: "meter", Own: []string{"internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/lib/pemfile", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
+	{Path: "meter", Own: []string{"internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/lib/outproxy", "internal/lib/pemfile", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.
@@ -114,9 +115,9 @@ var Rooms = []Room{
 	{Path: "sandbox", Own: []string{"internal/lib/cgroups", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 
-	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
+	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/outproxy", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/lib/boundedfile", "internal/lib/callerteam", "internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/lib/boundedfile", "internal/lib/callerteam", "internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/outproxy", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

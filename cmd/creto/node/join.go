@@ -23,6 +23,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/authn/tokentext"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/ledger"
@@ -323,7 +324,11 @@ func (c *JoinConfig) join(ctx context.Context) (*JoinResult, error) {
 	}
 	// Only a voter is told the token: a sandbox node that poses as one would redeem it itself.
 	creds := credentials.NewTLS(spiffe.AnonymousClientTLS(source, spiffe.AllowRoles(bundle.TrustDomain(), spiffe.RoleNode)))
-	cc, err := grpc.NewClient("passthrough:///"+c.Addr, grpc.WithTransportCredentials(creds))
+	route := outproxy.ExplainCalls()
+	if role == registry.RoleVoter { // this runs on the new host, or on a workstation that may need its proxy
+		route = outproxy.PreferDirect(ctx, c.Addr)
+	}
+	cc, err := grpc.NewClient("passthrough:///"+c.Addr, grpc.WithTransportCredentials(creds), route)
 	if err != nil {
 		return nil, err
 	}

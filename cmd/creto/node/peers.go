@@ -189,6 +189,7 @@ func (c *conns) to(id nhi.ID) (*grpc.ClientConn, error) {
 	own := c.own
 	cc, err := grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(credentials.NewTLS(tls)),
+		grpc.WithNoProxy(), // HTTPS_PROXY is for providers and other outside services
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 		grpc.WithStaticStreamWindowSize(peerWindow), grpc.WithStaticConnWindowSize(peerWindow),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 5 * time.Second}),

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -135,7 +136,11 @@ func askSVIDAt(ctx context.Context, source *spiffe.Source, td, address string) (
 // dialNode returns a new connection, which presents the source's current SVID.
 func dialNode(source *spiffe.Source, address string) (*grpc.ClientConn, error) {
 	creds := credentials.NewTLS(spiffe.ClientTLS(source, spiffe.AllowRoles(source.Bundle().TrustDomain(), spiffe.RoleNode)))
-	return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(creds))
+	route := grpc.WithNoProxy()
+	if source.SVID().Principal().Role == spiffe.RoleSandbox { // a client, which can be in another network
+		route = outproxy.ExplainCalls()
+	}
+	return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(creds), route)
 }
 
 // KeepSVID keeps the SVID of a directory that JoinCluster has made valid until ctx ends: it asks the nodes at these addresses

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"net/url"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 const (
@@ -78,7 +80,7 @@ func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := checkURL(r.URL.String(), t.allowLoopback); err != nil {
 		return nil, err
 	}
-	resp, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := outproxy.Default().RoundTrip(r)
 	if err == nil {
 		resp.Body = struct {
 			io.Reader

@@ -16,6 +16,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 	"golang.org/x/time/rate"
+
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // ErrBusy means that the node did not call the provider because of a rate limit.
@@ -47,7 +49,7 @@ type Provider struct {
 // New returns a provider's client. It makes no request, so a node starts while the provider is down.
 func New(cfg Config) *Provider {
 	return &Provider{
-		Config: cfg, client: &http.Client{Timeout: 10 * time.Second},
+		Config: cfg, client: &http.Client{Transport: outproxy.Default(), Timeout: 10 * time.Second},
 		discoveries: rate.NewLimiter(1, 20), codes: rate.NewLimiter(10, 100), deviceStarts: rate.NewLimiter(1, 30),
 		devicePolls: rate.NewLimiter(20, 100), refreshes: rate.NewLimiter(50, 500),
 	}

@@ -10,11 +10,13 @@ import (
 	"syscall"
 
 	"github.com/creto-systems/creto/internal/lib/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 const causeTimeout = "the token service did not answer in time"
 
-// failure is an error with a cause that contains no secret, account, address or file name.
+// failure is an error with a cause that contains no secret, account or file name, and no address
+// except the proxy's.
 type failure struct {
 	cause string
 	err   error
@@ -62,6 +64,9 @@ func explain(vendor string, err error, status int, connErr error) error {
 		cause = "a file with the gateway's " + vendor + " identity cannot be read"
 	case status != 0:
 		cause = "the response of the " + vendor + " token service has no usable credentials"
+	}
+	if proxy, ok := errors.AsType[*outproxy.Error](errors.Join(connErr, err)); ok {
+		cause += " " + proxy.Route
 	}
 	return &failure{cause, err}
 }

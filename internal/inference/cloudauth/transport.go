@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // recorder is the transport of one attempt. It keeps the result of the last request, which the
@@ -20,7 +21,7 @@ type recorder struct {
 var tokenTransport = &http.Transport{Proxy: cloudcreds.Route, DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second}
 
 func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := tokenTransport.RoundTrip(req)
+	resp, err := outproxy.RoundTrip(tokenTransport, req)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.status, r.err = 0, err; err == nil {

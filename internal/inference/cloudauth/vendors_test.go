@@ -184,3 +184,29 @@ func TestVendors(t *testing.T) {
 		}
 	})
 }
+
+func TestFailureNamesProxy(t *testing.T) {
+	lane.System(t)
+	if !lane.Offline(t) {
+		return
+	}
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	const service = "https://tokens.test"
+	address, identity := proxy.Listener.Addr().String(), writeFile(t, filepath.Join(t.TempDir(), "identity"), "pod")
+	for name, value := range map[string]string{
+		"HTTPS_PROXY":          "http://user:proxy-password@" + address,
+		"AWS_ENDPOINT_URL_STS": service, "AWS_WEB_IDENTITY_TOKEN_FILE": identity, "AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/models",
+		"AZURE_AUTHORITY_HOST": service, "AZURE_TENANT_ID": "tenant", "AZURE_CLIENT_ID": "app", "AZURE_FEDERATED_TOKEN_FILE": identity,
+		"GOOGLE_APPLICATION_CREDENTIALS": writeFile(t, identity+".json", fmt.Sprintf(`{"type":"external_account","audience":"pool",
+			"subject_token_type":"urn:ietf:params:oauth:token-type:jwt","token_url":%q,"credential_source":{"file":%q}}`, service, identity)),
+	} {
+		t.Setenv(name, value)
+	}
+	for _, source := range []Source{NewAWS(AWSConfig{Region: "us-east-1"}), NewGoogle(GoogleConfig{}), NewAzure(AzureConfig{}, "")} {
+		_, err := source.Get(t.Context())
+		if !strings.Contains(Cause(err), "cannot be reached through the proxy "+address) || strings.Contains(err.Error(), "proxy-password") {
+			t.Errorf("got %v, want the proxy without its password", err)
+		}
+	}
+}

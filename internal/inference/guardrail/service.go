@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // A response can repeat the request, with up to maxEscape bytes for each byte.
@@ -159,7 +160,7 @@ func (s *Service) post(ctx context.Context, b body) ([]byte, error) {
 	// The empty Idempotency-Key is not sent. It lets the transport retry on a connection that was closed.
 	req.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"creto"}, "Idempotency-Key": nil}
 	_ = cloudauth.Key(key).Authorize(req, nil, cmp.Or(s.config.KeyHeader, "X-Api-Key")) // a static key cannot fail
-	resp, err := s.transport.RoundTrip(req)
+	resp, err := outproxy.RoundTrip(s.transport, req)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,10 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // Timeout bounds a request to a token service.
@@ -27,7 +31,18 @@ func LoadAWS(ctx context.Context, options ...func(*config.LoadOptions) error) (a
 	client := awshttp.NewBuildableClient().WithTimeout(Timeout).WithTransportOptions(func(t *http.Transport) {
 		t.Proxy, t.DisableKeepAlives = Route, true
 	})
+	options = append(options, config.WithAPIOptions([]func(*middleware.Stack) error{func(s *middleware.Stack) error {
+		return s.Deserialize.Add(middleware.DeserializeMiddlewareFunc("NameProxy", nameProxy), middleware.After)
+	}}))
 	return config.LoadDefaultConfig(ctx, append(options, config.WithHTTPClient(client), config.WithLogger(logging.Nop{}))...)
+}
+
+// nameProxy is a middleware because AWS_CA_BUNDLE works only with the SDK's own HTTP client.
+func nameProxy(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+	proxy, _ := Route(in.Request.(*smithyhttp.Request).Request) // the transport reports the error
+	ctx, explain := outproxy.Watch(ctx, proxy, "https")
+	out, metadata, err := next.HandleDeserialize(ctx, in)
+	return out, metadata, explain(err)
 }
 
 // NoAWSCredentials reports whether err comes from a machine without credentials, where the chain

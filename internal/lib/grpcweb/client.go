@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // maxSilence is how long a client waits for any byte before it takes the connection for dead.
@@ -94,7 +96,7 @@ func (c *Conn) Start(ctx context.Context, method string, request any) (*Call, er
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 24*time.Hour { // the header has at most 8 digits
 		req.Header.Set("Grpc-Timeout", fmt.Sprintf("%dm", time.Until(deadline).Milliseconds()+1))
 	}
-	resp, err := c.Transport.RoundTrip(req)
+	resp, err := outproxy.RoundTrip(c.Transport, req)
 	if err != nil {
 		return nil, call.end(err)
 	}
@@ -139,6 +141,9 @@ func (c *Call) Recv(reply any) error {
 func (c *Call) end(err error) error {
 	_ = c.body.Close() // nothing more is read
 	c.cancel(nil)
+	if errors.As(err, new(*outproxy.Error)) && errors.Is(c.ctx.Err(), context.DeadlineExceeded) {
+		err = status.Errorf(codes.DeadlineExceeded, "%s: %v", c.conn.URL, err)
+	}
 	if _, ok := status.FromError(err); !ok && c.ctx.Err() != nil {
 		err = status.FromContextError(c.ctx.Err()).Err()
 	} else if !ok {

@@ -12,6 +12,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/creto-systems/creto/internal/lib/membudget"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 
@@ -134,11 +135,11 @@ func (t chargedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	call, ok := ctx.Value(outgoingKey{}).(*outgoing)
 	if !ok || !call.id.IsValid() || call.method == listenMethod { // a subscription stays open, but keeps nothing
-		return t.Transport.RoundTrip(req)
+		return outproxy.RoundTrip(t.Transport, req)
 	}
 	m := ctx.Value(memoryKey{}).(*sessionMemory)
 	sent, request, charge := m.hold(max(req.ContentLength, 0)), m.request(call.id), &responseCharge{memory: m}
-	resp, err := t.Transport.RoundTrip(req)
+	resp, err := outproxy.RoundTrip(t.Transport, req)
 	if err != nil {
 		sent.Close()
 		return nil, err

@@ -22,6 +22,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 
@@ -199,6 +200,9 @@ func (r *remote) send(req *http.Request, out *outgoing, rejected string) (_ *htt
 		req.Header.Set(nameHeader, out.task)
 	}
 	resp, err := r.base.RoundTrip(req)
+	if proxy, ok := errors.AsType[*outproxy.Error](err); ok {
+		return nil, key, &refusedError{reason: "the gateway cannot connect to the MCP server " + proxy.Route, cause: proxy}
+	}
 	if err != nil && !connected.Load() {
 		reason := "the gateway cannot connect to the MCP server; try again later"
 		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -40,7 +41,7 @@ type Client struct {
 func NewClient(url string, key func() (string, error)) *Client {
 	return &Client{url: strings.TrimSuffix(url, "/"), key: key, http: &http.Client{
 		Timeout:       callTime,
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: senders, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
+		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: senders, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the key goes nowhere else
 	}}
 }

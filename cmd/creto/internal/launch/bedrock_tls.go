@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/pemfile"
 )
 
@@ -113,7 +114,7 @@ func (c *Command) startBedrockRelay() (stop func(), err error) {
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12},
 		Handler: &httputil.ReverseProxy{
 			Rewrite:   func(r *httputil.ProxyRequest) { rewrite(r, c.relay.target) },
-			Transport: transport, FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
+			Transport: outproxy.Transport{Transport: transport}, FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
 		},
 	}
 	go server.ServeTLS(listener, "", "") //nolint:errcheck // it ends with Close

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/lib/membudget"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // maxReplay is the largest request that the proxy keeps for a second attempt. It is the gateway's
@@ -172,7 +173,7 @@ func (p *Proxy) roundTrip(r *http.Request) (*http.Response, error) {
 			out.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 			out.Body, _ = out.GetBody()
 		}
-		return p.transport.RoundTrip(out)
+		return outproxy.RoundTrip(p.transport, out)
 	}
 	token, err := p.tokens.Token(r.Context())
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/creto-systems/creto/internal/lib/grpcweb"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -66,7 +67,7 @@ func NewClient(getenv func(string) string) (*http.Client, error) {
 	}
 	t.DisableKeepAlives = true // requests are rare, and a POST on a stale connection is not retried
 	return &http.Client{
-		Transport: t, Timeout: requestTimeout,
+		Transport: outproxy.Transport{Transport: t}, Timeout: requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }

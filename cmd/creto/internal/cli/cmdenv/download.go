@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
@@ -64,7 +65,7 @@ func download(ctx context.Context, source string, max int64) ([]byte, error) {
 	if err := checkDownloadURL(req.URL, nil); err != nil {
 		return nil, err
 	}
-	client := &http.Client{CheckRedirect: func(next *http.Request, via []*http.Request) error {
+	client := &http.Client{Transport: outproxy.Default(), CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		if len(via) > maxRedirects {
 			return fmt.Errorf("more than %d redirects", maxRedirects)
 		}
