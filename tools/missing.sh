@@ -30,6 +30,8 @@ need softhsm2-util softhsm2
 need openssl openssl
 need curl curl
 need jq jq
+need nginx nginx
+need tinyproxy tinyproxy-bin
 need rpm rpm
 need skopeo skopeo
 need ssh-keygen openssh-client

@@ -77,11 +77,11 @@ func (c *company) forward(client net.Conn, turn int) {
 }
 
 // writeCertificate writes tls.crt and tls.key for the company's URL.
-func (c *company) writeCertificate(t *testing.T) *x509.CertPool {
+func (c *company) writeCertificate(t *testing.T, ips ...net.IP) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	expect.NoError(t, err)
 	template := &x509.Certificate{
-		DNSNames: []string{"localhost"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
+		DNSNames: []string{"localhost"}, IPAddresses: ips, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 	}
 	certDER, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	expect.NoError(t, err)
