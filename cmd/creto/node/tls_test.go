@@ -229,7 +229,10 @@ func TestAPIMinTLS(t *testing.T) {
 		client := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, MaxVersion: tc.version, CipherSuites: []uint16{tc.suite}}
 		for range 3 {
 			a, b := net.Pipe()
-			go func() { _, _ = io.Copy(io.Discard, tls.Client(a, client)) }()
+			go func() {
+				defer a.Close() // in FIPS mode, the client can fail before it sends anything
+				_, _ = io.Copy(io.Discard, tls.Client(a, client))
+			}()
 			if err := tls.Server(b, server).Handshake(); (err == nil) != tc.accepted {
 				t.Errorf("%+v: handshake: %v", tc, err)
 			}
