@@ -104,18 +104,18 @@ func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveReq
 		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the archive: " + validText(err), Cause: err, Hint: "nodes keep the events, and the leader retries"}
 	}
 	if resp.Done {
-		if err := r.confirm(ctx, tenant); err != nil {
+		if err := r.confirm(ctx, tenant, resp); err != nil {
 			return nil, err
 		}
 	}
 	return resp, read(cretov1.Consistency_CONSISTENCY_STALE)
 }
 
-// confirm fails unless the bucket still has the tenant's earlier objects.
-func (r *archiveService) confirm(ctx context.Context, tenant ledger.Tenant) error {
+// confirm fails if the bucket has lost some of the tenant's earlier objects.
+func (r *archiveService) confirm(ctx context.Context, tenant ledger.Tenant, resp *cretov1.WriteArchiveResponse) error {
 	switch missing, err := r.s.archiver.Check(ctx, tenant); {
 	case err != nil:
-		return &Error{Kind: KindUnavailable, Message: "the events are archived, but the earlier objects cannot be checked: " + validText(err), Cause: err}
+		resp.Unchecked = validText(err)
 	case missing.Count > 0:
 		return &Error{
 			Kind: KindConflict, Hint: "restore them from a replica or an earlier version; see docs/runbooks/archive.md",

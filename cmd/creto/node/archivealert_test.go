@@ -1,9 +1,13 @@
 package node
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,5 +77,42 @@ func TestArchivingFailsWhileAnObjectIsMissing(t *testing.T) {
 	err, st := archiveAll(), archiveStatus(s)
 	if name := filepath.Base(parts[0]); err == nil || !strings.Contains(err.Error(), name) || !strings.HasSuffix(st.GetFirstMissing(), name) {
 		t.Errorf("got %v and %v, want both to name %s", err, st, name)
+	}
+}
+
+func TestArchivingSucceedsWithoutListing(t *testing.T) {
+	lane.Integration(t)
+	var objects sync.Map
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		data, stored := objects.Load(r.URL.Path)
+		switch {
+		case r.URL.Query().Has("object-lock"):
+			http.Error(w, "<Error><Code>ObjectLockConfigurationNotFoundError</Code></Error>", http.StatusNotFound)
+		case r.URL.Query().Has("prefix"):
+			http.Error(w, "<Error><Code>AccessDenied</Code><Message>No listing.</Message></Error>", http.StatusForbidden)
+		case r.Method == http.MethodPut:
+			body, _ := io.ReadAll(r.Body)
+			objects.Store(r.URL.Path, body)
+		case stored:
+			_, _ = w.Write(data.([]byte))
+		default:
+			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
+		}
+	}))
+	t.Cleanup(store.Close)
+	t.Setenv("AWS_ACCESS_KEY_ID", "test")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	c := startDev(t, DevConfig{Nodes: 1, configure: func(_ int, c *datadir.Config) { c.Archive = "s3://history/creto?endpoint=" + store.URL }})
+	r := new(cretov1.WriteArchiveResponse)
+	for !r.GetDone() {
+		var err error
+		r, err = (&archiveService{s: c.Servers()[0]}).WriteArchive(t.Context(), &cretov1.WriteArchiveRequest{Tenant: c.Tenant[:], Size: r.GetSize()})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !strings.Contains(r.GetUnchecked(), "No listing") {
+		t.Errorf("got %v, want the reason why the earlier objects were not checked", r)
 	}
 }

@@ -78,9 +78,11 @@ func (x *WriteArchiveRequest) GetSize() uint64 {
 type WriteArchiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if the archive has all events before size, except the records of its own newest segments.
-	Done          bool           `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	Size          uint64         `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	Archive       *TenantArchive `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
+	Done    bool           `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	Size    uint64         `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Archive *TenantArchive `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Why the earlier objects were not checked, if the events are archived but the bucket cannot be listed.
+	Unchecked     string `protobuf:"bytes,4,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *WriteArchiveResponse) GetArchive() *TenantArchive {
 		return x.Archive
 	}
 	return nil
+}
+
+func (x *WriteArchiveResponse) GetUnchecked() string {
+	if x != nil {
+		return x.Unchecked
+	}
+	return ""
 }
 
 type ForwardArchiveRequest struct {
@@ -1192,11 +1201,12 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\x18creto/v1/retention.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"J\n" +
 	"\x13WriteArchiveRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x04R\x04size\"q\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\"\x8f\x01\n" +
 	"\x14WriteArchiveResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x121\n" +
-	"\aarchive\x18\x03 \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\"X\n" +
+	"\aarchive\x18\x03 \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\x12\x1c\n" +
+	"\tunchecked\x18\x04 \x01(\tR\tunchecked\"X\n" +
 	"\x15ForwardArchiveRequest\x12?\n" +
 	"\arequest\x18\x01 \x01(\v2\x1d.creto.v1.WriteArchiveRequestB\x06\xbaH\x03\xc8\x01\x01R\arequest\"T\n" +
 	"\x16ForwardArchiveResponse\x12:\n" +

@@ -44,7 +44,7 @@ func newLedgerArchiveCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "archive", Short: "Write the tenant's events to the archive now", Args: cmdenv.NoArgs,
 		Long: `Write all events so far to the cluster's archive, and wait until they were read back. Without this
 command, the cluster archives an event within about an hour. The command fails if an earlier object is
-missing. Check a copy of the archive with creto verify DIR.`,
+missing, and warns if it cannot list them. Check a copy of the archive with creto verify DIR.`,
 		Example: "  creto ledger archive",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r *cretov1.WriteArchiveResponse
@@ -57,6 +57,9 @@ missing. Check a copy of the archive with creto verify DIR.`,
 				if err != nil {
 					return err
 				}
+			}
+			if why := r.GetUnchecked(); why != "" {
+				env.Infof("warning: the events are archived, but the earlier objects were not checked: %s", why)
 			}
 			return env.PrintObject(archiveViewOf(r.GetArchive()))
 		},
