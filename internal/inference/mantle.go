@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // countOnMantle repeats a token count that Bedrock's CountTokens refused for its model. If that
@@ -24,11 +25,11 @@ func (t target) countOnMantle(ctx context.Context, x *exchange, cred cloudauth.C
 	var resp *http.Response
 	req, err := t.authorizedRequest(ctx, wire.CountTokens, cred, address, call.Header, body)
 	if err == nil {
-		resp, err = t.transport.RoundTrip(req)
+		resp, err = outproxy.RoundTrip(t.transport, req)
 	}
 	switch {
 	case err != nil:
-		platform.ExplainMantle(refusal, "cannot be reached")
+		platform.ExplainMantle(refusal, "cannot be reached ("+networkCause(err)+")")
 	case resp.StatusCode != http.StatusOK:
 		resp.Body.Close()
 		platform.ExplainMantle(refusal, fmt.Sprintf("answered with status %d", resp.StatusCode))

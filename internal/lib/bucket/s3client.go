@@ -16,6 +16,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/creto-systems/creto/internal/lib/cloudcreds"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 )
 
 // connect returns a client that has credentials.
@@ -75,6 +76,9 @@ func (s *s3Store) newClient(ctx context.Context, region string) (*s3.Client, err
 func (s *s3Store) explain(err error, permission string) error {
 	if err == nil {
 		return nil
+	}
+	if proxy, ok := errors.AsType[*outproxy.Error](err); ok {
+		return fmt.Errorf("the store is unreachable: %v", proxy)
 	}
 	if send, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("the store is unreachable: %v", send.Err)
