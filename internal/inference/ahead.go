@@ -16,7 +16,7 @@ const maxPromptGrowth = 32 << 10
 
 // sparePool records the start of a call, and returns the pool of the calls that are like it, or nil.
 func (g *Gateway) sparePool(x *exchange, t target) *spares.Pool {
-	if g.spares == nil || x.api.Counts() {
+	if g.spares == nil || x.api.Counts() || len(x.request.HostedTools()) > 0 { // policy must see those tools
 		return nil
 	}
 	key := spares.Key{Holder: &x.caller.spares, Target: t, Class: x.class}

@@ -144,6 +144,7 @@ func (a *attempt) setCallHeaders() {
 		}
 	}
 	setLimit("Creto-Output-Limit", a.grant.lowered)
+	setLimit("Creto-Search-Limit", a.request.SearchLimit(a.grant.limits))
 }
 
 // notSent settles a reserved attempt that ends before send.

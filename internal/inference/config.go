@@ -90,6 +90,11 @@ type DeploymentConfig struct {
 	SearchTokens       uint64            `yaml:"search_tokens"`
 	UnbilledErrors     bool              `yaml:"unbilled_errors"`
 	CancelOnDisconnect bool              `yaml:"cancel_on_disconnect"`
+	HostedSearch       bool              `yaml:"hosted_search"`
+	OwnModelsOnly      bool              `yaml:"own_models_only"`
+
+	// ListedProviders has the provider of each name in ModelLimits that has no prefix.
+	ListedProviders map[string]string `yaml:"-"`
 
 	Platform    string                 `yaml:"platform"`
 	Project     string                 `yaml:"project"`

@@ -30,6 +30,8 @@ const (
 type deployment struct {
 	DeploymentConfig
 	base      *url.URL
+	provider  string // see routingProvider
+	atMaker   bool   // the host is Anthropic's, OpenAI's or Google's, which serve only their own models
 	allowed   uint64 // the allowance
 	revision  [8]byte
 	transport *http.Transport
@@ -46,7 +48,8 @@ type deployment struct {
 
 // newDeployment takes a configuration that is complete.
 func newDeployment(c DeploymentConfig) (*deployment, error) {
-	d := &deployment{DeploymentConfig: c, source: c.newSource()}
+	d := &deployment{DeploymentConfig: c, source: c.newSource(), provider: c.routingProvider()}
+	d.atMaker = slices.Contains([]string{"anthropic", "openai", "gemini"}, c.HostProvider())
 	var urlErr, allowanceErr, guardrailErr error
 	d.base, urlErr = url.Parse(c.URL)
 	d.allowed, allowanceErr = c.allowance()

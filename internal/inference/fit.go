@@ -42,6 +42,23 @@ func (q *quote) fittedOutput(limit, remaining uint64, failures int) uint64 {
 	return max(uint64(tooHigh), 1)
 }
 
+// fitSearches lowers the limit on web searches until the call, with a short reply, holds at most half
+// of a remaining budget. It takes few steps, because another limit means a miss in the prompt cache.
+func (b *book) fitSearches(t target, req *wire.Request, limits wire.Limits, q *quote, remaining uint64) (*quote, wire.Limits) {
+	for _, searches := range []uint64{5, 2} {
+		cost, err := q.cost(q.bounds.Input, min(q.bounds.Output, (q.bounds.Searches+1)*wire.MinOutput))
+		if q.bounds.Searches <= searches || err == nil && cost <= remaining/2 {
+			continue
+		}
+		fewer := limits
+		fewer.MaxSearches = searches
+		if cheaper, refused := b.quote(t, req, fewer); refused == nil {
+			q, limits = cheaper, fewer
+		}
+	}
+	return q, limits
+}
+
 // canLower reports whether the gateway may lower a request's output limit on a target.
 func canLower(t target, req *wire.Request, limits wire.Limits, q *quote) bool {
 	limit := req.OutputLimit(limits)

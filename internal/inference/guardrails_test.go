@@ -165,7 +165,7 @@ func TestOwnTokenCountIsChecked(t *testing.T) {
 		x := &exchange{api: wire.Messages, request: request, caller: new(caller), r: httptest.NewRequest(http.MethodPost, "/", nil)}
 		h.received = nil
 		for range 2 {
-			h.countPrompt(t.Context(), x, h.router.Load().targets(wire.Messages, "m", func(target) bool { return false })[0], wire.Limits{})
+			h.countPrompt(t.Context(), x, h.router.Load().members(wire.Messages, "m", false)[0].target, wire.Limits{})
 		}
 		if <-asked; len(h.received) != 2*want || want > 0 && len(asked) > 0 {
 			t.Errorf("%s: got %d counts at the provider and %d more checks, want %d and 0", text, len(h.received), len(asked), 2*want)

@@ -280,9 +280,9 @@ func asAPIError(err error) *wire.Error { return bodyError(err, "The request cann
 
 // route tries the request's targets until one gives the caller a response.
 func (g *Gateway) route(x *exchange) *failure {
-	routes := g.router.Load()
+	routes, b := g.router.Load(), g.books.current.Load()
 	members := routes.members(x.api, x.request.Model, x.route.Platform.HostsClaude())
-	members = routes.orByUpstreamModel(members, x.api, x.request.Model, g.books.current.Load())
+	members = routes.orByUpstreamModel(b.servers(members), x.api, x.request.Model, b)
 	if x.request.WarmsCache() && len(members) > 0 {
 		if members = slices.DeleteFunc(members, func(m member) bool { return !m.runsClaude() }); len(members) == 0 {
 			return &failure{Error: permanent(http.StatusBadRequest, "invalid_request", "max_tokens must be at least 1 for model %.128q. Only Claude accepts 0.", x.request.Model)}
@@ -290,7 +290,7 @@ func (g *Gateway) route(x *exchange) *failure {
 	}
 	targets := rank(members, func(t target) bool { return x.caller.recentlyDenied(denial{t, x.class}) })
 	if len(targets) == 0 {
-		e := modelNotFound("No deployment serves model %.128q for this API. See /v1/models.", x.request.Model)
+		e := modelNotFound("No deployment serves model %.128q for this API. Nothing was sent to a provider. See /v1/models.", x.request.Model)
 		if x.api.Anthropic() && routes.passesToBedrock(x.api) {
 			e.Message += " On Bedrock, use an alias or a Claude model's ID for the deployment's region, such as us.anthropic.claude-… in a US region."
 		}

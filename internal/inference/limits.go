@@ -25,7 +25,7 @@ func (t target) limitsFor(caller http.Header, bodyBetas ...string) wire.Limits {
 	limits := wire.Limits{
 		ContextWindow: t.ContextWindow, TemplateOverhead: *t.TemplateOverhead, ImageTokens: t.ImageTokens,
 		DefaultOutput:  cmp.Or(t.DefaultOutput, t.listedLimit(t.MaxOutputs), t.unlistedLimit()),
-		ForwardUnknown: t.ForwardUnknown, SearchTokens: t.SearchTokens,
+		ForwardUnknown: t.ForwardUnknown, SearchTokens: t.SearchTokens, HostedSearch: t.HostedSearch,
 		LimitField: t.limitField(), AllowFields: t.AllowFields,
 		ReturnsImages: imageModel.MatchString(t.model) || imageModel.MatchString(t.UpstreamModel),
 	}

@@ -28,7 +28,7 @@ func (d *DeploymentConfig) LoadModelLimits() error {
 	return nil
 }
 
-// AddModelLimits fills in ContextWindows and MaxOutputs. Existing entries are kept.
+// AddModelLimits fills in ContextWindows, MaxOutputs and ListedProviders. Existing limits are kept.
 func (d *DeploymentConfig) AddModelLimits(limits map[string]litellm.Limits) {
 	add := func(to *map[string]uint64, model string, n uint64) {
 		if _, set := (*to)[model]; set || n == 0 {
@@ -39,7 +39,11 @@ func (d *DeploymentConfig) AddModelLimits(limits map[string]litellm.Limits) {
 		}
 		(*to)[model] = n
 	}
+	d.ListedProviders = map[string]string{}
 	for model, l := range limits {
+		if l.Provider != "" {
+			d.ListedProviders[model] = l.Provider
+		}
 		add(&d.ContextWindows, model, l.Input)
 		add(&d.MaxOutputs, model, l.Output)
 	}

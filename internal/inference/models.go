@@ -23,7 +23,7 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 	}
 	// A book can price names that it does not list, such as dated versions.
 	for _, api := range servedAPIs {
-		if slices.ContainsFunc(routes.targets(api, name, func(target) bool { return false }), b.prices) {
+		if slices.ContainsFunc(b.servers(routes.members(api, name, false)), func(m member) bool { return b.prices(m.target) }) {
 			wire.WriteModel(x.w, x.api.Anthropic(), name)
 			return nil
 		}

@@ -51,16 +51,19 @@ func (b *book) prices(t target) bool {
 	return err == nil && b.lists(entry.Provider, entry.Model)
 }
 
-// modelsOf returns the names that the book prices on a deployment without a model.
+// modelsOf returns the names that a deployment without a model serves and the book prices.
 func (b *book) modelsOf(d *deployment) []string {
-	return slices.DeleteFunc(b.models(d.Provider), func(name string) bool { return !b.prices(target{deployment: d, model: name}) })
+	return slices.DeleteFunc(b.models(d.Provider), func(name string) bool {
+		t := target{deployment: d, model: name}
+		return !b.prices(t) || len(b.servers([]member{{target: t}})) == 0
+	})
 }
 
 // unresolvedError explains an error of entry to the caller.
 func (b *book) unresolvedError(t target, err error) *wire.Error {
 	e := permanent(http.StatusBadRequest, "model_not_priced", "Price book %q cannot price model %q: %s.", b.ID, t.model, err)
 	if cause, ok := errors.AsType[*cloudprice.Error](err); ok && cause.Missing != "" {
-		e.Message += " An administrator can add it with `creto price add-model " + commandWord(cause.Missing) + " --like MODEL`."
+		e.Message += " " + priceAdvice(cause.Missing)
 	}
 	e.Param = "model"
 	return e

@@ -75,7 +75,7 @@ func (b *book) quote(t target, req *wire.Request, limits wire.Limits) (*quote, *
 		return nil, restrictedError(t, names)
 	}
 	if len(bounds.Unbounded) > 0 && t.Allowance == "" {
-		return nil, unboundedError(t, bounds.Unbounded)
+		return nil, unboundedError(t, req, limits)
 	}
 	q.estimated = slices.Concat(bounds.Estimated, bounds.Unbounded)
 	region := t.callRegion(req)
@@ -87,6 +87,7 @@ func (b *book) quote(t target, req *wire.Request, limits wire.Limits) (*quote, *
 	if err != nil {
 		return nil, b.unresolvedError(t, err)
 	}
+	requested := t
 	t.model = entry.Model // errors name what the book lacks
 	if p := b.fallbackPriceOf(entry); p != nil && !req.API.Counts() {
 		// The provider can charge more than a guessed price, so the budget guarantee does not hold.
@@ -108,6 +109,10 @@ func (b *book) quote(t target, req *wire.Request, limits wire.Limits) (*quote, *
 	if bounds.Searches > 0 {
 		dims := dimsOf(&genai.Call{Provider: entry.Provider, Model: entry.Model, InferenceGeo: entry.Geo, SearchContext: bounds.SearchContext})
 		unit, err := money.UnitPrice(b.Book, kind.WebSearches, dims)
+		if err != nil && limits.HostedSearch && t.Allowance != "" { // an allowance needs no price
+			limits.HostedSearch = false
+			return b.quote(requested, req, limits)
+		}
 		if err != nil {
 			return nil, b.notPriced(t, err)
 		}
@@ -135,12 +140,24 @@ func restrictedError(t target, names []string) *wire.Error {
 		strings.Join(names, ", "), t.Name)
 }
 
-func unboundedError(t target, names []string) *wire.Error {
+// unboundedError names the setting that would admit a request, and what that setting leaves unresolved.
+func unboundedError(t target, req *wire.Request, limits wire.Limits) *wire.Error {
+	names := req.Bounds(limits).Unbounded
 	e := permanent(http.StatusBadRequest, "unbounded_request",
 		"The cost of %s has no upper bound. Remove it, or ask the gateway's operator to list it in allow_fields or to set an allowance for deployment %q.",
 		strings.Join(names, ", "), t.Name)
+	if limits.HostedSearch = true; len(req.Bounds(limits).Unbounded) == 0 {
+		e.Message += " For web search and tool search, the better setting is hosted_search: true."
+	}
 	if t.SearchTokens > 0 && slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "tools.web_search") }) {
 		e.Message += " Web search is accepted with max_uses (Messages) or max_tool_calls (Responses)."
+	}
+	if unmetered := req.Unmetered(names); len(unmetered) > 0 {
+		e.Message += fmt.Sprintf(" Even then, a call that uses %s stays unresolved, because the gateway cannot meter it. "+
+			"It holds its reservation until an administrator resolves it.", strings.Join(unmetered, " or "))
+	}
+	if slices.Contains(names, "background") {
+		e.Message += " The gateway has no route to fetch a background response; use a stream."
 	}
 	return e
 }
@@ -153,9 +170,14 @@ func (b *book) notPriced(t target, err error) *wire.Error {
 		}
 	}
 	e := permanent(http.StatusBadRequest, "model_not_priced",
-		"Price book %q cannot price model %q: %s. An administrator can add it with `creto price add-model %s --like MODEL`.", b.ID, t.model, cause, commandWord(t.model))
+		"Price book %q cannot price model %q: %s. %s", b.ID, t.model, cause, priceAdvice(t.model))
 	e.Param = "model"
 	return e
+}
+
+func priceAdvice(model string) string {
+	return "An administrator can add it with `creto price add-model " + commandWord(model) + " --like MODEL`. " +
+		"On a cluster from `creto setup`, update the `prices` file instead, or give the model an entry with a `price` under `providers`."
 }
 
 var safeWord = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/@-]*$`)

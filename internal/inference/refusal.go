@@ -68,6 +68,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		if asked.Bounds[kind.TokensInput] == x.limitsOn(t).ContextWindow {
 			tokens += "; it has content of unknown size, which counts as the whole context window"
 		}
+		if n := asked.Bounds[kind.WebSearches]; n > 0 {
+			tokens += fmt.Sprintf(", with %d web searches", n)
+		}
 		return g.exhausted(why.Meter, r.Time, x.caller, tokens, t.FitOutput)
 	case why.Cause == refusal.KillSwitch:
 		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
@@ -76,9 +79,13 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		if why.Policy != nil && slices.ContainsFunc(why.Policy.Policies, models.IsTeamRule) {
 			return permanent(http.StatusForbidden, "policy_denied", "Your team may not use the model %q. Choose another, or ask a tenant admin to allow it on the console's Models page.", t.model)
 		}
-		return permanent(http.StatusForbidden, "policy_denied",
+		e := permanent(http.StatusForbidden, "policy_denied",
 			"The tenant's policy refused the call: %s. Call attributes: model %q, deployment %q, region %q, data class %s.",
 			why.Text(), t.model, t.Name, asked.Region, x.class)
+		if len(asked.HostedTools) > 0 {
+			e.Message += " Hosted tools: " + strings.Join(asked.HostedTools, ", ") + "."
+		}
+		return e
 	case why.Outcome == verify.OutcomeTimeQuality, refusedBy(why, calls.HintBook):
 		return g.unavailable(r.Err())
 	case refusedBy(why, calls.HintDisabled):

@@ -55,6 +55,7 @@ func (g *Gateway) apply(ctx context.Context, c *Config) error {
 	old := g.router.Load()
 	routes.keepUnchanged(old)
 	g.router.Store(routes)
+	g.warnUnknownProviders(c)
 	for _, d := range old.all {
 		if !slices.Contains(routes.all, d) {
 			d.transport.CloseIdleConnections()

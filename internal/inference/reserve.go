@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -165,6 +166,9 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 			return nil, nil, refused
 		}
 		if q, refused = b.quote(t, x.request, limits); refused == nil && remaining != nil {
+			if t.FitOutput {
+				q, limits = b.fitSearches(t, x.request, limits, q, *remaining)
+			}
 			if lower {
 				limits.MaxOutput = q.fittedOutput(x.request.OutputLimit(limits), *remaining, failures)
 			}
@@ -193,6 +197,9 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 		body.Session, body.Subagent = x.labels()
 		reason := strings.Join(q.estimated, ", ") // ASCII
 		body.EstimateReason = reason[:min(len(reason), kind.MaxCallReason)]
+	}
+	if g.featureLevel.Load() >= level.HostedTools {
+		body.HostedTools = x.request.HostedTools()
 	}
 	r, err := g.accounting.Reserve(ctx, x.caller.Caller, body)
 	if err != nil {

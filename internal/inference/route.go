@@ -64,11 +64,6 @@ func newRouter(c *Config) (*router, error) {
 	return r, nil
 }
 
-// targets returns what to try for a request on a vendor's own route, in order.
-func (r *router) targets(api wire.API, name string, avoid func(target) bool) []target {
-	return rank(r.members(api, name, false), avoid)
-}
-
 // members returns the deployments that can serve a model name. If cloudID is set, the name came
 // through a route of Bedrock or Vertex AI, so only that platform is known to understand it.
 func (r *router) members(api wire.API, name string, cloudID bool) []member {
@@ -158,9 +153,8 @@ func rank(members []member, avoid func(target) bool) []target {
 	return out
 }
 
-// passthroughFor returns the deployments without a model that can get a request. It leaves out those
-// that would only receive the prompt: a platform that lacks the model, and the other vendor's
-// deployments if the model's vendor has one.
+// passthroughFor returns the deployments without a model that can get a request. It leaves out a
+// platform that lacks the model; book.servers does the same for other providers.
 func (r *router) passthroughFor(api wire.API, model string) []member {
 	var members []member
 	for _, m := range r.passthrough {
@@ -172,16 +166,7 @@ func (r *router) passthroughFor(api wire.API, model string) []member {
 			members = append(members, m)
 		}
 	}
-	vendor, other := "openai", "anthropic"
-	if strings.HasPrefix(model, "claude-") {
-		vendor, other = other, vendor
-	} else if !openAIModel.MatchString(model) && !strings.HasPrefix(model, "text-embedding-") {
-		return members
-	}
-	if !slices.ContainsFunc(members, func(m member) bool { return m.Provider == vendor || vendor == "anthropic" && m.host().Wraps(api) }) {
-		return members
-	}
-	return slices.DeleteFunc(members, func(m member) bool { return m.Provider == other })
+	return members
 }
 
 // passesToBedrock reports whether a deployment without a model serves an API on Bedrock.

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/creto-systems/creto/meter/price"
+
 	"github.com/creto-systems/creto/internal/inference/wire"
 )
 
@@ -27,7 +29,7 @@ aliases:
 	check := func(api wire.API, model, denied, want string) {
 		t.Helper()
 		got := ""
-		for _, to := range r.targets(api, model, func(to target) bool { return to.Name == denied }) {
+		for _, to := range rank(r.members(api, model, false), func(to target) bool { return to.Name == denied }) {
 			got += to.Name + ":" + to.model + " "
 		}
 		if got != want {
@@ -92,7 +94,7 @@ deployments:
 		{wire.Messages, "llama", "openai anthropic any "},
 	} {
 		got := ""
-		for _, to := range r.targets(c.api, c.model, func(target) bool { return false }) {
+		for _, to := range (&book{Book: new(price.Book)}).servers(r.members(c.api, c.model, false)) {
 			got += to.Name + " "
 		}
 		if got != c.want {

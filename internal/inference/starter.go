@@ -16,11 +16,13 @@ cluster:
   key_file: gateway.key
   token_file: gateway.token
 
-# Add at least one deployment. This one would pass every priced model to OpenAI:
+# Add at least one deployment. This one would pass OpenAI's models to OpenAI:
 #
 # deployments:
 #   - name: openai
 #     defaults: recommended
+#     hosted_search: true
+#     own_models_only: true
 #     url: https://api.openai.com/v1
 #     provider: openai
 #     key_file: openai.key

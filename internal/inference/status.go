@@ -23,7 +23,7 @@ func (g *Gateway) Status() *models.Status {
 	}
 	s.Deployments = func(model string) (list []models.Deployment) {
 		for _, api := range servedAPIs {
-			for _, m := range routes.members(api, model, false) {
+			for _, m := range b.servers(routes.members(api, model, false)) {
 				entry, err := b.entry(m.target)
 				if m.Model == "" && !b.prices(m.target) || slices.ContainsFunc(list, func(d models.Deployment) bool { return d.Name == m.Name }) {
 					continue

@@ -124,4 +124,6 @@ const (
 	SandboxHooks  = V6 // a supervised agent's sandbox gets no token for model calls
 	RequestFloods = V6 // a login can make few budget requests in an hour, and a request records that one made it
 	SCIMLinks     = V6 // SCIM follows a renamed person, and an admin's suspension outlasts a reactivation
+
+	HostedTools = V6 // a model call records the tools that its provider runs, and policies see them
 )

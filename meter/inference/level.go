@@ -17,6 +17,7 @@ var (
 	level3Settle  = firstFields[kind.CallSettleBody](9)
 	level4Reserve = firstFields[kind.CallReserveBody](17)
 	level4Settle  = firstFields[kind.CallSettleBody](16)
+	level5Reserve = firstFields[kind.CallReserveBody](18)
 )
 
 func firstFields[T any](n int) reflect.Type {
@@ -28,8 +29,10 @@ func firstFields[T any](n int) reflect.Type {
 func checkLevel(v ledger.View, ev *nhi.Event) error {
 	var body reflect.Type
 	switch reserve := ev.Kind == kind.CallReserve; {
-	case v.Active() >= level.V5:
+	case v.Active() >= level.HostedTools, !reserve && v.Active() >= level.V5:
 		return nil
+	case v.Active() >= level.V5:
+		body = level5Reserve
 	case reserve && v.Active() >= level.CodingAgents:
 		body = level4Reserve
 	case reserve:

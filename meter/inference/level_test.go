@@ -186,3 +186,21 @@ func TestOverrunDisablesOneAgentsEstimates(t *testing.T) {
 	estimated.Revision[0]++
 	w.Accepted(w.relay(w.gateway, kind.CallReserve, estimated))
 }
+
+func TestHostedToolsNeedLevel6(t *testing.T) {
+	for _, active := range []uint32{level.V5, level.HostedTools} {
+		w := newWorldAt(t, active)
+		b := w.reservation(1)
+		b.HostedTools = []string{"web_search"}
+		r := w.relay(w.gateway, kind.CallReserve, b)
+		if active == level.HostedTools {
+			w.Accepted(r)
+		} else if w.Want(verify.OutcomeInvalid, r); !bytes.Equal(r.Detail, meter.RefuseBody(&canon.Error{Code: canon.UnknownField}).Detail) {
+			t.Errorf("got the detail %q, want an unknown field", r.Detail)
+		}
+		context, err := PolicyContextAt(canon.MustMarshal(w.reservation(1)), active)
+		if _, has := context["hosted_tools"]; err != nil || has != (active == level.HostedTools) {
+			t.Errorf("level %d: got %v, %v, want hosted_tools only at level 6", active, context, err)
+		}
+	}
+}

@@ -74,7 +74,13 @@ type CallReserveBody struct {
 	// Spare is not zero if the gateway reserves for a call that has not arrived. It counts the agent's
 	// spares at that gateway, including this one, and requires level.SpareCalls.
 	Spare uint16 `cbor:"18,keyasint,omitempty"`
+
+	// HostedTools names the tools that the provider can run during the call. It requires
+	// level.HostedTools.
+	HostedTools []string `cbor:"19,keyasint,omitempty"`
 }
+
+const maxHostedTools = 64
 
 // Limits of spare reservations.
 const (
@@ -144,6 +150,8 @@ func (b *CallReserveBody) Check() error {
 		return invalid("estimate reason", "is not one line of at most 256 bytes")
 	case b.EstimateReason != "" && !b.Estimated:
 		return invalid("estimate reason", "requires an estimated call")
+	case len(b.HostedTools) > maxHostedTools || slices.ContainsFunc(b.HostedTools, func(s string) bool { return !text(s, MaxDimSize) }):
+		return invalid("hosted tools", "are not at most 64 lines of at most 128 bytes")
 	case b.Spare > 0 && b.Estimated:
 		return invalid("spare", "is not allowed for an estimated call")
 	case !text(b.Session, MaxDimSize) || !text(b.Subagent, MaxDimSize):

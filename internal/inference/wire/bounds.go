@@ -26,14 +26,18 @@ type Limits struct {
 	ForwardUnknown bool
 	// SearchTokens is the estimated size of one web search's results. 0 leaves searches unbounded.
 	SearchTokens uint64
+	// HostedSearch estimates tool search, and web search without a limit. It adds that limit where the
+	// API has one.
+	HostedSearch bool
 	// ReturnsImages means that the model can answer with images without being asked.
 	ReturnsImages bool
 
 	// The gateway sets the rest for one request.
 
-	History   *History // what the provider has already counted; it can be nil
-	Counted   uint64   // the provider's estimate of the whole prompt, with a margin; 0 if none
-	MaxOutput uint64   // lowers the output limit, if not 0
+	History     *History // what the provider has already counted; it can be nil
+	Counted     uint64   // the provider's estimate of the whole prompt, with a margin; 0 if none
+	MaxOutput   uint64   // lowers the output limit, if not 0
+	MaxSearches uint64   // lowers the limit on searches, if not 0; it needs HostedSearch
 }
 
 // MinOutput is the output limit below which the gateway never lowers a request's.
@@ -84,6 +88,7 @@ type Bounds struct {
 	Estimated, Unknown []string
 	Searches           uint64 // web searches
 	SearchContext      string
+	ToolSearches       uint64
 	// LacksCount means that the size of the prompt is unknown, and that it has reasoning or a stored
 	// ID whose count could be missing.
 	LacksCount bool
@@ -104,6 +109,7 @@ func (r *Request) Bounds(l Limits) Bounds {
 
 // generationTokens bounds a request that has one prompt and generates output.
 func (r *Request) generationTokens(b *Bounds, l Limits) {
+	l = r.withHostedSearch(l)
 	passes := r.sortUnbounded(b, l)
 	window := cmp.Or(l.ContextWindow, math.MaxUint64)
 	prompt := r.promptBound(l)
@@ -118,6 +124,9 @@ func (r *Request) generationTokens(b *Bounds, l Limits) {
 	results := multiply(b.Searches, l.SearchTokens)
 	b.Prompt = min(window, add(prompt, results))
 	b.Input = add(multiply(min(window, prompt), add(passes, b.Searches)), results)
+	if l.HostedSearch {
+		b.Input = add(b.Input, r.hostedInput(b, l, min(window, prompt)))
+	}
 
 	limit := r.OutputLimit(l)
 	if r.API.descriptor().compacts {
@@ -131,7 +140,7 @@ func (r *Request) generationTokens(b *Bounds, l Limits) {
 	if r.API.Anthropic() {
 		// The limit applies to each pass, and each search starts one. A pass that ends in a search is
 		// short, and reserving a high limit for each would take a day's budget.
-		b.Output = add(b.Output, multiply(min(limit, MinOutput), b.Searches))
+		b.Output = add(b.Output, multiply(min(limit, MinOutput), b.Searches+b.ToolSearches))
 	}
 	b.OutputMeters = []string{kind.TokensOutput, kind.TokensReasoning}
 	if r.has(audioOutput) {

@@ -10,8 +10,8 @@ import (
 // that has them.
 var sharedFiles = map[string]string{"file_id": "messages", "fileData": "contents", "cachedContent": "cachedContent"}
 
-// Encode returns the body for a deployment. It changes only the model, the output limit, sealed IDs
-// and include_usage. The result can be the original body. The error is an *[Error].
+// Encode returns the body for a deployment. It changes only the model, the limits on output and
+// searches, sealed IDs and include_usage. The result can be the original body. The error is an *[Error].
 func (r *Request) Encode(model string, l Limits, ids IDs) ([]byte, error) {
 	return r.EncodeIn(newBuffer, model, l, ids)
 }
@@ -47,6 +47,7 @@ func (r *Request) patchFor(model string, l Limits, ids IDs) (*patch, error) {
 	if d.encodeLimit != nil && !r.refusesLimit && r.OutputLimit(l) > 0 {
 		d.encodeLimit(r, &p, root, l)
 	}
+	r.encodeSearchLimits(&p, l)
 	if d.encode != nil {
 		d.encode(r, &p, root)
 	}

@@ -6,6 +6,7 @@ import "math"
 type extent struct {
 	text         value
 	size, images uint64
+	searchSize   uint64 // bytes of earlier searches and their results
 	opaque       []opaque
 	tools        []string // whose definitions the provider inserts here
 	features     feature  // only those in extentFeatures
@@ -66,10 +67,10 @@ func (p *parser) addOpaque(class opaqueClass, v value) {
 const unknownSize = math.MaxUint64
 
 func (r *Request) extentBound(e *extent, l Limits) uint64 {
-	if e.features&fillsWindow != 0 || e.images > 0 && l.ImageTokens == 0 {
+	if e.features&fillsWindow != 0 || e.images > 0 && l.ImageTokens == 0 || e.searchSize > 0 && !l.HostedSearch {
 		return unknownSize
 	}
-	size := add(e.size, multiply(e.images, l.ImageTokens))
+	size := add(e.size+e.searchSize, multiply(e.images, l.ImageTokens))
 	for _, name := range e.tools {
 		definition, ok := r.toolSizes[name]
 		if size = add(size, definition); !ok {

@@ -25,7 +25,7 @@ var geminiNames, geminiFolded = spellings(`args audioMetadata audioTimestamp aud
 	responseModalities responseSchema retrieval role routingConfig safetySettings seed serviceTier
 	speechConfig speechMetadata spreadsheetMetadata stopSequences store systemInstruction temperature text
 	thinkingBudget thinkingConfig thought thoughtSignature toolCall toolConfig toolResponse tools topK topP
-	translationConfig urlContext videoMetadata`)
+	translationConfig urlContext videoMetadata includeServerSideToolInvocations`)
 
 func spellings(list string) (exact, folded map[string]string) {
 	exact, folded = map[string]string{}, map[string]string{}

@@ -5,9 +5,6 @@ import (
 	"strings"
 )
 
-// assumedSearches is the estimated number of Google searches in one call. A request cannot limit it.
-const assumedSearches = 10
-
 // anyMedia are the features of content whose size and modality are unknown.
 const anyMedia = fillsWindow | imageInput | audioInput
 
@@ -169,7 +166,6 @@ func (p *parser) geminiTool(tool value) {
 		case "computerUse":
 			p.size += toolsetSize
 		case "googleSearch", "googleSearchRetrieval":
-			p.searches = assumedSearches
 			p.addEstimable("tools.", name, asSearch)
 		default: // Google runs every other tool, and can charge for it
 			p.features |= imageInput | audioInput
@@ -236,7 +232,8 @@ func (p *parser) geminiPartField(name string, v value) {
 		"imageMetadata", "partMetadata", "speechMetadata", "spreadsheetMetadata", "videoMetadata":
 		p.size += jsonSize(v)
 	case "toolCall", "toolResponse": // Google restores the results of its own tools
-		p.features |= anyMedia
+		p.features |= audioInput
+		p.searchHistory(v)
 	case "mediaResolution":
 		for option := range p.protoFields(v) {
 			if option == "numTokens" {

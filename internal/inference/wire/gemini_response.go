@@ -2,17 +2,10 @@ package wire
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/meter/genai"
 )
-
-// chargedTools are the tools whose fees are not in the usage and have no meter.
-var chargedTools = table(map[bool]string{true: `tools.enterpriseWebSearch tools.exaAiSearch tools.googleMaps
-	tools.parallelAiSearch tools.retrieval`})
 
 // geminiEvent reads a chunk. No event marks the end of the stream: the response is complete once every
 // candidate has finished, and the usage has arrived with or after the last of them.
@@ -58,7 +51,8 @@ func (o *observer) geminiResponse(v value) {
 		return
 	}
 	// The counts are cumulative. The prompt's can be corrected, and output can become a tool's input.
-	if geminiOutput(usage) < geminiOutput(o.usage) && usage.count("totalTokenCount") < o.usage.count("totalTokenCount") {
+	// They restart after one of Google's tools, and then only the last chunk has the totals.
+	if !o.report.toolCall && geminiOutput(usage) < geminiOutput(o.usage) && usage.count("totalTokenCount") < o.usage.count("totalTokenCount") {
 		o.problem = problemInconsistent
 	}
 	o.setUsage(usage)
@@ -74,6 +68,7 @@ func isReason(v value) bool {
 }
 
 func (o *observer) candidate(v value) {
+	index := v.count("index")
 	for part := range v.get("content").get("parts").elements() {
 		for key, member := range part.pairs() {
 			switch string(key.unquote()) {
@@ -84,6 +79,8 @@ func (o *observer) candidate(v value) {
 				continue
 			case "executableCode":
 				o.report.otherTool = true
+			case "toolCall":
+				o.serverToolCall(member, index)
 			case "functionCall":
 				// Only the first piece of a call with streamed arguments has its name. A call without an
 				// ID is not recorded, because its FunctionCallID would confirm a guess of its arguments.
@@ -97,36 +94,11 @@ func (o *observer) candidate(v value) {
 		}
 	}
 	o.report.otherTool = o.report.otherTool || !v.get("urlContextMetadata").empty()
-	index := v.count("index")
 	o.grounding(v.get("groundingMetadata"), index)
 	// Indexes above 63 have no bit, and no model has that many candidates.
 	if reason := v.get("finishReason"); isReason(reason) && o.finished&(1<<index) == 0 {
 		o.finished, o.partial = o.finished|1<<index, true
 		o.finish(bytes.ToLower(reason))
-	}
-}
-
-// grounding records a candidate's searches. Several chunks can list the same ones.
-func (o *observer) grounding(v value, candidate uint64) {
-	if v.empty() {
-		return
-	}
-	if slices.ContainsFunc(o.request.unbounded, func(name string) bool { return chargedTools[name] }) {
-		o.problem = problemUnmetered
-	}
-	for chunk := range v.get("groundingChunks").elements() {
-		o.report.otherTool = o.report.otherTool || !chunk.get("retrievedContext").null() || !chunk.get("maps").null()
-	}
-	for _, list := range []string{"webSearchQueries", "imageSearchQueries"} {
-		for query := range v.get(list).elements() {
-			switch key := fmt.Sprintf(`"%d %s %x"`, candidate, list, sha256.Sum256(query)); {
-			case query.empty() || slices.Contains(o.searches, key):
-			case len(o.searches) == maxSearches:
-				o.problem = problemInconsistent
-			default:
-				o.searches = append(o.searches, key)
-			}
-		}
 	}
 }
 

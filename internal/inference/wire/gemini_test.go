@@ -125,7 +125,7 @@ func TestGeminiEstimatesOnlySearchesAndUnknownFields(t *testing.T) {
 	l.SearchTokens, l.ForwardUnknown = 1000, true
 	b := parseGemini(t, GenerateContent, geminiWith(`"novel":1,"maxOutputTokens":5,"tools":[{"googleSearch":{}},{"novelSearch":{}}]`)).Bounds(l)
 	got := []any{b.Searches, b.Estimated, b.Unbounded}
-	want := []any{uint64(assumedSearches), []string{"novel", "tools.googleSearch"}, []string{"maxOutputTokens", "tools.novelSearch"}}
+	want := []any{uint64(defaultSearches), []string{"novel", "tools.googleSearch"}, []string{"maxOutputTokens", "tools.novelSearch"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -87,7 +87,9 @@ func (p *parser) item(v value) {
 		p.features |= changesContext
 	}
 	// A server tool's results are not in its item.
-	if rule == storedItem && name != "item_reference" && name != "reasoning" {
+	if name == "web_search_call" {
+		p.searchHistory(v)
+	} else if rule == storedItem && name != "item_reference" && name != "reasoning" {
 		p.features |= fillsWindow
 	}
 	if options := p.get(v, "reasoning"); options.kind() == '{' {
@@ -149,6 +151,8 @@ func (p *parser) members(v value, rule partRule) {
 	}
 	switch rule {
 	case textPart, textDocument, jsonPart:
+	case searchPart:
+		p.searchHistory(v)
 	case encryptedPart, storedItem:
 		p.features |= imageInput
 	case imagePart:
@@ -174,10 +178,10 @@ func (p *parser) members(v value, rule partRule) {
 				p.size += p.jsonSize(member)
 			}
 		case "content", "output", "summary":
-			// The results of server tools have types of their own, and fill the window anyway.
+			// The results of server tools have types of their own, and are already counted.
 			if rule == jsonPart {
 				p.size += p.jsonSize(member)
-			} else if rule != opaquePart && rule != storedItem {
+			} else if rule != opaquePart && rule != searchPart && rule != storedItem {
 				p.content(member)
 			}
 		case "cache_control", "prompt_cache_breakpoint":
@@ -278,9 +282,10 @@ func (p *parser) tool(v value) {
 	}
 	rule := p.API.descriptor().tools[unversioned(name)]
 	// These two run at the provider unless the request says otherwise.
-	if name == "shell" && (v.get("environment").null() || p.object(v.get("environment")).get("type").text() != "local") ||
-		name == "tool_search" && v.get("execution").text() != "client" {
+	if name == "shell" && (v.get("environment").null() || p.object(v.get("environment")).get("type").text() != "local") {
 		rule = 0
+	} else if rule == builtinTool && name == "tool_search" && v.get("execution").text() != "client" {
+		rule = toolSearchTool
 	}
 	var added uint64
 	switch rule {
@@ -291,11 +296,16 @@ func (p *parser) tool(v value) {
 		added = toolsetSize
 	case searchTool:
 		p.search(name, v)
+	case toolSearchTool:
+		p.addEstimable("tools.", name, asToolSearch)
 	default:
 		p.addUnknown("tools.", name, true)
 		p.searchOptions(v)
 	}
 	p.size += added
+	if p.get(v, "defer_loading").kind() == 't' && name != "namespace" { // its tools count by themselves
+		p.deferredSize += p.jsonSize(v)
+	}
 	if p.API.Anthropic() {
 		if p.toolSizes == nil {
 			p.toolSizes = map[string]uint64{}
@@ -307,22 +317,6 @@ func (p *parser) tool(v value) {
 	}
 	if name == "namespace" {
 		p.tools(v.get("tools"))
-	}
-}
-
-// search reads a web search tool. Only a stated number of searches allows an estimate.
-func (p *parser) search(name string, v value) {
-	p.searchOptions(v)
-	uses, stated := wholeNumber(v.get("max_uses"))
-	switch {
-	case !p.API.Anthropic():
-		p.addEstimable("tools.", name, asToolCalls)
-	case stated && uses > 0:
-		p.searches = add(p.searches, uses)
-		p.addEstimable("tools.", name, asSearch)
-	default:
-		p.searches = unknownSize
-		p.addUnbounded("tools.", name)
 	}
 }
 

@@ -29,6 +29,7 @@ type report struct {
 	handovers []string // Claude's fallback blocks
 	content   bool     // Claude's reply has other blocks
 	otherTool bool     // one of Google's tools ran, apart from its search
+	toolCall  bool     // a Gemini response has a part for one of Google's tools
 }
 
 // addCounts records a second report of the counts.

@@ -56,7 +56,8 @@ type Request struct {
 	toolSizes map[string]uint64 // by name
 
 	thinkingBudget uint64
-	searches       uint64 // the sum of the web search tools' max_uses
+	searchTools    []limitedSearch // Claude's web search tools
+	deferredSize   uint64          // bytes of the tools that only a tool search loads
 	maxToolCalls   uint64
 
 	tier, speed, geo, searchContext string
@@ -255,7 +256,7 @@ func (p *parser) inspect(v value) {
 		p.size += jsonSize(v)
 		p.thinkingBudget, _ = wholeNumber(v.get("budget_tokens"))
 	case "max_tool_calls":
-		p.maxToolCalls, _ = wholeNumber(v)
+		p.maxToolCalls = statedLimit(v)
 	case "truncation":
 		if v.text() != "disabled" {
 			p.features |= truncates
@@ -318,7 +319,7 @@ func (p *parser) inspect(v value) {
 	case "web_search_options":
 		p.features |= alwaysSearches
 		p.searchOptions(p.object(v))
-		p.addUnbounded("", "web_search_options")
+		p.addEstimable("", "web_search_options", asSearchOptions)
 	}
 }
 

@@ -72,6 +72,7 @@ const (
 	audioPart                         // the context window
 	filePart                          // the context window; pages can count as images
 	opaquePart                        // the context window, because the provider expands it
+	searchPart                        // the same, or an estimate; see parser.searchHistory
 	storedItem                        // the output of the response that produced it; the provider loads it by its ID
 	encryptedPart                     // the tokens of the response that produced it
 	jsonPart                          // its bytes as JSON
@@ -82,10 +83,11 @@ var messagesParts = table(map[partRule]string{
 	textPart:  "redacted_thinking text thinking tool_addition tool_reference tool_removal tool_result tool_use",
 	imagePart: "image",
 	filePart:  "document",
-	opaquePart: `advisor_tool_result bash_code_execution_tool_result browser_state code_execution_tool_result
+	opaquePart: `advisor_tool_result bash_code_execution_tool_result browser_state
 		compaction fallback mcp_tool_listing mcp_tool_result mcp_tool_use search_result
-		server_tool_use text_editor_code_execution_tool_result tool_search_tool_result
-		web_fetch_tool_result web_search_tool_result`,
+		text_editor_code_execution_tool_result web_fetch_tool_result`,
+	// The newer web search filters its results with code.
+	searchPart: "code_execution_tool_result server_tool_use tool_search_tool_result web_search_tool_result",
 })
 
 var chatParts = table(map[partRule]string{textPart: "refusal text", imagePart: "image_url", audioPart: "input_audio", filePart: "file"})
@@ -117,6 +119,7 @@ const (
 	builtinTool                        // the provider adds the definition, and the client runs it
 	builtinToolset                     // several built-in tools
 	searchTool                         // the provider searches the web
+	toolSearchTool                     // the provider searches the deferred tools
 )
 
 // Anthropic's types are listed without their version date.
@@ -125,6 +128,7 @@ var messagesTools = table(map[toolRule]string{
 	builtinTool:    "bash computer memory text_editor",
 	builtinToolset: "browser_toolset computer_toolset",
 	searchTool:     "web_search",
+	toolSearchTool: "tool_search_tool_bm25 tool_search_tool_regex",
 })
 
 var chatTools = table(map[toolRule]string{customTool: "custom function"})

@@ -9,10 +9,11 @@ import (
 type estimate uint8
 
 const (
-	asUnknown    estimate = iota + 1 // assume that it costs only its bytes
-	asSearch                         // web search with max_uses
-	asToolCalls                      // web search that max_tool_calls can limit
-	asCompaction                     // the model can run twice
+	asUnknown       estimate = iota + 1 // assume that it costs only its bytes
+	asSearch                            // a web search tool
+	asSearchOptions                     // Chat's web search, which has no limit
+	asToolSearch                        // a search for deferred tools
+	asCompaction                        // the model can run twice
 )
 
 // restricted lists, by API family, the unbounded names that reach data with the gateway's cloud
@@ -76,19 +77,17 @@ func (p *parser) addUnknown(prefix, name string, unlisted bool) {
 func (r *Request) sortUnbounded(b *Bounds, l Limits) (passes uint64) {
 	passes = 1
 	for _, name := range r.unbounded {
-		how, searches := r.estimable[name], r.searches
-		if how == asToolCalls {
-			searches = r.maxToolCalls
-		}
-		switch {
+		switch how := r.estimable[name]; {
 		case slices.Contains(l.AllowFields, name):
 			continue
 		case how == asUnknown && l.ForwardUnknown:
 			b.Unknown = append(b.Unknown, name)
 		case how == asCompaction && l.ForwardUnknown:
 			passes = 2
-		case (how == asSearch || how == asToolCalls) && l.SearchTokens > 0 && searches > 0 && searches <= maxSearches:
-			b.Searches, b.SearchContext = searches, r.searchContext
+		case how == asToolSearch && l.HostedSearch:
+			b.ToolSearches = assumedToolSearches
+		case (how == asSearch || how == asSearchOptions) && l.SearchTokens > 0 && r.webSearches(how, l) <= maxSearches:
+			b.Searches, b.SearchContext = r.webSearches(how, l), r.searchContext
 		default:
 			b.Unbounded = append(b.Unbounded, name)
 			continue

@@ -10,7 +10,11 @@ import (
 )
 
 // Limits are a model's token limits. Zero means that the list states none.
-type Limits struct{ Input, Output uint64 }
+type Limits struct {
+	Input, Output uint64
+	// Provider is set if the list has the name without a prefix.
+	Provider string
+}
 
 // ModelLimits returns the limits in a price list, by the names that a call to the provider can use.
 // Names resolve as they do for prices. A name is left out if it matches entries with different limits.
@@ -54,7 +58,11 @@ func ModelLimits(text []byte, provider string) (map[string]Limits, error) {
 		}
 		for _, spelling := range spellings {
 			if m, _ := book.ModelTable.Lookup(provider, spelling); m != nil && byName[m.Names[0]] != (Limits{}) {
-				out[spelling] = byName[m.Names[0]]
+				limits := byName[m.Names[0]]
+				if !strings.Contains(spelling, "/") {
+					limits.Provider = list[spelling].text("litellm_provider")
+				}
+				out[spelling] = limits
 			}
 		}
 	}

@@ -49,7 +49,7 @@ func IsList(text []byte) bool {
 }
 
 // Convert turns a price list into a checked price book in US dollars, with a ceiling for models
-// that the list lacks. Each note names something that was left out.
+// that the list lacks. Each note names something that was left out or assumed.
 func Convert(text []byte, id string, effective time.Time) (book *price.Book, notes []string, err error) {
 	list, err := parseList(text)
 	if err != nil {
@@ -57,6 +57,8 @@ func Convert(text []byte, id string, effective time.Time) (book *price.Book, not
 	}
 	table := &price.ModelTable{Fallbacks: Fallbacks(), Providers: providers(list)}
 	omitted := omissions{}
+	addSearchPrices(list, "anthropic", omitted.add)
+	addSearchPrices(list, "openai", omitted.add)
 	rowOf := map[string]int{} // by the encoding of the rates
 	for _, name := range slices.Sorted(maps.Keys(list)) {
 		e := resolveAlias(list, name)

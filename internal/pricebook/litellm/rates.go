@@ -103,7 +103,7 @@ const (
 
 // convertedElsewhere are the keys about prices that other functions read.
 var convertedElsewhere = []string{
-	"tiered_pricing", "scheduled_pricing", "search_context_cost_per_query", regionalKey, openAIUSKey, openAIEUKey, openAIFedRAMPKey,
+	"tiered_pricing", "scheduled_pricing", searchKey, regionalKey, openAIUSKey, openAIEUKey, openAIFedRAMPKey,
 }
 
 func readPrices(e entry, omit func(string)) (map[priceKey]price.Decimal, error) {
@@ -330,9 +330,8 @@ func withMultipliers(rates []price.Rate, e entry) ([]price.Rate, error) {
 
 // withSearch adds the price of web search to every rate.
 func withSearch(rates []price.Rate, e entry) ([]price.Rate, error) {
-	const key = "search_context_cost_per_query"
 	var sizes entry
-	if raw := e[key]; raw != nil && json.Unmarshal(raw, &sizes) != nil {
+	if raw := e[searchKey]; raw != nil && json.Unmarshal(raw, &sizes) != nil {
 		sizes = entry{"search_context_size_medium": raw}
 	}
 	// Google charges once per prompt unless the entry says otherwise.
@@ -348,7 +347,7 @@ func withSearch(rates []price.Rate, e entry) ([]price.Rate, error) {
 		if raw == nil || string(raw) == "null" {
 			continue
 		}
-		p, err := readPrice(key, raw)
+		p, err := readPrice(searchKey, raw)
 		if err != nil {
 			return nil, err
 		}

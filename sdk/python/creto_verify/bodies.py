@@ -32,7 +32,7 @@ LAYOUTS = {
     "inference.reserve": """1 deployment:text 2 revision:any 3? provider:text 4 model:text
         5? region:text 6? local:bool 7 data_class:uint 8 book:digest 9 currency:text 10? max_cost:uint
         11? bounds:{uint} 12? estimated:bool 13 timeout:int 14 replica:any 15? estimate_reason:text
-        16? session:text 17? subagent:text 18? spare:uint""",
+        16? session:text 17? subagent:text 18? spare:uint 19? hosted_tools:[text]""",
     "inference.settle": _SETTLEMENT,
     "system.inference.resolved": _SETTLEMENT,
     "item": "1 quantities:{uint} 2 dimensions:{text} 3? cost:uint",

@@ -28,7 +28,7 @@ func configureClaude(c *Command, g Gateway) error {
 }
 
 // configureCodex selects a custom provider, because Codex ignores OPENAI_BASE_URL. It turns web
-// search off, because Codex states no maximum number of searches.
+// search off, because Codex offers it in every call, which would make each of them an estimate.
 func configureCodex(c *Command, g Gateway) error {
 	overrides := []string{
 		"-c", `model_provider="creto-run"`,

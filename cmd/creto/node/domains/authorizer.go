@@ -257,7 +257,7 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 	}
 	if ev.Kind == meterkind.CallReserve {
 		var err error
-		req.Context, err = inference.PolicyContext(ev.Body)
+		req.Context, err = inference.PolicyContextAt(ev.Body, v.Active())
 		return req, err
 	}
 	if seesRoles(v, ev) {

@@ -48,6 +48,7 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 	}
 	d := inference.RecommendedDeployment()
 	d.Name, d.URL, d.KeyFile, d.KeyEnv = "upstream", o.url, o.keyFile, o.keyEnv
+	d.HostedSearch = true
 	d.Revision = uint64(time.Now().UnixNano()) // a restart enables models again after an overrun
 	// These checks use copies, because the defaults depend on the platform, which a setting can name.
 	if inference.IsPlatform(o.url) {
