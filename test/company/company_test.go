@@ -33,6 +33,9 @@ var chapters = []chapter{
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},
 	{name: "routine changes", story: routineChanges},
+	{name: "a self-hosted model", story: selfHostedModel},
+	{name: "a provider's outage", story: providerOutage},
+	{name: "hosted search", story: hostedSearch},
 	{name: "the platform lead leaves", story: platformLeadLeaves},
 }
 

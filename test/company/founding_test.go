@@ -109,7 +109,7 @@ func (c *company) writeSetupFile(t *testing.T) {
 	for name, text := range map[string]string{
 		"creto.yaml":    text.String(),
 		"passphrase":    recoveryPassphrase,
-		"prices.json":   string(provider.CodingPriceList()),
+		"prices.json":   strings.ReplaceAll(string(provider.CodingPriceList()), `"mode":`, `"search_context_cost_per_query":0.01,"mode":`),
 		"oidc.secret":   c.directory.oidc.ClientSecret,
 		"scim.token":    c.directory.token,
 		"anthropic.key": "anthropic-key",

@@ -16,7 +16,6 @@ mcp_servers:
 teams:
   - {name: engineering, group: engineering, budget: 5000USD/month, member_budget: 500USD/7d}
 node:
-  api_min_tls: "1.2"
   console: {oidc: [{scopes: [profile, email, groups]}]}
   time: {max_error: 1ms}
   disk: {min_free_percent: -1, ballast_bytes: -1}

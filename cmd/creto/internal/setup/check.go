@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/pemfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
@@ -55,7 +56,10 @@ func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []
 		p.checkSignIn(ctx)
 	}
 	for i, d := range f.Providers {
-		p.checkProvider(ctx, fmt.Sprintf("providers[%d]", i), d)
+		p.checkProvider(ctx, fmt.Sprintf("providers[%d]", i), d.DeploymentConfig)
+	}
+	if !laterRun { // a later run needs the recovery file for this
+		p.problems = append(p.problems, f.unknownProviders(true)...)
 	}
 	for _, skew := range p.skews {
 		if p.clockOK {
@@ -128,7 +132,7 @@ func (p *preflight) get(ctx context.Context, key, address string, authorize func
 	if err != nil {
 		return 0, nil, err
 	}
-	resp, err := http.DefaultTransport.RoundTrip(req)
+	resp, err := outproxy.Default().RoundTrip(req)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -17,7 +17,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
@@ -32,24 +31,24 @@ const (
 
 // File describes a cluster. docs/reference/setup.md lists its keys.
 type File struct {
-	URL        string                       `yaml:"url"` // an origin, without a trailing slash
-	Hosts      []string                     `yaml:"hosts"`
-	TLS        *TLS                         `yaml:"tls"`
-	SignIn     *SignIn                      `yaml:"sign_in"`
-	Mail       *Mail                        `yaml:"mail"`
-	Admins     []string                     `yaml:"admins"`
-	Prices     string                       `yaml:"prices"`    // a file or a URL
-	Providers  []inference.DeploymentConfig `yaml:"providers"` // as written, without defaults
-	MCPServers []mcpgateway.ServerConfig    `yaml:"mcp_servers"`
-	Admission  string                       `yaml:"admission"` // Load sets the default
-	Teams      []Team                       `yaml:"teams"`
-	Roles      map[string][]string          `yaml:"roles"`     // the groups of each reading role
-	Retention  map[string]string            `yaml:"retention"` // the period of each class
-	Archive    string                       `yaml:"archive"`
-	Backups    string                       `yaml:"backups"`
-	KeepLocal  time.Duration                `yaml:"keep_local"`
-	Drain      Drain                        `yaml:"drain"`
-	Node       datadir.Config               `yaml:"node"`
+	URL        string                    `yaml:"url"` // an origin, without a trailing slash
+	Hosts      []string                  `yaml:"hosts"`
+	TLS        *TLS                      `yaml:"tls"`
+	SignIn     *SignIn                   `yaml:"sign_in"`
+	Mail       *Mail                     `yaml:"mail"`
+	Admins     []string                  `yaml:"admins"`
+	Prices     string                    `yaml:"prices"` // a file or a URL
+	Providers  []Provider                `yaml:"providers"`
+	MCPServers []mcpgateway.ServerConfig `yaml:"mcp_servers"`
+	Admission  string                    `yaml:"admission"` // Load sets the default
+	Teams      []Team                    `yaml:"teams"`
+	Roles      map[string][]string       `yaml:"roles"`     // the groups of each reading role
+	Retention  map[string]string         `yaml:"retention"` // the period of each class
+	Archive    string                    `yaml:"archive"`
+	Backups    string                    `yaml:"backups"`
+	KeepLocal  time.Duration             `yaml:"keep_local"`
+	Drain      Drain                     `yaml:"drain"`
+	Node       datadir.Config            `yaml:"node"`
 
 	Path     string   `yaml:"-"` // of the file itself
 	Warnings []string `yaml:"-"`
@@ -90,7 +89,7 @@ func Load(path string) (*File, error) {
 	}
 	f := &File{Path: path, text: text}
 	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
-	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance")); err != nil {
+	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance", "input", "output")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
@@ -278,20 +277,6 @@ func (f *File) validatePeople() error {
 		u, err := url.Parse(s.Issuer)
 		errs = append(errs, f.require(err == nil && u.Host != "", "sign_in.issuer", "write the provider's issuer URL, such as https://login.example.org"),
 			f.require(s.ClientID != "", "sign_in.client_id", "write the ID of the client that you registered at the provider"))
-	}
-	return errors.Join(errs...)
-}
-
-func (f *File) validateProviders() error {
-	f.Admission = cmp.Or(f.Admission, inference.AdmissionAhead)
-	badMode := inference.CheckAdmission(f.Admission)
-	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file"), f.require(badMode == nil, "admission", "%v", badMode)}
-	for i, p := range f.Providers {
-		key := fmt.Sprintf("providers[%d]", i)
-		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)
-		err := p.Complete()
-		errs = append(errs, f.require(err == nil, key, "%v", err),
-			f.require(!slices.ContainsFunc(f.Providers[:i], func(o inference.DeploymentConfig) bool { return o.Name == p.Name }), key+".name", "give each provider a different name"))
 	}
 	return errors.Join(errs...)
 }

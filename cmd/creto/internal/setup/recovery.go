@@ -42,6 +42,9 @@ type Recovery struct {
 	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
 	// Restored is set by a restore, but not by one of release 0.5.
 	Restored bool `json:"restored,omitempty"`
+	// NewDefaults is set if the cluster was created after release 0.5. An older one keeps its behavior
+	// unless its file asks for hosted search, strict routing or TLS 1.2.
+	NewDefaults bool `json:"new_defaults,omitempty"`
 
 	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
@@ -81,7 +84,7 @@ func NewRecovery(random io.Reader) (*Recovery, error) {
 	tenant, err1 := nhi.NewID(random)
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
-	return &Recovery{Version: recoveryVersion, Tenant: tenant, Authority: authority, Gateway: gateway}, errors.Join(err1, err2, err3)
+	return &Recovery{Version: recoveryVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true}, errors.Join(err1, err2, err3)
 }
 
 func newKey(random io.Reader, role string, tenant nhi.ID) (keyfile.Key, error) {

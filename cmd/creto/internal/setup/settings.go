@@ -50,7 +50,7 @@ func nodeSettings(f *File, r *Recovery, i int, list []byte) (settings, error) {
 	if len(r.Retired) > 0 {
 		errs = append(errs, s.addRotatedKeys(f, r, &cfg))
 	}
-	gateway, err := gatewayConfig(f, list != nil, include)
+	gateway, err := gatewayConfig(f, r, list != nil, include)
 	s[datadir.GatewayConfigFile] = gateway
 	if len(f.MCPServers) > 0 {
 		servers, err := mcpConfig(f, include)
@@ -127,6 +127,9 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	c.Listen.Read, c.Listen.Metrics, c.Listen.API = cmp.Or(c.Listen.Read, n.Read), cmp.Or(c.Listen.Metrics, n.Metrics), cmp.Or(c.Listen.API, f.apiAddress(i))
 	c.Peers = slices.DeleteFunc(slices.Clone(r.Founders), func(p datadir.PeerConfig) bool { return p.Peer == n.Peer })
 	c.CADir, c.Certificates.ShareCA, c.PlainAPI = datadir.CADir, true, c.PlainAPI || f.plainHTTP()
+	if r.NewDefaults {
+		c.APIMinTLS = cmp.Or(c.APIMinTLS, datadir.TLS12)
+	}
 	c.Console.URL, c.Console.SinglePort = f.URL, true
 	c.Inference = datadir.InferenceConfig{Tenant: r.Tenant, Config: datadir.GatewayConfigFile, KeyFile: datadir.GatewayKeyFile}
 	if len(f.MCPServers) > 0 || c.MCP.Enabled() {
@@ -190,7 +193,7 @@ func onThisMachine(n datadir.InitNode) bool {
 
 // gatewayConfig returns gateway.yaml. It copies only the keys that the description has, because
 // even a false or a 0 would override a recommended default.
-func gatewayConfig(f *File, haveLimits bool, include func(name, source string) string) ([]byte, error) {
+func gatewayConfig(f *File, r *Recovery, haveLimits bool, include func(name, source string) string) ([]byte, error) {
 	var written struct{ Providers []map[string]any }
 	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
 		return nil, err
@@ -198,6 +201,7 @@ func gatewayConfig(f *File, haveLimits bool, include func(name, source string) s
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
 	for i, p := range f.Providers {
 		d, prefix := deployments[i], nodeupdate.ProviderPrefix+url.QueryEscape(p.Name)
+		p.addDefaults(d, r.NewDefaults)
 		if p.KeyFile != "" {
 			d["key_file"] = include(prefix+".key", p.KeyFile)
 		}

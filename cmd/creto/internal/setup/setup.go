@@ -162,6 +162,9 @@ func (s *Setup) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkRouting(); err != nil {
+		return err
+	}
 	isNew, err := s.publish()
 	if err != nil {
 		return err

@@ -51,6 +51,9 @@ func readBook(f *File, text []byte, now time.Time, current *price.Book) (book *p
 	if err != nil {
 		return nil, f.ErrorAt(pricesKey(f), "%v; use a price book, or LiteLLM's model_prices_and_context_window.json", err)
 	}
+	if book, err = f.addProviderPrices(book); err != nil {
+		return nil, err
+	}
 	if book.ID, book.Approval = PriceBookID, ""; len(f.Admins) == 1 {
 		book.Approval = price.OnePerson
 	}
@@ -80,6 +83,7 @@ func (t *tenantRun) fetchBook(ctx context.Context, version *cretov1.PriceBook) (
 func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
 	alone := len(t.File.Admins) == 1
 	item := &tenantItem{name: priceItem, key: pricesKey(t.File), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
+	item.file += t.File.providerPrices()
 	approved, pending, err := t.bookVersions(ctx)
 	last := t.state.Applied[item.name]
 	if err != nil {

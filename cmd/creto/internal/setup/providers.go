@@ -1,0 +1,78 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/inference"
+)
+
+// Provider is a deployment of the gateway, as written and without defaults.
+type Provider struct {
+	inference.DeploymentConfig `yaml:",inline"`
+	Price                      *ModelPrice `yaml:"price"`
+}
+
+func (f *File) validateProviders() error {
+	f.Admission = cmp.Or(f.Admission, inference.AdmissionAhead)
+	badMode := inference.CheckAdmission(f.Admission)
+	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file"), f.require(badMode == nil, "admission", "%v", badMode)}
+	for i, p := range f.Providers {
+		key := fmt.Sprintf("providers[%d]", i)
+		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)
+		err := p.Complete()
+		errs = append(errs, f.require(err == nil, key, "%v", err), f.validatePrice(i),
+			f.require(!slices.ContainsFunc(f.Providers[:i], func(o Provider) bool { return o.Name == p.Name }), key+".name", "give each provider a different name"))
+	}
+	return errors.Join(errs...)
+}
+
+// unknownProviders returns an error for each entry that could get another server's prompts.
+func (f *File) unknownProviders(newDefaults bool) (errs []error) {
+	deployments := make([]inference.DeploymentConfig, len(f.Providers))
+	for i, p := range f.Providers {
+		p.OwnModelsOnly = p.OwnModelsOnly || newDefaults
+		_ = p.Complete() // Load has checked it
+		deployments[i] = p.DeploymentConfig
+	}
+	for _, i := range inference.UnknownProviders(deployments) {
+		errs = append(errs, f.ErrorAt(fmt.Sprintf("providers[%d].name", i),
+			"its url does not say whose models it serves, so it can get prompts meant for another provider; "+
+				"add provider (such as anthropic or openai), or model for a self-hosted model"))
+	}
+	return errs
+}
+
+// checkRouting refuses unknown providers. It only warns on a cluster of release 0.5, which accepted them.
+func (s *Setup) checkRouting() error {
+	if s.recovery.NewDefaults {
+		return errors.Join(s.File.unknownProviders(true)...)
+	}
+	for _, err := range s.File.unknownProviders(false) {
+		s.Log("warning: %v", err)
+	}
+	return nil
+}
+
+// addDefaults completes the keys of a provider's entry for gateway.yaml.
+func (p *Provider) addDefaults(keys map[string]any, newDefaults bool) {
+	setDefault := func(key string, value any) {
+		if keys[key] == nil && value != "" {
+			keys[key] = value
+		}
+	}
+	delete(keys, "price")
+	if p.Price != nil {
+		keys["provider"] = p.priceProvider()
+	}
+	if !newDefaults {
+		return
+	}
+	setDefault("hosted_search", true)
+	setDefault("own_models_only", true)
+	if p.Platform == "" { // a platform has its own default
+		setDefault("provider", p.HostProvider())
+	}
+}

@@ -1,0 +1,84 @@
+package setup
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/test/fakes/provider"
+)
+
+func loadProviders(t *testing.T, entries string) (*File, error) {
+	path := filepath.Join(t.TempDir(), "creto.yaml")
+	text := "providers: [" + entries + "]\nurl: https://creto.example.org\nhosts: [10.0.0.1]\nadmins: [ada]\nprices: https://example.org/list.json\n"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return Load(path)
+}
+
+func TestOnlyNewClustersGetTheNewDefaults(t *testing.T) {
+	f := orPanic(loadProviders(t, `{name: a, url: "https://api.groq.com/openai/v1"}, {name: b, url: "http://b", hosted_search: false}`))
+	recovery := orPanic(NewRecovery(rand.Reader))
+	for _, times := range []int{1, 0} {
+		s := orPanic(nodeSettings(f, recovery, 0, nil))
+		text := string(s[datadir.GatewayConfigFile]) + string(s[datadir.ConfigFile])
+		for line, n := range map[string]int{"hosted_search: true": 1, "own_models_only: true": 2, "provider: groq": 1, "api_min_tls": 1} {
+			if strings.Count(text, line) != n*times {
+				t.Errorf("want %q %d times in:\n%s", line, n*times, text)
+			}
+		}
+		recovery.NewDefaults = false
+	}
+}
+
+func TestUnknownProvidersStopOnlyNewClusters(t *testing.T) {
+	var log string
+	s := New(Config{
+		File: orPanic(loadProviders(t, `{name: a, url: "http://a"}, {name: b, url: "http://b"}`)),
+		Log:  func(format string, args ...any) { log += fmt.Sprintf(format, args...) },
+	})
+	s.recovery = orPanic(NewRecovery(rand.Reader))
+	if err := s.checkRouting(); err == nil || strings.Count(err.Error(), "add provider") != 2 {
+		t.Errorf("got %v, want a request for both providers", err)
+	}
+	s.recovery.NewDefaults = false
+	if err := s.checkRouting(); err != nil || strings.Count(log, "warning: ") != 2 {
+		t.Errorf("got %v and %q, want two warnings", err, log)
+	}
+}
+
+func TestProviderPriceAppliesOnlyToItsEntry(t *testing.T) {
+	f := orPanic(loadProviders(t, `{name: own, url: "http://a", model: `+provider.GPT+`, price: {input: 0.25, output: 0}}`))
+	book := orPanic(readBook(f, provider.CodingPriceList(), time.Now(), nil))
+	usage := map[string]uint64{kind.TokensInput: 1000, kind.TokensOutput: 1000}
+	for name, want := range map[string]int64{"own": 250_000, "openai": provider.Cost(provider.GPT, provider.Tokens{Input: 1000, Output: 1000})} {
+		got, err := money.Cost(book, usage, map[string]string{kind.DimProvider: name, kind.DimModel: provider.GPT})
+		if err != nil || int64(got) != want {
+			t.Errorf("%s: got %d, %v, want %d", name, got, err, want)
+		}
+	}
+}
+
+func TestInvalidProviderPrices(t *testing.T) {
+	for fields, want := range map[string]string{
+		`price: {input: 1, output: 1}`:                            "add model",
+		`model: m, price: {input: 1}`:                             "price.output",
+		`model: m, price: {input: -1, output: 1}`:                 "price.input",
+		`model: m, price: {input: 1USD, output: 1}`:               "price.input",
+		`model: m, price: {input: 0,25, output: 1}`:               "line 1",
+		`model: m, platform: azure, price: {input: 1, output: 1}`: "prices file",
+		`model: m, price: {input: 1, output: 1}}, {name: b, provider: a, url: "http://b", model: m, price: {input: 2, output: 1}`: "another price",
+	} {
+		if _, err := loadProviders(t, `{name: a, url: "http://a", `+fields+`}`); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", fields, err, want)
+		}
+	}
+}
