@@ -72,7 +72,7 @@ func (s *callerStream) keepAlive() {
 		return
 	}
 	if time.Since(s.written) >= keepAliveInterval {
-		contentType, event := s.x.errorAPI().KeepAlive()
+		contentType, event := s.x.errorAPI().KeepAlive(s.x.r.UserAgent())
 		s.start(http.StatusOK, http.Header{"Content-Type": {contentType}})
 		s.write(event)
 		s.gone = s.gone || s.control.Flush() != nil
@@ -111,4 +111,7 @@ func (s *callerStream) flush() {
 // fail ends a stream that has started with an error event.
 func (s *callerStream) fail(e *wire.Error) {
 	_ = s.x.request.WriteErrorEvent(s.x.route.WrapStream(http.Header{}, s), e) // s does not fail
+	if s.x.api == wire.Responses && isCodex(s.x.r.UserAgent()) {               // it ignores the error event
+		_ = wire.WriteFailedResponse(s, e)
+	}
 }

@@ -156,11 +156,7 @@ func (h *harness) call(path, body string, header ...string) *httptest.ResponseRe
 		r.Header.Set(header[i], header[i+1])
 	}
 	h.ServeHTTP(w, r)
-	for deadline := time.Now().Add(time.Minute); h.accounting.Unsettled() > 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.t.Fatal("a call was not settled")
-		}
-	}
+	h.awaitSettlements()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, got := range h.received {
@@ -172,4 +168,13 @@ func (h *harness) call(path, body string, header ...string) *httptest.ResponseRe
 		h.t.Errorf("the caller received the provider's key: %s", w.Body)
 	}
 	return w
+}
+
+func (h *harness) awaitSettlements() {
+	h.t.Helper()
+	for deadline := time.Now().Add(time.Minute); h.accounting.Unsettled() > 0; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			h.t.Fatal("a call was not settled")
+		}
+	}
 }

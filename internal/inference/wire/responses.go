@@ -40,6 +40,14 @@ func responsesErrorEvent(_ *Request, w io.Writer, e *Error) error {
 	return writeEvent(w, "error", body)
 }
 
+// WriteFailedResponse writes the response.failed event that can follow a Responses stream's error
+// event. Its response has only the status and the error.
+func WriteFailedResponse(w io.Writer, e *Error) error {
+	response := openAIError(e)
+	response["status"] = "failed"
+	return writeEvent(w, "response.failed", map[string]any{"type": "response.failed", "response": response})
+}
+
 // responseEvent reads an event of a Responses stream.
 func (o *observer) responseEvent(v value) (forward bool) {
 	var name []byte
