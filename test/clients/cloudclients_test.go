@@ -89,10 +89,16 @@ func (c cloudClient) run(t *testing.T, s *cloudSession, env []string) ([]byte, e
 	t.Helper()
 	script, err := filepath.Abs("testdata/clouds.py")
 	check(t, err)
-	// A version manager's shim does not work in an empty environment.
-	python := bytes.TrimSpace(output(t, exec.CommandContext(t.Context(), lane.Program(t, "python3"), "-S", "-c", "import sys; print(sys.executable)")))
 	env = append(env, "PYTHONPATH="+installed(t, "CRETO_MODEL_CLIENTS", "python"), "AWS_DEFAULT_REGION="+cloud.AWSRegion)
-	return s.command(t, t.TempDir(), []string{string(python), "-S", script, c.name, c.model}, env).CombinedOutput()
+	return s.command(t, t.TempDir(), []string{pythonInterpreter(t), "-S", script, c.name, c.model}, env).CombinedOutput()
+}
+
+// pythonInterpreter returns Python's own path. A version manager's shim does not work in an empty
+// environment.
+func pythonInterpreter(t *testing.T) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), lane.Program(t, "python3"), "-S", "-c", "import sys; print(sys.executable)")
+	return string(bytes.TrimSpace(output(t, cmd)))
 }
 
 // cloudEnv returns the variables that send every client to a gateway.

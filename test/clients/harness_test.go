@@ -200,10 +200,11 @@ func (g *gateway) command(args ...string) *exec.Cmd {
 }
 
 // createAgent returns the API key of a new agent.
-func (g *gateway) createAgent(t *testing.T, name, budget string) string {
+func (g *gateway) createAgent(t *testing.T, name, budget string, flags ...string) string {
 	t.Helper()
 	var agent struct{ Token string }
-	check(t, json.Unmarshal(output(t, g.command("agent", "create", name, "--budget", budget, "-o", "json")), &agent))
+	args := append([]string{"agent", "create", name, "--budget", budget, "-o", "json"}, flags...)
+	check(t, json.Unmarshal(output(t, g.command(args...)), &agent))
 	return agent.Token
 }
 

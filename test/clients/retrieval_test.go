@@ -3,10 +3,8 @@
 package clients
 
 import (
-	"bytes"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -30,9 +28,9 @@ func TestEmbeddingAndAzureClients(t *testing.T) {
 	scripts := t.TempDir()
 	check(t, os.CopyFS(scripts, os.DirFS("testdata")))
 	check(t, os.Symlink(modules, filepath.Join(scripts, "node_modules")))
-	interpreter := bytes.TrimSpace(output(t, exec.CommandContext(t.Context(), lane.Program(t, "python3"), "-S", "-c", "import sys; print(sys.executable)")))
+	interpreter := pythonInterpreter(t)
 	python := func(args ...string) []string {
-		return append([]string{string(interpreter), "-S", filepath.Join(scripts, "retrieval.py")}, args...)
+		return append([]string{interpreter, "-S", filepath.Join(scripts, "retrieval.py")}, args...)
 	}
 
 	s := startCloudSession(t, scenario{}, readFileTool)
