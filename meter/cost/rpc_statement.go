@@ -42,7 +42,7 @@ func fillStatement(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Q
 			InputTokens: n[inputTokens].String(), OutputTokens: n[outputTokens].String(),
 			CachedTokens: n[cachedTokens].String(), CacheWriteTokens: n[cacheWriteTokens].String(),
 			Amount: n[rowAmount].String(), Currency: k.currency, Unpriced: st.rows[k].unpriced,
-			Correction: k.correction, CorrectedDay: k.corrected.String(),
+			Correction: k.correction, CorrectedDay: k.corrected.String(), EstimatedPrice: st.rows[k].estimated,
 		})
 	}
 	return nil

@@ -56,8 +56,9 @@ const (
 )
 
 type statementSums struct {
-	numbers  [rowNumbers]price.Decimal
-	unpriced bool
+	numbers   [rowNumbers]price.Decimal
+	unpriced  bool
+	estimated bool // part of the amount is at a fallback price
 }
 
 func tokenColumn(meter string) (column int, ok bool) {
@@ -170,6 +171,7 @@ func (st *statement) add(rows statementRows, w *window, c *invoice.Cost) error {
 	_, isMoney := kind.MoneyCurrency(c.Meter)
 	sums.numbers[rowAmount] = sums.numbers[rowAmount].Add(c.Amount)
 	sums.unpriced = sums.unpriced || c.Charge == "" && !c.Units.IsZero() && !isMoney
+	sums.estimated = sums.estimated || price.IsEstimate(c.Charge) && !c.Units.IsZero()
 	if len(rows) > maxStatementRows {
 		return ErrTooWide
 	}
@@ -244,6 +246,8 @@ func (st *statement) adjust(ctx context.Context, month span) error {
 				if diff := is.numbers[i].Sub(was.numbers[i]); !diff.IsZero() {
 					sums := st.rows.at(k)
 					sums.numbers[i], sums.unpriced = sums.numbers[i].Add(diff), sums.unpriced || is.unpriced
+					// Reversing a whole row takes back its estimate. A listed price replaces the estimate.
+					sums.estimated = sums.estimated || is.estimated || was.estimated && is.numbers[rowAmount].IsZero()
 				}
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -35,6 +36,7 @@ type File struct {
 	CSV        []byte
 	Open       bool   // the period has not ended, so its rows can change
 	Unpriced   bool   // some row excludes usage without a price
+	Estimated  bool   // some row has a fallback price
 	Incomplete string // why rows may be missing
 }
 
@@ -50,9 +52,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 		return nil, err
 	}
 	w := &writer{conn: conn, tenant: names.ToID(req.GetTenant()), names: make(map[object]string)}
-	if err := table.WriteCSV(&w.csv, header, nil); err != nil {
-		return nil, err
-	}
+	var pages [][]*cretov1.StatementRow
 	for {
 		res, err := stream.Recv()
 		if err != nil {
@@ -67,11 +67,15 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 		if res.GetStatement() == nil {
 			return nil, ErrUnsupported
 		}
-		if err := w.write(ctx, res.GetStatement().GetRows()); err != nil {
-			return nil, err
-		}
+		rows := res.GetStatement().GetRows()
+		pages = append(pages, rows)
+		w.estimated = w.estimated || slices.ContainsFunc(rows, (*cretov1.StatementRow).GetEstimatedPrice)
 		if read := res.GetRead(); read != nil {
-			return &File{CSV: w.csv.Bytes(), Open: read.GetTimeNs() < req.GetToTimeNs(), Unpriced: w.unpriced, Incomplete: res.GetWhy()}, nil
+			if err := w.writeAll(ctx, pages); err != nil {
+				return nil, err
+			}
+			open := read.GetTimeNs() < req.GetToTimeNs()
+			return &File{CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Estimated: w.estimated, Incomplete: res.GetWhy()}, nil
 		}
 	}
 }
@@ -87,6 +91,25 @@ type writer struct {
 	names    map[object]string
 	csv      bytes.Buffer
 	unpriced bool
+
+	// estimated adds a last column. Other statements lack it, so that they equal their saved copies.
+	estimated bool
+}
+
+func (w *writer) writeAll(ctx context.Context, pages [][]*cretov1.StatementRow) error {
+	columns := slices.Clone(header)
+	if w.estimated {
+		columns = append(columns, "estimated_price")
+	}
+	if err := table.WriteCSV(&w.csv, columns, nil); err != nil {
+		return err
+	}
+	for _, rows := range pages {
+		if err := w.write(ctx, rows); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (w *writer) write(ctx context.Context, rows []*cretov1.StatementRow) error {
@@ -108,6 +131,9 @@ func (w *writer) write(ctx context.Context, rows []*cretov1.StatementRow) error 
 			r.GetDay(), strings.Join(path, "/"), w.name(names.Identity, r.GetPerson()), w.name(names.Identity, r.GetAgent()), r.GetProvider(), r.GetModel(),
 			r.GetInputTokens(), r.GetOutputTokens(), r.GetCachedTokens(), r.GetCacheWriteTokens(), r.GetAmount(), r.GetCurrency(),
 			r.GetCorrection(), r.GetCorrectedDay(), r.GetProduct(), strconv.FormatBool(r.GetUnpriced()), idText(team), idText(r.GetPerson()), idText(r.GetAgent()),
+		}
+		if w.estimated {
+			records[i] = append(records[i], strconv.FormatBool(r.GetEstimatedPrice()))
 		}
 		w.unpriced = w.unpriced || r.GetUnpriced()
 	}

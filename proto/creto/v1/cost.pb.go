@@ -526,9 +526,11 @@ type StatementRow struct {
 	// changed an earlier period).
 	Correction string `protobuf:"bytes,15,opt,name=correction,proto3" json:"correction,omitempty"`
 	// The day that a correction belongs to.
-	CorrectedDay  string `protobuf:"bytes,16,opt,name=corrected_day,json=correctedDay,proto3" json:"corrected_day,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CorrectedDay string `protobuf:"bytes,16,opt,name=corrected_day,json=correctedDay,proto3" json:"corrected_day,omitempty"`
+	// True if part of the amount is at a model family's fallback price.
+	EstimatedPrice bool `protobuf:"varint,17,opt,name=estimated_price,json=estimatedPrice,proto3" json:"estimated_price,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StatementRow) Reset() {
@@ -671,6 +673,13 @@ func (x *StatementRow) GetCorrectedDay() string {
 		return x.CorrectedDay
 	}
 	return ""
+}
+
+func (x *StatementRow) GetEstimatedPrice() bool {
+	if x != nil {
+		return x.EstimatedPrice
+	}
+	return false
 }
 
 // ModelUsage counts model calls and their tokens, with or without a price. It is absent if there
@@ -1413,7 +1422,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\brestated\x18\x13 \x01(\bR\brestated\x125\n" +
 	"\tstatement\x18\x14 \x01(\v2\x17.creto.v1.StatementPageR\tstatement\";\n" +
 	"\rStatementPage\x12*\n" +
-	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\"\xe0\x03\n" +
+	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\"\x89\x04\n" +
 	"\fStatementRow\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x14\n" +
 	"\x05teams\x18\x02 \x03(\fR\x05teams\x12\x16\n" +
@@ -1433,7 +1442,8 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
 	"correction\x18\x0f \x01(\tR\n" +
 	"correction\x12#\n" +
-	"\rcorrected_day\x18\x10 \x01(\tR\fcorrectedDay\":\n" +
+	"\rcorrected_day\x18\x10 \x01(\tR\fcorrectedDay\x12'\n" +
+	"\x0festimated_price\x18\x11 \x01(\bR\x0eestimatedPrice\":\n" +
 	"\n" +
 	"ModelUsage\x12\x14\n" +
 	"\x05calls\x18\x01 \x01(\x04R\x05calls\x12\x16\n" +

@@ -27,6 +27,7 @@ corrects_day names the day that it belongs to:
   late_call    a model call of an earlier day was settled or resolved
   adjustment   a reversal or a backdated price book changed the cost of an earlier period
 
+If a row has a fallback price, the file has a last column, estimated_price, that marks it.
 A name that was erased, or that you may not read, appears as its ID.`,
 		Annotations: map[string]string{cmdenv.WritesCSV: "true"},
 		Example:     "  creto usage statement 2026-12 >statement-2026-12.csv\n  creto usage statement --from 2026-10 --to 2027-01 --account engineering",
@@ -65,6 +66,9 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			}
 			if file.Incomplete != "" {
 				env.Infof("warning: %s", file.Incomplete)
+			}
+			if file.Estimated {
+				env.Infof("warning: rows marked estimated_price have a fallback price, because the price book does not list their model; %s", cmdenv.AddPriceHint)
 			}
 			_, err = env.Stdout().Write(file.CSV)
 			return err
