@@ -93,7 +93,7 @@ func (p *records) addLine(file int, r *providerfile.Record) error {
 			l.conflict = first.conflict
 			*first = l
 		}
-		p.repeated++
+		p.unread.add(skipRepeated, r.Service, 1, statementOf(r))
 		return nil
 	}
 	if t.size%chunkSize == 0 {
@@ -155,9 +155,9 @@ func (m *match) byCall(ctx context.Context, events source) error {
 		switch l := t.at(i); {
 		case l.claimed:
 		case !m.inPeriod(l.time()):
-			m.Counts.Outside++
+			m.skipLine(skipOutside, l)
 		case t.shapes[l.shape].failed && !l.conflict:
-			m.Counts.Failed++
+			m.skipLine(skipFailed, l)
 			l.claimed = true
 		default:
 			unclaimed[l.file] = true
@@ -168,9 +168,13 @@ func (m *match) byCall(ctx context.Context, events source) error {
 		if !unclaimed[uint32(i)] {
 			continue
 		}
-		err := m.files[i].read(ctx, m.zone, func(_ providerfile.Format, r *providerfile.Record) error {
+		err := m.files[i].read(ctx, m.zone, m.v1, func(_ providerfile.Format, r *providerfile.Record) error {
+			if r.Skip != "" {
+				return nil
+			}
 			if l := t.at(t.byKey[keyOf(r)]); !l.claimed && m.inPeriod(l.time()) {
 				l.claimed, unknown[modelHour{m.keys.of(r.Model), l.time() / int64(time.Hour)}] = true, true
+				m.Rows.Listed++
 				m.add(onlyProvider, Finding{
 					RequestID: strings.Clone(r.RequestID), Time: r.Start, Model: strings.Clone(r.Model), Caller: strings.Clone(r.Caller),
 					Provider: statementOf(r).figures(), Line: r.Line, Gap: m.markGap(l.span(), statementOf(r)),
@@ -193,6 +197,10 @@ func (m *match) byCall(ctx context.Context, events source) error {
 	return nil
 }
 
+func (m *match) skipLine(reason string, l *line) {
+	m.skipped.add(reason, m.files[l.file].Format, 1, m.lines.statement(l))
+}
+
 // maxProbeTokens keeps a gateway from explaining a real call as a probe.
 const maxProbeTokens = 1000
 
@@ -203,13 +211,14 @@ func (m *match) matchCall(c *call) {
 			p := m.lines.statement(l)
 			if l.claimed = p.prompt()+p.output <= maxProbeTokens; l.claimed {
 				m.Counts.Probes++
+				m.Rows.Matched++
 			}
 		}
 		return
 	}
 	if !m.inPeriod(c.start) && (l == nil || !m.inPeriod(l.time())) {
 		if l != nil {
-			m.Counts.Outside++
+			m.skipLine(skipOutside, l)
 		}
 		return
 	}
@@ -222,10 +231,13 @@ func (m *match) matchCall(c *call) {
 	switch {
 	case l != nil:
 		m.found[m.keys.of(c.model())] = true
+		m.logged[m.servedModel(c)] = true
 		if class, notes = different, m.callDifferences(c, l); len(notes) == 0 {
 			m.Matched++
+			m.Rows.Matched++
 			return
 		}
+		m.Rows.Listed++
 	case !c.expected():
 		return
 	case !m.compares(c):
@@ -236,6 +248,9 @@ func (m *match) matchCall(c *call) {
 		return
 	default:
 		class = onlyCreto
+		if c.settlement != nil {
+			m.lacking[m.servedModel(c)] = true
+		}
 	}
 	f := Finding{RequestID: c.requestID, Call: c.id, Time: utc(c.start), Model: c.model(), Deployment: c.reservation.Deployment, Note: strings.Join(notes, ", ")}
 	if s := c.settlement; s != nil {
@@ -257,6 +272,9 @@ func (m *match) callDifferences(c *call, l *line) []string {
 	shape, p, u := m.lines.shapes[l.shape], m.lines.statement(l), usageOf(c.settlement.Quantities, c.settlement.Cost)
 	p.tokens = p.tokens || shape.failed
 	notes := p.differences(u, u, c.reservation.Currency, m.rounding[l.file].limit())
+	if !m.v1 && !p.tokens && !p.priced && u.prompt()+u.output > 0 {
+		notes = append(notes, "not compared: the line has neither tokens nor a cost")
+	}
 	// An ARN of a customer's own profile does not name the model.
 	named := shape.model != "" && !strings.Contains(shape.model, ":application-inference-profile/") && !strings.Contains(shape.model, ":provisioned-model/")
 	same := func(model string) bool { return m.keys.of(model) == m.keys.of(shape.model) }

@@ -23,6 +23,10 @@ type total struct {
 	usage
 	file, line int
 	lines      int64
+	service    string
+	skipped    bool  // a charge of a model service that cannot be compared
+	usd        int64 // the cost in USD, if it is in another currency
+	noUSD      bool  // some line does not state that
 }
 
 type totalTable map[totalKey]*total
@@ -34,26 +38,27 @@ func totalKeyOf(r *providerfile.Record) totalKey {
 func (t totalTable) add(file int, r *providerfile.Record) {
 	s, key := statementOf(r), totalKeyOf(r)
 	if t[key] == nil {
-		t[key] = &total{file: file, line: r.Line}
+		t[key] = &total{file: file, line: r.Line, service: r.Service, skipped: r.Skip != ""}
 	}
 	t[key].usage = t[key].plus(s.usage)
+	t[key].usd += r.USD
+	t[key].noUSD = t[key].noUSD || r.USD == 0 && r.Cost != 0
 	t[key].lines++
 }
 
 // merge adds another file's totals and counts the repeated lines. Of two versions of a total it
 // keeps the larger, which was exported later in the day.
-func (t totalTable) merge(file totalTable) (repeated uint64) {
+func (t totalTable) merge(file totalTable, skipped skipTable) {
 	size := func(n *total) int64 { return n.prompt() + n.output + max(n.cost, -n.cost) }
 	for key, next := range file {
-		old := t[key]
-		if old != nil {
-			repeated += uint64(min(old.lines, next.lines))
+		dropped := next
+		if old := t[key]; old == nil || size(next) > size(old) {
+			t[key], dropped = next, old
 		}
-		if old == nil || size(next) > size(old) {
-			t[key] = next
+		if dropped != nil {
+			skipped.add(skipRepeated, dropped.service, dropped.lines, statement{dropped.usage, key.columns})
 		}
 	}
-	return repeated
 }
 
 // span is a day, or a longer time for which a file has one total.
@@ -72,7 +77,9 @@ func (p *records) spanOf(key totalKey) span {
 func (p *records) spans() ([]span, error) {
 	files := map[span]int{}
 	for key, t := range p.totals {
-		files[p.spanOf(key)] = max(files[p.spanOf(key)], t.file)
+		if !t.skipped {
+			files[p.spanOf(key)] = max(files[p.spanOf(key)], t.file)
+		}
 	}
 	spans := slices.SortedFunc(maps.Keys(files), func(a, b span) int { return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.end, b.end)) })
 	for i := 1; i < len(spans); i++ {
@@ -94,12 +101,16 @@ type dayRow struct {
 	provider statement
 	first    *total // nil if the files lack the row
 	rounding int64  // of all lines' costs together
+	lines    uint64
+	usd      int64
+	noUSD    bool
 
 	// A provider can count a call that crosses midnight on either day, so its total can be anything
 	// from low to high.
 	creto, low, high usage
 	currency         string
 	open             int
+	calls            int64 // each is rounded to a billionth
 }
 
 func (m *match) byDay(events source) error {
@@ -108,10 +119,12 @@ func (m *match) byDay(events source) error {
 		return err
 	}
 	days, listed := map[span]map[string]*dayRow{}, map[string]bool{}
-	byModel := false
-	for key := range m.totals {
-		byModel = byModel || key.model != ""
+	byModel, allClaude := false, false
+	for key, t := range m.totals {
+		byModel = byModel || key.model != "" && !t.skipped
+		allClaude = allClaude || key.model == providerfile.AllClaude && !t.skipped
 	}
+	keyOf := func(model string) string { return m.dayKey(model, allClaude) }
 	row := func(s span, model string) *dayRow {
 		if !byModel { // the export has one total for all models
 			model = ""
@@ -119,7 +132,7 @@ func (m *match) byDay(events source) error {
 		if days[s] == nil {
 			days[s] = map[string]*dayRow{}
 		}
-		key := m.keys.of(model)
+		key := keyOf(model)
 		if days[s][key] == nil {
 			days[s][key] = &dayRow{model: model}
 		}
@@ -131,7 +144,11 @@ func (m *match) byDay(events source) error {
 	for _, key := range slices.SortedFunc(maps.Keys(m.totals), inOrder) {
 		t, s := m.totals[key], m.spanOf(key)
 		if s.end <= m.body.From || s.start >= m.body.To {
-			m.Counts.Outside += uint64(t.lines)
+			m.skipped.add(skipOutside, t.service, t.lines, statement{t.usage, key.columns})
+			continue
+		}
+		if t.skipped {
+			m.skipped.add(providerfile.SkipModelCharge, t.service+": "+key.item, t.lines, statement{t.usage, key.columns})
 			continue
 		}
 		if s.start < m.body.From || s.end > m.body.To {
@@ -144,9 +161,11 @@ func (m *match) byDay(events source) error {
 		r.provider = statement{r.provider.plus(p.usage), columns{
 			r.provider.tokens || p.tokens, r.provider.cache || p.cache, r.provider.priced || p.priced, cmp.Or(r.provider.currency, p.currency),
 		}}
-		if r.first, listed[m.keys.of(key.model)] = cmp.Or(r.first, t), true; p.priced {
+		if r.first, listed[keyOf(key.model)] = cmp.Or(r.first, t), true; p.priced {
 			r.rounding += t.lines * m.rounding[t.file].limit()
 		}
+		r.lines += uint64(t.lines)
+		r.usd, r.noUSD = r.usd+t.usd, r.noUSD || t.noUSD
 	}
 	spanAt := func(at int64) span {
 		if i, _ := slices.BinarySearchFunc(spans, at+1, func(s span, at int64) int { return cmp.Compare(s.end, at) }); i < len(spans) && spans[i].start <= at {
@@ -160,7 +179,7 @@ func (m *match) byDay(events source) error {
 		if !c.expected() || !starts && !m.inPeriod(c.end) {
 			return
 		}
-		m.see(c, listed[m.keys.of(c.model())] || !byModel && m.providers[""])
+		m.see(c, listed[keyOf(c.model())] || !byModel && m.providers[""])
 		first, last := spanAt(c.start), spanAt(c.end)
 		switch {
 		case !m.compares(c):
@@ -172,6 +191,7 @@ func (m *match) byDay(events source) error {
 				if starts {
 					r := row(first, model)
 					r.creto, r.high, r.currency = r.creto.plus(u), r.high.plus(u), c.reservation.Currency
+					r.calls++
 					if r.rounding++; first == last {
 						r.low = r.low.plus(u)
 					}
@@ -189,6 +209,38 @@ func (m *match) byDay(events source) error {
 	return err
 }
 
+// dayKey returns the key of the total that a model belongs to.
+func (m *match) dayKey(model string, allClaude bool) string {
+	switch {
+	case m.v1:
+		return m.keys.of(model)
+	case allClaude && strings.Contains(m.keys.of(model), providerfile.AllClaude):
+		return providerfile.AllClaude
+	}
+	return m.keys.of(unbilledSuffix.ReplaceAllString(model, ""))
+}
+
+// convertDay changes the provider's costs to USD if Creto's are. It reports whether all costs then
+// have one currency.
+func convertDay(rows map[string]*dayRow) bool {
+	currencies := map[string]bool{}
+	for _, r := range rows {
+		currencies[r.currency] = true
+	}
+	inUSD := currencies["USD"]
+	for _, r := range rows {
+		if p := &r.provider; inUSD && p.priced && p.currency != "USD" && p.currency != r.currency && !r.noUSD {
+			if r.usd > 0 && p.cost > r.usd { // the last digit of a yen is worth less than that of a dollar
+				r.rounding = r.rounding/(p.cost/r.usd) + r.calls + int64(r.lines)
+			}
+			p.cost, p.currency = r.usd, "USD"
+		}
+		currencies[r.provider.currency] = true
+	}
+	delete(currencies, "")
+	return len(currencies) <= 1
+}
+
 // byModel returns the usage of a call that has ended.
 func (c *call) byModel() map[string]usage {
 	s := c.settlement
@@ -204,6 +256,7 @@ func (c *call) byModel() map[string]usage {
 }
 
 func (m *match) compareDay(s span, rows map[string]*dayRow) {
+	oneCurrency := m.v1 || convertDay(rows)
 	// Providers bill web searches and the like without a model, but Creto adds them to the call. If
 	// they explain the day's cost, only tokens are compared by model.
 	var day dayRow
@@ -211,7 +264,7 @@ func (m *match) compareDay(s span, rows map[string]*dayRow) {
 		day.provider.cost, day.rounding = day.provider.cost+r.provider.cost, day.rounding+r.rounding
 		day.low, day.high = day.low.plus(r.low), day.high.plus(r.high)
 	}
-	explained := rows[""] != nil && day.provider.cost > day.low.cost-day.rounding && day.provider.cost < day.high.cost+day.rounding
+	explained := oneCurrency && rows[""] != nil && day.provider.cost > day.low.cost-day.rounding && day.provider.cost < day.high.cost+day.rounding
 	for _, key := range slices.Sorted(maps.Keys(rows)) {
 		r := rows[key]
 		p := r.provider
@@ -226,6 +279,7 @@ func (m *match) compareDay(s span, rows map[string]*dayRow) {
 			class = onlyCreto
 		case len(notes) == 0:
 			m.Matched++
+			m.Rows.Matched += r.lines
 			continue
 		case r.high == usage{} && r.open == 0:
 			class, notes, f.Creto = onlyProvider, nil, nil
@@ -235,6 +289,10 @@ func (m *match) compareDay(s span, rows map[string]*dayRow) {
 		}
 		if excess, ok := r.excess(); ok {
 			f.Gap = m.markGap(s, excess)
+		}
+		m.Rows.Listed += r.lines
+		if !m.v1 && p.currency != "" && r.currency != "" && p.currency != r.currency {
+			notes = append(notes, fmt.Sprintf("the bill is in %s and states no amount in %s", p.currency, r.currency))
 		}
 		if r.open > 0 {
 			notes = append(notes, fmt.Sprintf("calls that are not settled: %d", r.open))

@@ -4,16 +4,19 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/reconcile/providerfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -34,11 +37,47 @@ type File struct {
 	Format string `json:"format"`
 
 	digest nhi.Digest
+
+	// read sets these.
+	provider         string
+	pages, lastPages int
+	rows             int // counted by load
+}
+
+// companionFile matches what providers deliver with an export: manifests, permission checks, folder
+// markers, and the large bodies in Bedrock's hourly folders. AWS also has bills in a folder named data.
+var companionFile = regexp.MustCompile(`([/_-][Mm]anifest\.json|amazon-bedrock-logs-permission-check|` +
+	`aws-logs-write-test|aws-programmatic-access-test-object|/_SUCCESS|_\$folder\$|` +
+	`/(\d\d/data/[^/]+|data/[0-9a-f-]{36})_(input|output)[\w-]*\.(json|png|jpe?g|gif|webp|pdf|bin)(\.gz)?)$`)
+
+func isCompanion(f File) bool { return companionFile.MatchString("/" + filepath.ToSlash(f.Name)) }
+
+// checkManifest requires every part that a manifest of AWS or Azure lists, compressed or not.
+func checkManifest(name string, files []File) error {
+	var m struct {
+		DataFiles []string
+		Blobs     []struct{ BlobName string }
+	}
+	text, err := boundedfile.Read(name, 16<<20)
+	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &m) != nil {
+		return fileError("%s is not a readable manifest; download it again, or leave it out", name)
+	}
+	for _, blob := range m.Blobs {
+		m.DataFiles = append(m.DataFiles, blob.BlobName)
+	}
+	base := func(name string) string { return strings.TrimSuffix(filepath.Base(name), ".gz") }
+	for _, part := range m.DataFiles {
+		if !slices.ContainsFunc(files, func(f File) bool { return base(f.Name) == base(part) }) {
+			return fileError("%s lists the part %q, which is missing; download it, or leave out the manifest", name, part)
+		}
+	}
+	return nil
 }
 
 // listFiles hashes the files at paths and in directories below them. It orders them by digest and
-// drops copies, so that a result does not depend on their names or order.
-func listFiles(paths []string) (files []File, _ error) {
+// drops copies, so that a result does not depend on their names or order. If delivered, it
+// also drops companion files.
+func listFiles(paths []string, delivered bool) (files []File, dropped int, _ error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		switch {
@@ -57,22 +96,34 @@ func listFiles(paths []string) (files []File, _ error) {
 			})
 		}
 		if err != nil {
-			return nil, &FileError{err}
+			return nil, 0, &FileError{err}
 		}
 	}
+	found := len(files)
+	if delivered {
+		for _, f := range files {
+			if isCompanion(f) && strings.HasSuffix(strings.ToLower(f.Name), "manifest.json") {
+				if err := checkManifest(f.Name, files); err != nil {
+					return nil, 0, err
+				}
+			}
+		}
+		files = slices.DeleteFunc(files, isCompanion)
+	}
 	if len(files) == 0 {
-		return nil, fileError("%s has no files", strings.Join(paths, ", "))
+		return nil, 0, fileError("%s has no files with calls or charges", strings.Join(paths, ", "))
 	}
 	for i := range files {
 		f := &files[i]
 		var err error
 		if f.digest, err = copyFile(io.Discard, f.Name); err != nil {
-			return nil, &FileError{err}
+			return nil, 0, &FileError{err}
 		}
 		f.SHA256 = fmt.Sprintf("%x", f.digest[:])
 	}
 	slices.SortStableFunc(files, func(a, b File) int { return bytes.Compare(a.digest[:], b.digest[:]) })
-	return slices.CompactFunc(files, func(a, b File) bool { return a.digest == b.digest }), nil
+	files = slices.CompactFunc(files, func(a, b File) bool { return a.digest == b.digest })
+	return files, found - len(files), nil
 }
 
 // isClutter reports whether a file manager or a spreadsheet adds such a file to a directory.
@@ -109,14 +160,14 @@ func recordedDigests(files []File) (digests []nhi.Digest) {
 }
 
 // read passes each record to visit. It fails if the file changed after it was hashed.
-func (f *File) read(ctx context.Context, zone *time.Location, visit func(providerfile.Format, *providerfile.Record) error) error {
+func (f *File) read(ctx context.Context, zone *time.Location, v1 bool, visit func(providerfile.Format, *providerfile.Record) error) error {
 	in, err := os.Open(f.Name)
 	if err != nil {
 		return &FileError{err}
 	}
 	defer in.Close()
 	sum := sha256.New()
-	r, err := providerfile.Open(f.Name, io.TeeReader(in, sum), zone)
+	r, err := providerfile.Open(f.Name, io.TeeReader(in, sum), zone, v1)
 	if err != nil {
 		return &FileError{err}
 	}
@@ -126,6 +177,8 @@ func (f *File) read(ctx context.Context, zone *time.Location, visit func(provide
 			if _, err := io.Copy(sum, in); err != nil || nhi.Digest(sum.Sum(nil)) != f.digest {
 				return fileError("%s changed while it was read; try again when it is complete", f.Name)
 			}
+			f.provider = r.Format().Provider
+			f.pages, f.lastPages = r.Pages()
 			return nil
 		}
 		if err != nil {
@@ -136,4 +189,16 @@ func (f *File) read(ctx context.Context, zone *time.Location, visit func(provide
 		}
 	}
 	return ctx.Err()
+}
+
+// incompleteReports returns the formats of which the files have pages, but no last page.
+func incompleteReports(files []File) (formats []string) {
+	for _, f := range files {
+		// A page without entries does not show which report it belongs to.
+		ends := func(g File) bool { return g.lastPages > 0 && (g.Format == f.Format || f.rows == 0 || g.rows == 0) }
+		if f.pages > 0 && !slices.Contains(formats, f.Format) && !slices.ContainsFunc(files, ends) {
+			formats = append(formats, f.Format)
+		}
+	}
+	return formats
 }

@@ -39,7 +39,7 @@ func TestGaps(t *testing.T) {
 		"a day with less at the provider": {focusHeader + day(14, "0.00001"), "0 rows, map[], 0 unpriced, marks [0]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := must(load(t.Context(), writeFiles(t, tc.file), ""))
+			p := must(load(t.Context(), writeFiles(t, tc.file), "", false))
 			compare := func() (*match, *kind.ReconcileBody, string) {
 				b := &kind.ReconcileBody{LogSize: 1 << 40, From: midnight.UnixNano(), To: midnight.AddDate(0, 0, 3).UnixNano()}
 				var csv bytes.Buffer

@@ -55,11 +55,11 @@ type Job struct {
 // it still returns the result.
 func (j *Job) Run(ctx context.Context) (*Result, error) {
 	defer limitHeap()()
-	files, err := listFiles(j.Paths)
+	files, dropped, err := listFiles(j.Paths, true)
 	if err != nil {
 		return nil, err
 	}
-	p, err := load(ctx, files, j.TimeZone)
+	p, err := load(ctx, files, j.TimeZone, false)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,11 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	if gapsHidden && m.Counts.OnlyProvider+m.Counts.Different > 0 {
 		j.Warn("this role cannot read whether a restore lost calls of the period; ask an operator")
 	}
+	for _, format := range m.Incomplete {
+		j.Warn(fmt.Sprintf("the %s report lacks its last page: every page says that more follow; download the rest", format))
+	}
 	result := m.Result
+	result.SkippedFiles = dropped
 	result.Deployments = append([]string{}, b.Deployments...)
 	if j.CSV != nil {
 		if _, err := copyFile(j.CSV, findings.Name()); err != nil {
@@ -119,6 +123,13 @@ func (p *records) period(from, to int64) (_, _ int64, err error) {
 	spans, err := p.spans()
 	if len(spans) > 0 {
 		first, last = spans[0].start, spans[len(spans)-1].end
+	}
+	// The default period overlaps every skipped charge of a model service.
+	compared := span{first, last}
+	for key := range p.totals {
+		if s := p.spanOf(key); s.end <= compared.start || s.start >= compared.end {
+			first, last = min(first, s.start), max(last, s.end)
+		}
 	}
 	if from, to = cmp.Or(from, first), cmp.Or(to, last); err == nil && from >= to {
 		err = fileError("the files cover %s, which is outside the period", span{first, last})

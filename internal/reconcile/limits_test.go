@@ -28,7 +28,7 @@ func TestSmallGzipFileWithManyNames(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := load(t.Context(), writeFiles(t, file.String()), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := load(t.Context(), writeFiles(t, file.String()), "", false); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %.200v, want %q", err, c.want)
 		}
 	}

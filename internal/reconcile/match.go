@@ -5,11 +5,13 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/csv"
 	"fmt"
 	"io"
+	"maps"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -28,7 +30,9 @@ type records struct {
 	// The earliest and the latest time that a line covers. last is 0 without lines.
 	first, last int64
 	rounding    []rounding // by file
-	repeated    uint64
+	rows        uint64
+	unread      skipTable // the rows that no period compares
+	v1          bool      // follow the rules of packFormatV1
 	keys        modelKeys
 	kept        tally
 	gaps        []modelcall.Gap // of the log; they change nothing that is recorded
@@ -48,8 +52,8 @@ func limitHeap() (restore func()) {
 }
 
 // load reads all files. zone is an IANA name or empty.
-func load(ctx context.Context, files []File, zone string) (p *records, err error) {
-	p = &records{files: files, providers: map[string]bool{}, keys: modelKeys{}, totals: totalTable{}}
+func load(ctx context.Context, files []File, zone string, v1 bool) (p *records, err error) {
+	p = &records{files: files, providers: map[string]bool{}, keys: modelKeys{}, totals: totalTable{}, unread: skipTable{}, v1: v1}
 	p.kept.models = map[string]bool{}
 	if zone != "" {
 		if p.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" {
@@ -59,7 +63,14 @@ func load(ctx context.Context, files []File, zone string) (p *records, err error
 	for i := range files {
 		p.rounding = append(p.rounding, cent)
 		totals := totalTable{}
-		err := files[i].read(ctx, p.zone, func(format providerfile.Format, r *providerfile.Record) error {
+		err := files[i].read(ctx, p.zone, v1, func(format providerfile.Format, r *providerfile.Record) error {
+			p.rows++
+			files[i].rows++
+			r.Service = cmp.Or(r.Service, format.Name)
+			if r.Skip != "" && (r.Skip != providerfile.SkipModelCharge || v1) {
+				p.unread.add(r.Skip, r.Service, 1, statementOf(r))
+				return nil
+			}
 			if r.Start.Year() < 2000 || max(r.Start.Year(), r.End.Year()) > 2200 {
 				return fileError("%s line %d: the time %s is not between 2000 and 2200", files[i].Name, r.Line, r.Start.Format(time.RFC3339))
 			}
@@ -69,8 +80,10 @@ func load(ctx context.Context, files []File, zone string) (p *records, err error
 			if start := r.Start.UnixNano(); p.last == 0 || start < p.first {
 				p.first = start
 			}
-			p.providers[format.Provider] = true
-			p.rounding[i].include(r.Cost)
+			if r.Skip == "" {
+				p.providers[format.Provider] = true
+				p.rounding[i].include(r.Cost)
+			}
 			if format.PerCall {
 				p.last = max(p.last, r.Start.UnixNano())
 				return p.addLine(i, r)
@@ -82,7 +95,7 @@ func load(ctx context.Context, files []File, zone string) (p *records, err error
 		if err != nil {
 			return nil, err
 		}
-		p.repeated += p.totals.merge(totals)
+		p.totals.merge(totals, p.unread)
 		if p.daily() && p.lines.size > 0 {
 			return nil, fileError("%s cannot be compared together with the other files: reconcile single calls and daily totals separately", files[i].Name)
 		}
@@ -117,6 +130,10 @@ type match struct {
 	seen  map[string]*deployment
 	open  map[uint64]*openCall // the period's open calls
 	found map[string]bool      // the keys of the models that have a call with a line
+
+	skipped skipTable
+	// Whether the files have a call of a deployment's model, and whether they lack a settled one.
+	logged, lacking map[servedModel]bool
 }
 
 // compare matches the calls of b's period with the records, and writes the findings to w as CSV.
@@ -124,7 +141,9 @@ type match struct {
 func (p *records) compare(ctx context.Context, events source, b *kind.ReconcileBody, all bool, w io.Writer) (*match, error) {
 	sum := sha256.New()
 	m := &match{records: p, body: b, all: all, seen: map[string]*deployment{}, open: map[uint64]*openCall{}, found: map[string]bool{}}
-	m.Result = Result{From: utc(b.From), To: utc(b.To), Daily: p.daily(), Files: p.files, Counts: Counts{Repeated: p.repeated}}
+	m.Result = Result{From: utc(b.From), To: utc(b.To), Daily: p.daily(), Files: p.files, Rows: Rows{Total: p.rows}}
+	m.skipped, m.Incomplete = maps.Clone(p.unread), incompleteReports(p.files)
+	m.logged, m.lacking = map[servedModel]bool{}, map[servedModel]bool{}
 	m.Gaps = newGaps(p.gaps)
 	m.csv = csv.NewWriter(io.MultiWriter(w, sum))
 	err := m.csv.Write(findingColumns)
@@ -136,9 +155,11 @@ func (p *records) compare(ctx context.Context, events source, b *kind.ReconcileB
 	if err != nil {
 		return nil, err
 	}
+	m.countSkipped()
 	if err := m.finish(); err != nil {
 		return nil, fmt.Errorf("write the differences: %w", err)
 	}
+	b.Skipped = m.Rows.Skipped
 	b.Daily, b.Matched, b.Findings = m.Daily, m.Matched, nhi.Digest(sum.Sum(nil))
 	b.Different, b.OnlyProvider, b.OnlyCreto = m.Counts.Different, m.Counts.OnlyProvider, m.Counts.OnlyCreto
 	return m, nil

@@ -86,6 +86,11 @@ func logOf(n int, call func(int) testCall) source {
 	}
 }
 
+func filesAt(path string) []File {
+	files, _, err := listFiles([]string{path}, false)
+	return must(files, err)
+}
+
 func writeFiles(t testing.TB, texts ...string) []File {
 	dir := t.TempDir()
 	for i, text := range texts {
@@ -93,12 +98,12 @@ func writeFiles(t testing.TB, texts ...string) []File {
 			t.Fatal(err)
 		}
 	}
-	return must(listFiles([]string{dir}))
+	return filesAt(dir)
 }
 
 // run chooses the period and the deployments as the command does by default.
 func run(t *testing.T, calls []testCall, zone string, w io.Writer, texts ...string) (*match, error) {
-	p, err := load(t.Context(), writeFiles(t, texts...), zone)
+	p, err := load(t.Context(), writeFiles(t, texts...), zone, false)
 	if err != nil {
 		return nil, err
 	}

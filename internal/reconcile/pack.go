@@ -20,8 +20,11 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// PackFormat is the format of the packs that this release writes and verifies.
-const PackFormat = "creto-reconciliation/v1"
+// PackFormat is the format of the packs that this release writes.
+const PackFormat = "creto-reconciliation/v2"
+
+// packFormatV1 is verified by its own matching rules, under which a skipped row is never a finding.
+const packFormatV1 = "creto-reconciliation/v1"
 
 // The contents of a pack.
 const (
@@ -174,6 +177,9 @@ func (v *packVerifier) verify(ctx context.Context) (step string, _ error) {
 	}
 	repeated := *stated
 	m, err := p.compare(ctx, events, &repeated, false, io.Discard)
+	if stated.Skipped == 0 { // not recorded below feature level 6; conclude states the rows anyway
+		repeated.Skipped = 0
+	}
 	switch {
 	case err != nil:
 		return stepMatch, err
@@ -196,7 +202,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 		return 0, nil, nil, err
 	}
 	defer in.Close()
-	if err = json.NewDecoder(io.LimitReader(in, 1<<20)).Decode(&m); err == nil && m.Format != PackFormat {
+	if err = json.NewDecoder(io.LimitReader(in, 1<<20)).Decode(&m); err == nil && m.Format != PackFormat && m.Format != packFormatV1 {
 		err = fmt.Errorf("%w: %q", verify.ErrNewerVersion, m.Format)
 	}
 	if err == nil {
@@ -214,7 +220,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 	if err != nil {
 		return 0, nil, nil, err
 	}
-	files, err := listFiles([]string{filepath.Join(v.dir, providerDir)})
+	files, _, err := listFiles([]string{filepath.Join(v.dir, providerDir)}, false)
 	if err != nil {
 		return 0, nil, nil, err
 	}
@@ -227,7 +233,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 	if digest, err := copyFile(io.Discard, filepath.Join(v.dir, findingsFile)); err != nil || digest != b.Findings {
 		return 0, nil, nil, cmp.Or(err, fmt.Errorf("%s was changed", findingsFile))
 	}
-	p, err := load(ctx, files, b.TimeZone)
+	p, err := load(ctx, files, b.TimeZone, m.Format == packFormatV1)
 	return m.Entry, b, p, err
 }
 
@@ -240,6 +246,12 @@ func (v *packVerifier) conclude(e *Entry, m *match) {
 		fmt.Sprintf("reconciliation of %s for the deployments %q: %s", span{b.From, b.To}, b.Deployments, Summary(b)),
 		fmt.Sprintf("the provider's files are unchanged since %s recorded them at %s", e.Signer, utc(e.Time).Format(time.RFC3339)))
 	r.NotProved = append(r.NotProved, "that the provider wrote these files, or that they were complete and unchanged when they were recorded: providers do not sign them, so compare them with your own download")
+	for _, s := range m.Skipped {
+		r.NotProved = append(r.NotProved, fmt.Sprintf("anything about the skipped rows of %q (%s): %d, %s", s.Service, s.Reason, s.Rows, s.Amount()))
+	}
+	for _, format := range m.Incomplete {
+		r.NotProved = append(r.NotProved, "anything about the missing last page of the "+format+" report")
+	}
 	if b.Daily {
 		r.NotProved = append(r.NotProved, "anything about a single call: the files have daily totals")
 	}
@@ -250,5 +262,9 @@ func (v *packVerifier) conclude(e *Entry, m *match) {
 
 // Summary states a result on one line.
 func Summary(b *kind.ReconcileBody) string {
-	return fmt.Sprintf("%d matched, %d different, %d only at the provider, %d only in Creto", b.Matched, b.Different, b.OnlyProvider, b.OnlyCreto)
+	text := fmt.Sprintf("%d matched, %d different, %d only at the provider, %d only in Creto", b.Matched, b.Different, b.OnlyProvider, b.OnlyCreto)
+	if b.Skipped > 0 {
+		text += fmt.Sprintf("; rows skipped: %d", b.Skipped)
+	}
+	return text
 }

@@ -64,6 +64,13 @@ func (j *Job) resolve(ctx context.Context, m *match) (resolved uint64, _ error) 
 	return resolved, err
 }
 
+// servedModel is a deployment and the key of a model.
+type servedModel struct{ deployment, model string }
+
+func (m *match) servedModel(c *call) servedModel {
+	return servedModel{c.reservation.Deployment, m.keys.of(c.reservation.Model)}
+}
+
 // resolution returns how to settle a call, or why it must stay open.
 func (m *match) resolution(c *openCall, open *cretov1.OpenCall, complete bool) (r modelcall.Resolution, skip string) {
 	if silent := open.GetSilentNs(); silent > 0 && silent < int64(kind.CallAbandoned) {
@@ -83,12 +90,22 @@ func (m *match) resolution(c *openCall, open *cretov1.OpenCall, complete bool) (
 		}
 	}
 	switch {
+	case usageOf(open.GetReported(), 0) != usage{}:
+		return r, "the files have no usage for them, but the provider reported some to the gateway; use `creto inference resolve ID`"
 	case !complete:
 		return r, "the files have no usage for them; if the files have every call from --from to --to, pass --complete to settle them at zero"
 	case c.line == nil && c.end >= m.body.To:
 		return r, "they ran past the end of the period, so the provider's next file may have them"
 	case c.doubtful:
 		return r, "a line that matches no call has their model and time, and may be about them"
+	case c.line != nil: // the provider logged it without usage
+	case len(m.Incomplete) > 0:
+		return r, "the last page of the files is missing"
+	case m.lacking[m.servedModel(c.call)]:
+		return r, "the files also lack settled calls of their deployment and model, so they are not complete"
+	case !m.logged[m.servedModel(c.call)] && slices.ContainsFunc(m.files, func(f File) bool { return f.provider != "" }):
+		// The clouds log only some models, regions and endpoints.
+		return r, "the cloud's log has no call of their deployment and model, so it may not cover them; use `creto inference resolve ID`"
 	}
 	r.Reason = "reconciled: the provider's complete records have no usage for it"
 	return r, ""

@@ -28,6 +28,12 @@ type Result struct {
 	OnlyCreto    []Finding `json:"only_creto"`
 	Counts       Counts    `json:"counts"`
 
+	Rows         Rows      `json:"rows"`
+	Skipped      []Skipped `json:"skipped"`
+	SkippedFiles int       `json:"skipped_files"` // copies, manifests and the like
+	// Incomplete names the formats of the reports whose last page is missing.
+	Incomplete []string `json:"incomplete,omitempty"`
+
 	Gaps []Gap `json:"gaps,omitempty"` // that overlap the period
 
 	Resolved uint64 `json:"resolved"`

@@ -34,7 +34,7 @@ func BenchmarkMillionCalls(b *testing.B) {
 	})
 	defer limitHeap()()
 	for b.Loop() {
-		p := must(load(b.Context(), must(listFiles([]string{f.Name()})), ""))
+		p := must(load(b.Context(), filesAt(f.Name()), "", false))
 		body := &kind.ReconcileBody{From: midnight.UnixNano(), To: midnight.AddDate(0, 0, 1).UnixNano(), LogSize: 1 << 40}
 		if must(p.compare(b.Context(), log, body, true, io.Discard)); body.Different != n/10 || body.OnlyProvider != n/10 {
 			b.Fatal(Summary(body))

@@ -96,7 +96,9 @@ func amountText(units int64, currency string) string {
 var (
 	modelPrefix = regexp.MustCompile(`^(.*/)?([a-z-]+\.)*`)
 	modelSuffix = regexp.MustCompile(`(-latest|[-@]20\d\d-?\d\d-?\d\d|@default|[-@]00\d|-[01]\d[0-3]\d)?(-v\d+:\d+|-v1)?$`)
-	modelPart   = regexp.MustCompile(`[a-z]+|\d+`)
+	// unbilledSuffix matches the parts of a model's ID that bills leave out.
+	unbilledSuffix = regexp.MustCompile(`(?i)-(preview(-\d\d-\d+$)?|instruct|maas)\b`)
+	modelPart      = regexp.MustCompile(`[a-z]+|\d+`)
 )
 
 // modelKey is the same for the names that providers, clouds and bills give one model, such as

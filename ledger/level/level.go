@@ -126,4 +126,5 @@ const (
 	SCIMLinks     = V6 // SCIM follows a renamed person, and an admin's suspension outlasts a reactivation
 
 	HostedTools = V6 // a model call records the tools that its provider runs, and policies see them
+	SkippedRows = V6 // a reconciliation records how many rows it did not compare
 )

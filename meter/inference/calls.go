@@ -57,7 +57,7 @@ func (h Calls) Kinds() []ledger.Kind {
 		{Name: kind.CallProgress, Since: level.CallLeases, Class: ledger.Fact, Handler: h, Check: checkProgress},
 		{
 			Name: kind.CallReconcile, Since: level.Reconciliation, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true,
-			Tokens: true, TokensSince: level.ReadingRoles, Check: eventbody.Check(kind.DecodeReconcileBody),
+			Tokens: true, TokensSince: level.ReadingRoles, Check: eventbody.Check(kind.DecodeReconcileBody), Hold: atLevel,
 		},
 	}
 }

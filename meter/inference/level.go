@@ -18,6 +18,8 @@ var (
 	level4Reserve = firstFields[kind.CallReserveBody](17)
 	level4Settle  = firstFields[kind.CallSettleBody](16)
 	level5Reserve = firstFields[kind.CallReserveBody](18)
+
+	level5Reconcile = firstFields[kind.ReconcileBody](13)
 )
 
 func firstFields[T any](n int) reflect.Type {
@@ -29,6 +31,8 @@ func firstFields[T any](n int) reflect.Type {
 func checkLevel(v ledger.View, ev *nhi.Event) error {
 	var body reflect.Type
 	switch reserve := ev.Kind == kind.CallReserve; {
+	case ev.Kind == kind.CallReconcile && v.Active() < level.SkippedRows:
+		body = level5Reconcile
 	case v.Active() >= level.HostedTools, !reserve && v.Active() >= level.V5:
 		return nil
 	case v.Active() >= level.V5:

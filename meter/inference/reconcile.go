@@ -10,6 +10,9 @@ import (
 
 // reconcile accepts the record of a reconciliation. The event itself is the only state.
 func reconcile(v ledger.View, ev *ledger.Event) ledger.Decision {
+	if err := checkLevel(v, ev.Event); err != nil {
+		return meter.RefuseBody(err)
+	}
 	b, err := kind.DecodeReconcileBody(ev.Body)
 	if err != nil {
 		return meter.RefuseBody(err)

@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -8,9 +9,11 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -36,4 +39,17 @@ func TestLevel4KnowsNoReconciliation(t *testing.T) {
 	if r := w.reconcile(w.withRole("clerk", registry.Human, roles.Billing), 1); !errors.Is(r.Err, ledger.ErrUnknownKind) {
 		t.Errorf("got %v, want an unknown kind", r.Err)
 	}
+}
+
+func TestSkippedRowsNeedLevel6(t *testing.T) {
+	submit := func(w *world, body any) ledger.EventResult {
+		return w.Submit(w.Event(w.withRole("clerk", registry.Human, roles.Billing), kind.CallReconcile, body))[0]
+	}
+	body := kind.ReconcileBody{To: 1, Files: 1, Digests: []nhi.Digest{{1}}, Findings: nhi.Digest{2}, Skipped: 3}
+	want := meter.RefuseBody(&canon.Error{Code: canon.UnknownField}).Detail
+	if r := submit(newWorldAt(t, level.V5), body); r.Outcome != verify.OutcomeInvalid || !bytes.Equal(r.Detail, want) {
+		t.Errorf("got %s and %q at level 5, want %q", r.Outcome, r.Detail, want)
+	}
+	w := newWorldAt(t, level.SkippedRows)
+	w.Accepted(submit(w, body))
 }

@@ -35,6 +35,8 @@ type ReconcileBody struct {
 	OnlyProvider uint64     `cbor:"11,keyasint,omitempty"`
 	OnlyCreto    uint64     `cbor:"12,keyasint,omitempty"`
 	Findings     nhi.Digest `cbor:"13,keyasint"` // SHA-256 of the CSV file of the lines that do not match
+	// Skipped counts the rows that were not compared. It is always 0 below feature level 6.
+	Skipped uint64 `cbor:"14,keyasint,omitempty"`
 }
 
 // Encode returns the canonical body.

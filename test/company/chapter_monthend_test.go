@@ -79,6 +79,8 @@ func monthEnd(t *testing.T, c *company) {
 		t.Fatalf("want finance refused the log:\n%s", r)
 	}
 
+	skippedChargeFails(t, c, finance, auditor)
+
 	// Without this command, the cluster would archive the last events within an hour.
 	events := find(t, c.operator.authority.creto(t, "ledger", "archive"), `archived to index +([1-9]\d*)`)
 	c.evidence.verify(t, c.archive, "every event of tenant "+c.tenant+" before index "+events+" ")
@@ -91,10 +93,39 @@ func monthEnd(t *testing.T, c *company) {
 	total := provider.Dollars(billed["anthropic"] + billed["openai"])
 	c.evidence.verify(t, auditor.path("pack"), "model calls: "+total+" USD for the period's calls")
 
+	// The price book does not list this model yet, and the statement says so.
+	c.people["ada"].runClaude(t).claude(t, "Hello.", object{"model": provider.NewClaude}).wantAnswer(t)
+	checkBills(t, c, fault{})
+	exported = finance.try(t, "usage", "statement", "--from", from, "--to", to)
+	wantText(t, exported.stderr, "rows marked estimated_price")
+	estimated := sumCost(t, exported.stdout, "estimated_price")["true"]
+	if estimated == 0 || estimated != sumCost(t, exported.stdout, "model")[provider.NewClaude] {
+		t.Fatalf("want only the new model's price marked as estimated:\n%s", exported)
+	}
+	wantText(t, finance.browser.Get(t, c.console("/spend?"+query.Encode())).Body, ",agent_id,estimated_price")
+	find(t, statement, `(,agent_id)\r?\n`) // the earlier statement had no estimates
+
 	t.Run("the pack names who approved the force-push", func(t *testing.T) {
 		ben := c.people["ben"].id
 		find(t, readFile(t, auditor.path("pack/entries/approvals.csv")), ",approved,"+ben+",.*"+ben+": "+address("ben"))
 	})
+}
+
+// skippedChargeFails: a cloud's bill has a charge of a model service that names no model. The command,
+// the console and the auditor's pack all say that it was not compared.
+func skippedChargeFails(t *testing.T, c *company, finance, auditor *person) {
+	day := c.founded.UTC().Format(time.DateOnly) + "," + c.founded.UTC().AddDate(0, 0, 1).Format(time.DateOnly)
+	finance.write(t, "cloud.csv", "ChargePeriodStart,ChargePeriodEnd,BilledCost,BillingCurrency,ServiceName,ChargeDescription\n"+
+		day+",4100,USD,Vertex AI,Video generation\n"+day+",12,USD,Cloud Storage,Standard storage\n")
+	r := finance.try(t, "inference", "reconcile", "cloud.csv", "--fail-on-difference")
+	if r.code != 1 {
+		t.Fatalf("want the skipped charge to fail:\n%s", r)
+	}
+	find(t, r.stdout, `model_service +Vertex AI: Video generation +1 +(4100.00 USD)`)
+	find(t, r.stdout, `other_service +Cloud Storage +1 +(12.00 USD)`)
+	wantText(t, finance.browser.Get(t, c.console("/spend")).Body, "Rows skipped without a comparison: 2.")
+	auditor.creto(t, "inference", "reconcile", finance.path("cloud.csv"), "--pack", auditor.path("cloud"))
+	c.evidence.verify(t, auditor.path("cloud"), "1 only at the provider", "rows skipped: 2", "4100.00 USD")
 }
 
 // sumCost adds up a statement's cost, in billionths of a dollar, by the values of a column.

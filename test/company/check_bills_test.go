@@ -81,11 +81,15 @@ func (c *company) heldCalls(t *testing.T) (calls []ledgerCall) {
 
 // bills returns what the providers have billed, by request ID. It leaves out token counts, which are
 // free, and the gateway's own probes, which no budget pays for. Month end reconciles those. It also leaves out
-// the calls that a restore has lost.
+// the calls that a restore has lost. A model that the price book lacks counts at its fallback price,
+// which is twice what the provider bills.
 func (c *company) bills() map[string]billedCall {
 	bills := map[string]billedCall{}
 	for name, p := range c.providers {
 		for _, call := range p.Bill().Calls {
+			if call.Model == provider.NewClaude {
+				call.Cost *= 2
+			}
 			if call.Cost > 0 && !bytes.Contains(call.Body, []byte(`"Say OK."`)) {
 				bills[call.RequestID] = billedCall{call, name}
 			}

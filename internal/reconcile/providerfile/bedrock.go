@@ -47,7 +47,7 @@ var cloudWatchEvent = layout{
 	record: func(r *row) Record {
 		message := r.Text("message")
 		if strings.HasPrefix(message, "Permissions are correctly set") || strings.HasPrefix(message, "CWL CONTROL MESSAGE") {
-			return r.omit(errSkip)
+			return Record{Skip: SkipNoUsage}
 		}
 		o, ok := parseObject("", 0, message)
 		if !ok {
@@ -81,7 +81,7 @@ func (r *Reader) openCloudWatchExport(src io.Reader) {
 		}
 		text := strings.TrimSpace(lines.Text())
 		if text == "" {
-			return Record{}, errNoUsage
+			return Record{}, errNoEntry
 		}
 		_, message, _ := strings.Cut(text, " ")
 		o := object{r.name, line, map[string]string{"message": message}}

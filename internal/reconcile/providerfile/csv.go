@@ -58,6 +58,8 @@ func (r *Reader) openCSV(head string, src io.Reader) error {
 		return fmt.Errorf("%w; %s", err, supported)
 	}
 	r.format = l.Format
+	r.others = slices.DeleteFunc(rows.Others(), revisedColumn.MatchString)
+	slices.Sort(r.others)
 	r.read = func() (Record, error) {
 		next, err := rows.Next()
 		if err != nil {

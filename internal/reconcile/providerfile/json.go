@@ -156,8 +156,15 @@ func (j *jsonReader) nextObject() (object, error) {
 		switch {
 		case kind == '{' || kind == ']' && parent == '{': // an object, or the rest of a page
 			o := object{j.name, j.line(), map[string]string{}}
-			if atList, err := o.read(d, "", true); err != nil || kind == '{' && !atList {
+			atList, err := o.read(d, "", true)
+			if err != nil || kind == '{' && !atList {
 				return o, err
+			}
+			if kind == '{' {
+				j.pages++
+			}
+			if o.Text("has_more") == "true" || o.has("nextToken") || o.has("NextToken") {
+				j.continued++
 			}
 		case kind != '[' && kind != ']':
 			return object{}, j.errorf(j.line(), "found %s in place of a JSON object; use the file as the provider exported it", textfile.Quote(token.String()))
@@ -187,7 +194,7 @@ func (j *jsonReader) next() (Record, error) {
 		if j.records == 0 {
 			j.format = bucketLayout(o).Format
 		}
-		return Record{}, errNoUsage // the results follow
+		return Record{}, errNoEntry // the results follow
 	case o.has("error"):
 		return Record{}, j.errorf(o.line, "the file holds the API's error %s; download it again", textfile.Quote(o.Text("error")))
 	}

@@ -73,3 +73,34 @@ func azureModel(meter, description string) string {
 	}
 	return name
 }
+
+// AllClaude is the model of a charge in Claude Consumption Units, which covers every Claude model.
+const AllClaude = "claude"
+
+var (
+	claudeUnits = regexp.MustCompile(`consumption[ _-]?unit|(\b|_)ccus?\b|claude platform`)
+	// anyGemini matches the variants that geminiName does not list.
+	anyGemini = regexp.MustCompile(`(?i)gemini[ -](\d+(\.\d+)?[ -][a-z]+|embedding)`)
+	// meterOption matches a service tier, a deployment type or a context size after a model's name.
+	meterOption = regexp.MustCompile(`-(pp|priority|flex|std|gl|global|dz|data-zone|regional|(short|long)-context|cache|mantle)(-.*)?$`)
+	azureFamily = regexp.MustCompile(`(?i)azure (grok|deepseek|kimi)\b`)
+)
+
+func isClaudeUnits(text string) bool {
+	text = strings.ToLower(text)
+	return (strings.Contains(text, "claude") || strings.Contains(text, "anthropic")) && claudeUnits.MatchString(text)
+}
+
+// refineModel corrects the result of the functions above, which the first pack format needs unchanged.
+func refineModel(model, seller, meter, description string) string {
+	if isClaudeUnits(seller + " " + meter + " " + description) {
+		return AllClaude
+	}
+	if family := azureFamily.FindStringSubmatch(description); family != nil {
+		// The meter can have only the version.
+		if m := azureMeter.FindStringSubmatch(cmp.Or(meter, description)); m != nil && !strings.Contains(model, hyphenate(family[1])) {
+			model = hyphenate(family[1] + " " + m[1])
+		}
+	}
+	return meterOption.ReplaceAllString(cmp.Or(model, hyphenate(anyGemini.FindString(description))), "")
+}

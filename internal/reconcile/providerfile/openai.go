@@ -27,9 +27,11 @@ var openAIUsage = layout{
 		switch {
 		case r.Text("input_tokens")+r.Text("output_tokens") != "":
 		case r.Text("object") != "": // images, audio or storage
-			return r.omit(errSkip)
+			record.Skip, record.Model, record.Item = SkipModelCharge, r.value("model"), r.value("object")
+			record.Scope = r.scope(openAIUsageScope...)
+			return record
 		case r.Text("model")+r.Text("num_model_requests") == "":
-			return r.omit(errNoUsage)
+			return Record{Skip: SkipNoUsage}
 		}
 		record.Model, record.Caller, record.Scope = r.value("model"), r.value("api_key_id"), r.scope(openAIUsageScope...)
 		record.HasTokens, record.Output = true, r.count("output_tokens")
@@ -58,7 +60,7 @@ var openAICost = layout{
 	record: func(r *row) Record {
 		record := r.period("start_time", "end_time")
 		if r.Text("amount.value")+r.Text("line_item") == "" {
-			return r.omit(errNoUsage)
+			return Record{Skip: SkipNoUsage}
 		}
 		record.Item, record.Caller, record.Scope = r.value("line_item"), r.value("api_key_id"), r.scope(openAICostScope...)
 		record.HasCost, record.Cost, record.Currency = true, r.cost("amount.value", wholeUnits), cmp.Or(r.currency("amount.currency"), "USD")

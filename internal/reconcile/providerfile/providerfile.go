@@ -7,6 +7,7 @@ package providerfile
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -37,11 +38,25 @@ type Record struct {
 	HasCost  bool
 	Cost     int64  // in billionths, rounded half away from zero; negative for a credit
 	Currency string // in upper case; empty if the file does not say
+	USD      int64  // a Cost in another currency, in billionths of a dollar; 0 if the file does not say
+
+	Service string // of a cloud's bill
+	// Skip says why the entry cannot be compared. Except for SkipModelCharge, it then has no times.
+	Skip string
 
 	Failed bool // the provider logged an error and no usage
 	// Scope has the other columns that distinguish a total from those of its period and model.
 	Scope string
 }
+
+// The values of Record.Skip.
+const (
+	SkipModelCharge  = "model_service" // a charge of a model service that cannot be assigned to calls
+	SkipOtherService = "other_service"
+	SkipTax          = "tax"
+	SkipCredit       = "credit"
+	SkipNoUsage      = "no_usage"
+)
 
 // Format describes a kind of file.
 type Format struct {
@@ -59,11 +74,8 @@ const (
 	supported = "the other formats are Bedrock and Vertex AI logs, OpenAI and Anthropic usage and cost exports, and FOCUS"
 )
 
-// These mark entries that yield no record.
-var (
-	errSkip    = errors.New("the entry is not about models")
-	errNoUsage = errors.New("the period has no usage")
-)
+// errNoEntry marks a blank line, or the start of a list of entries.
+var errNoEntry = errors.New("not an entry")
 
 // A layout converts the entries of one format.
 type layout struct {
@@ -86,13 +98,17 @@ type Reader struct {
 	first   *Record // read by Open
 	err     error
 	records int
-	skipped int
+
+	v1        bool     // see Open
+	others    []string // the identifying columns of a CSV file that its layout does not name
+	pages     int      // of an API's response
+	continued int      // pages that announce another one
 }
 
 // Open detects the format of r, which can be compressed with gzip. Errors call the input name.
 // Times without an offset are in zone, unless the provider documents them as UTC. If zone is nil,
-// such a time is an error.
-func Open(name string, r io.Reader, zone *time.Location) (*Reader, error) {
+// such a time is an error. v1 reads a cloud's bill as the first format of evidence packs requires.
+func Open(name string, r io.Reader, zone *time.Location, v1 bool) (*Reader, error) {
 	src := bufio.NewReaderSize(r, headSize)
 	// A download can be compressed twice.
 	for range 2 {
@@ -116,7 +132,7 @@ func Open(name string, r io.Reader, zone *time.Location) (*Reader, error) {
 	if err != nil && len(head) == 0 {
 		return nil, err
 	}
-	reader := &Reader{name: name, zone: zone}
+	reader := &Reader{name: name, zone: zone, v1: v1}
 	switch text := strings.TrimSpace(string(head)); {
 	case jsonStart.MatchString(text):
 		reader.openJSON(src)
@@ -141,11 +157,10 @@ func Open(name string, r io.Reader, zone *time.Location) (*Reader, error) {
 // the record that Next returned last, or else of the first one.
 func (r *Reader) Format() Format { return r.format }
 
-// Skipped returns the number of entries so far that are not about model usage, such as the
-// charges for other services in a cloud's bill.
-func (r *Reader) Skipped() int { return r.skipped }
+// Pages returns how many pages of an API's response were read, and how many of them were last pages.
+func (r *Reader) Pages() (all, last int) { return r.pages, r.pages - r.continued }
 
-// Next returns the next record, or io.EOF after the last one.
+// Next returns the record of the next entry, also of a skipped one, or io.EOF after the last one.
 func (r *Reader) Next() (Record, error) {
 	if first := r.first; first != nil {
 		r.first = nil
@@ -155,9 +170,7 @@ func (r *Reader) Next() (Record, error) {
 		switch record, err := r.read(); err {
 		case nil:
 			return record, nil
-		case errSkip:
-			r.skipped++
-		case errNoUsage:
+		case errNoEntry:
 		default:
 			r.err = err
 		}
@@ -167,7 +180,7 @@ func (r *Reader) Next() (Record, error) {
 
 // convert returns the record of one entry.
 func (r *Reader) convert(l *layout, line int, c cells, has func(string) bool) (Record, error) {
-	entry := row{cells: c, has: has, zone: time.UTC, provider: l.Provider}
+	entry := row{cells: c, has: has, zone: time.UTC, provider: l.Provider, v1: r.v1, others: r.others}
 	if l.local {
 		entry.zone = r.zone
 	}
@@ -175,12 +188,16 @@ func (r *Reader) convert(l *layout, line int, c cells, has func(string) bool) (R
 	if entry.err != nil {
 		return Record{}, entry.err
 	}
+	record.Line = line
+	if record.Skip != "" {
+		r.format = cmp.Or(r.format, l.Format)
+		return record, nil
+	}
 	if r.records > 0 && l.Name != r.format.Name {
 		return Record{}, r.errorf(line, "found an entry of the %s format in a file of the %s format; save each in its own file", l.Name, r.format.Name)
 	}
 	r.format = Format{l.Name, l.PerCall, entry.provider}
 	r.records++
-	record.Line = line
 	return record, nil
 }
 

@@ -29,7 +29,7 @@ var (
 )
 
 func readAll(text string, zone *time.Location) (*Reader, []Record, error) {
-	r, err := Open("f", strings.NewReader(text), zone)
+	r, err := Open("f", strings.NewReader(text), zone, false)
 	var records []Record
 	for err == nil {
 		var record Record
@@ -42,6 +42,8 @@ func readAll(text string, zone *time.Location) (*Reader, []Record, error) {
 	}
 	return r, records, err
 }
+
+func isSkipped(r Record) bool { return r.Skip != "" }
 
 func fixture(t testing.TB, name string) string {
 	t.Helper()
@@ -117,7 +119,7 @@ func TestFormats(t *testing.T) {
 			with(tokens(call(2, "g-1", "gemini-2.5-pro"), 9, 2, 0, 0, 0), "12", ""),
 			tokens(call(3, "msg_vrtx_2", "claude-haiku-4-5"), 4, 5, 0, 0, 0),
 		}},
-		{"openai-usage.csv", openAIUsage.Format, 0, []Record{tokens(total(3, "gpt-5-2025-08-07", "key_1"), 1500, 700, 3000, 500, 0)}},
+		{"openai-usage.csv", openAIUsage.Format, 1, []Record{tokens(total(3, "gpt-5-2025-08-07", "key_1"), 1500, 700, 3000, 500, 0)}},
 		{"openai-usage.json", openAIUsage.Format, 1, []Record{
 			tokens(total(3, "gpt-5-2025-08-07", "key_1"), 1500, 700, 3000, 500, 0), tokens(total(3, "text-embedding-3-small", ""), 80, 0),
 		}},
@@ -137,9 +139,8 @@ func TestFormats(t *testing.T) {
 			with(charge(4, "", "web_search", 20_000_000), "", "gateway"),
 		}},
 		{"anthropic-cost.json", anthropicCostFormat, 0, []Record{charge(2, "claude-opus-4-1", "Opus input", 1_234_500_000)}},
-		{"focus-aws.csv", Format{Name: "FOCUS", Provider: "bedrock"}, 3, []Record{
+		{"focus-aws.csv", Format{Name: "FOCUS", Provider: "bedrock"}, 4, []Record{
 			charge(3, "claude-sonnet-4-5", "Million Input Tokens", 3_000_000_001), charge(4, "nova-pro", "Nova input", 800_000),
-			charge(7, "claude-sonnet-4-5", "Promotion", -500_000_000),
 		}},
 		{"focus-mixed.csv", Format{Name: "FOCUS", Provider: "vertex_ai"}, 2, []Record{
 			charge(2, "gpt-4o-1120", "Azure OpenAI - gpt 4o 1120 cached Inp glbl - US East", 1_500_000_000),
@@ -158,11 +159,13 @@ func TestFormats(t *testing.T) {
 				t.Errorf("%s, %s: %v", c.file, form, err)
 				continue
 			}
-			if diff := cmp.Diff(c.want, got, cmpopts.IgnoreFields(Record{}, "Scope")); diff != "" {
+			all := len(got)
+			got = slices.DeleteFunc(got, isSkipped)
+			if diff := cmp.Diff(c.want, got, cmpopts.IgnoreFields(Record{}, "Scope", "Service")); diff != "" {
 				t.Errorf("%s, %s (-want +got):\n%s", c.file, form, diff)
 			}
-			if r.Format() != c.format || r.Skipped() != c.skipped {
-				t.Errorf("%s, %s: got %+v and %d skipped, want %+v and %d", c.file, form, r.Format(), r.Skipped(), c.format, c.skipped)
+			if r.Format() != c.format || all-len(got) != c.skipped {
+				t.Errorf("%s, %s: got %+v and %d skipped, want %+v and %d", c.file, form, r.Format(), all-len(got), c.format, c.skipped)
 			}
 		}
 	}
@@ -171,7 +174,7 @@ func TestFormats(t *testing.T) {
 func TestScope(t *testing.T) {
 	_, fromCSV, _ := readAll(fixture(t, "openai-usage.csv"), nil)
 	_, fromAPI, _ := readAll(fixture(t, "openai-usage.json"), nil)
-	if got, want := fromCSV[0].Scope, fromAPI[0].Scope; got != want || !strings.Contains(got, "proj_1") {
+	if got, want := fromCSV[1].Scope, fromAPI[0].Scope; got != want || !strings.Contains(got, "proj_1") {
 		t.Errorf("got the scope %q from the dashboard and %q from the API, want the same with the project", got, want)
 	}
 	if _, hours, _ := readAll(fixture(t, "anthropic-usage.csv"), nil); hours[0].Scope == hours[1].Scope {
@@ -182,22 +185,28 @@ func TestScope(t *testing.T) {
 func TestModelsOfCharges(t *testing.T) {
 	const header = "BilledCost,BillingCurrency,ChargePeriodStart,ChargePeriodEnd,ServiceName,ChargeDescription,SkuMeter,ResourceId\n"
 	want := map[string]string{
-		"Claude 3.5 Sonnet v2 (Amazon Bedrock Edition),,,":                         "bedrock claude-3-5-sonnet",
-		"Claude\u00a0Opus\u00a04 (Amazon Bedrock Edition),,,":                      "bedrock claude-opus-4",
-		"Cohere Embed 4 (Amazon Bedrock Edition),,,":                               "bedrock cohere-embed-4",
-		"Amazon Bedrock,,,arn:aws:bedrock:us-east-1::foundation-model/meta.llama3": "bedrock meta.llama3",
-		"Azure AI Services,,text-embedding-3-small-glbl Tokens,":                   "azure text-embedding-3-small",
-		"Azure AI Services,Azure OpenAI - Code-Interpreter,,":                      "azure ",
-		"Foundry Models,Azure Grok Models,4.3 Inp Glbl Tokens,":                    "azure_ai ",
-		"Vertex AI,Gemini 2.5 Flash Image Input - Predictions,,":                   "vertex_ai gemini-2.5-flash",
-		"Vertex AI,Gemini 3.1 Flash Image Image Output - Predictions,,":            "vertex_ai gemini-3.1-flash-image",
-		"Gemini API,Generate content output token count gemini 2.5 pro,,":          "gemini gemini-2.5-pro",
+		"Claude 3.5 Sonnet v2 (Amazon Bedrock Edition),,,":                          "bedrock claude-3-5-sonnet",
+		"Claude\u00a0Opus\u00a04 (Amazon Bedrock Edition),,,":                       "bedrock claude-opus-4",
+		"Cohere Embed 4 (Amazon Bedrock Edition),,,":                                "bedrock cohere-embed-4",
+		"Amazon Bedrock,,,arn:aws:bedrock:us-east-1::foundation-model/meta.llama3":  "bedrock meta.llama3",
+		"Azure AI Services,,text-embedding-3-small-glbl Tokens,":                    "azure text-embedding-3-small",
+		"Azure AI Services,Azure OpenAI - Code-Interpreter,,":                       "azure ",
+		"Foundry Models,Azure Grok Models,4.3 Inp Glbl Tokens,":                     "azure_ai grok-4.3",
+		"Foundry Models,Azure Deepseek Models,V4 Pro Inp glbl Tokens,":              "azure_ai deepseek-v4-pro",
+		"Foundry Models,Azure OpenAI GPT5,5 mini pp cd Inp Gl 1M Tokens,":           "azure gpt-5-mini",
+		"Foundry Models,Azure OpenAI GPT5,5.4 pro inp Gl 1M Tokens,":                "azure gpt-5.4-pro",
+		"Foundry Models,Azure OpenAI,GPT 5.6 Sol short context cache writes input,": "azure gpt-5.6-sol",
+		"Claude Platform on AWS,Usage,,":                                            "anthropic claude",
+		"Vertex AI,Gemini 4 Carbon Global Text Output,,":                            "vertex_ai gemini-4-carbon",
+		"Vertex AI,Gemini 2.5 Flash Image Input - Predictions,,":                    "vertex_ai gemini-2.5-flash",
+		"Vertex AI,Gemini 3.1 Flash Image Image Output - Predictions,,":             "vertex_ai gemini-3.1-flash-image",
+		"Gemini API,Generate content output token count gemini 2.5 pro,,":           "gemini gemini-2.5-pro",
 	}
 	text, lines := header, slices.Sorted(maps.Keys(want))
 	for _, line := range lines {
 		text += "1,USD,2026-03-14,2026-03-15," + line + "\n"
 	}
-	r, err := Open("f", strings.NewReader(text), nil)
+	r, err := Open("f", strings.NewReader(text), nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +294,7 @@ func (e *endless) Read(p []byte) (int, error) {
 
 func TestReaderStreams(t *testing.T) {
 	entry := `{"modelId":"m","requestId":"r","timestamp":"2026-03-14T12:00:00Z","input":{"inputBodyJson":"` + strings.Repeat("x", 4000) + `"}},`
-	r, err := Open("f", io.MultiReader(strings.NewReader(`{"events":[`), &endless{text: entry}), nil)
+	r, err := Open("f", io.MultiReader(strings.NewReader(`{"events":[`), &endless{text: entry}), nil, false)
 	for i := 0; i < 8000 && err == nil; i++ {
 		_, err = r.Next()
 	}
@@ -295,7 +304,7 @@ func TestReaderStreams(t *testing.T) {
 	if runtime.KeepAlive(r); err != nil || memory.HeapAlloc > 8<<20 {
 		t.Errorf("got the error %v and %d bytes in use after 32 MB, want at most 8 MiB", err, memory.HeapAlloc)
 	}
-	_, err = Open("f", io.MultiReader(strings.NewReader(`{"modelId":"`), &endless{text: strings.Repeat("x", 4096)}), nil)
+	_, err = Open("f", io.MultiReader(strings.NewReader(`{"modelId":"`), &endless{text: strings.Repeat("x", 4096)}), nil, false)
 	if err == nil || !strings.Contains(err.Error(), "line 1: the entry is larger than") {
 		t.Errorf("got the error %v for an endless entry, want one about its size", err)
 	}
@@ -312,7 +321,7 @@ func FuzzReader(f *testing.F) {
 		if err != nil && !strings.HasPrefix(err.Error(), "f: ") {
 			t.Errorf("got the error %q, want one that names the file", err)
 		}
-		for _, c := range records {
+		for _, c := range slices.DeleteFunc(records, isSkipped) {
 			perCall := r.Format().PerCall
 			if c.Line < 1 || perCall != (c.RequestID != "") || !perCall && !c.End.After(c.Start) ||
 				max(c.Input, c.Output, c.CacheRead, c.CacheWrite, c.CacheWriteHour) >= 2<<countBits {

@@ -26,6 +26,8 @@ type row struct {
 	has      func(column string) bool
 	zone     *time.Location
 	provider string
+	v1       bool
+	others   []string
 	err      error
 }
 
@@ -42,12 +44,6 @@ func (r *row) check(err error) {
 }
 
 func (r *row) fail(column, format string, args ...any) { r.check(r.Errorf(column, format, args...)) }
-
-// omit leaves the entry out, with errSkip or errNoUsage, unless it has an error.
-func (r *row) omit(reason error) Record {
-	r.check(reason)
-	return Record{}
-}
 
 // text returns a cell that must not be empty. The copy lets a caller keep it without the whole row.
 func (r *row) text(column string) string {

@@ -37,6 +37,9 @@ model, input_tokens and output_tokens are compared call by call. OpenAI's and An
 cost exports and FOCUS files are compared by day and model, and cannot name a single call. A FILE
 can be a directory, and files can overlap.
 
+Rows that are not compared, such as tax, are counted as skipped, with their service and amount. A
+skipped charge of a model service is also listed as only at the provider.
+
 The finance, billing and auditor roles can compare. With a login that has the finance role, or a
 signing key (--as), the ledger also records the result and the files' digests in that person's name.
 --resolve needs the key of the tenant's authority or a tenant admin, and --pack a role that can
@@ -60,7 +63,7 @@ export the log, such as auditor.`,
 	f.BoolVar(&o.Complete, "complete", false, "declare that the files have every call from --from to --to, so that --resolve settles the others at zero")
 	f.StringVar(&o.csv, "csv", "", "write every line that does not match to this new file")
 	f.StringVar(&o.Pack, "pack", "", "write an evidence pack for creto verify to this new directory")
-	f.BoolVar(&o.fail, "fail-on-difference", false, "exit with 1 unless everything matches")
+	f.BoolVar(&o.fail, "fail-on-difference", false, "exit with 1 if anything differs, or a charge of a model service was skipped")
 	return c
 }
 
@@ -139,6 +142,10 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		env.Infof("warning: the ledger did not record this result; to record it, run `creto login --role finance` or pass --as KEYFILE")
 	case o.Pack != "":
 		env.Infof("pack written; check it with `creto verify %s --trust FILE`", cmdenv.ShellQuote(o.Pack))
+	}
+	if n := result.Rows.SkippedModel; o.fail && n > 0 {
+		return cmdenv.LocalError(fmt.Errorf("charges of a model service were not compared (rows: %d)", n),
+			"check the rows that are only at the provider; if they are not model calls, filter them out of the export")
 	}
 	if n := result.Counts; o.fail && n.Different+n.OnlyProvider+n.OnlyCreto > 0 {
 		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("the provider's records differ from the log")}

@@ -43,6 +43,7 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 	fmt.Fprintf(w, "period\t%s to %s\n", r.From.Format(time.RFC3339), r.To.Format(time.RFC3339))
 	fmt.Fprintf(w, "deployments\t%s\n", plain(cmp.Or(strings.Join(r.Deployments, ", "), "none with calls")))
 	fmt.Fprintf(w, "matched\t%d\ndifferent\t%d\nonly at the provider\t%d\nonly in Creto\t%d\n", r.Matched, n.Different, n.OnlyProvider, n.OnlyCreto)
+	fmt.Fprintf(w, "rows in the files\t%d: %d matched, %d listed, %d skipped\n", r.Rows.Total, r.Rows.Matched, r.Rows.Listed, r.Rows.Skipped)
 	for i := range r.Gaps {
 		g := &r.Gaps[i]
 		fmt.Fprintf(w, "gap of %s %d\t%s to %s\n", g.Cause, g.Entry, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339))
@@ -54,7 +55,7 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 	}{
 		{"calls resolved", r.Resolved}, {"repeated lines", n.Repeated}, {"lines outside the period", n.Outside},
 		{"failed requests without usage", n.Failed}, {"the gateway's own probes", n.Probes}, {"calls that ran past the end", n.Crossing},
-		{"calls to other deployments", n.OtherCalls}, {"recorded as entry", r.Entry},
+		{"skipped files", uint64(r.SkippedFiles)}, {"calls to other deployments", n.OtherCalls}, {"recorded as entry", r.Entry},
 	} {
 		if row.value > 0 {
 			fmt.Fprintf(w, "%s\t%d\n", row.name, row.value)
@@ -89,6 +90,12 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 		if list.count > shownFindings {
 			fmt.Fprintf(w, "and %d more; --csv FILE writes all\n", list.count-shownFindings)
 		}
+	}
+	if len(r.Skipped) > 0 {
+		fmt.Fprint(w, "\nSkipped:\nREASON\tSERVICE\tROWS\tAMOUNT\n")
+	}
+	for _, s := range r.Skipped {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", s.Reason, plain(s.Service), s.Rows, s.Amount())
 	}
 	return w.Flush()
 }
