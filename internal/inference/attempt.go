@@ -202,10 +202,10 @@ func (a *attempt) providerFailed() {
 	}
 }
 
-// awaitHeaders posts the request. A keep-alive during that wait fixes the caller's status at 200, so it
-// needs the recommended defaults.
+// awaitHeaders posts the request. A keep-alive during that wait fixes the caller's status at 200, so the
+// configuration must ask for it.
 func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, body []byte) (_ *http.Response, connected bool, _ error) {
-	if a.stream != nil && (a.target.recommended() || a.stream.hasStarted()) {
+	if a.stream != nil && (a.target.recommended() || a.g.config.EarlyKeepAlives || a.stream.hasStarted()) {
 		a.stream.startKeepAlives()
 		defer a.stream.stopKeepAlives()
 	}
@@ -386,8 +386,9 @@ func (a *attempt) lateError(status int, body []byte) *wire.Error {
 	if status/100 == 2 {
 		return permanent(http.StatusBadGateway, "upstream_error", "Deployment %q did not answer with a stream. Call it without streaming.", a.target.Name)
 	}
-	e := permanent(status, "upstream_error", "Deployment %q answered with status %d: %s",
-		a.target.Name, status, cmp.Or(platform.ErrorMessage(body), "it gave no reason."))
+	code, message := platform.ReadError(body) // clients act on codes such as context_length_exceeded
+	e := permanent(status, cmp.Or(code, "upstream_error"), "Deployment %q answered with status %d: %s",
+		a.target.Name, status, cmp.Or(message, "it gave no reason."))
 	e.Retry = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 	return e
 }

@@ -263,6 +263,20 @@ func TestNoEarlyStatusWithoutRecommendedDefaults(t *testing.T) {
 	h.awaitSettlements()
 }
 
+func TestEarlyKeepAlivesKeepTheProvidersErrorCode(t *testing.T) {
+	h := newSilentHarness(t)
+	h.config.EarlyKeepAlives = true
+	s := h.open(chatStreamCase("plain"))
+	h.answer(func(w http.ResponseWriter) {
+		http.Error(w, `{"error":{"code":"context_length_exceeded","message":"Too long"}}`, http.StatusBadRequest)
+	})
+	s.readAll()
+	if !strings.Contains(s.text, `"code":"context_length_exceeded"`) {
+		t.Errorf("got %q, want an error event with the provider's code", s.text)
+	}
+	h.awaitSettlements()
+}
+
 func TestFallbackAfterKeepAlive(t *testing.T) {
 	h, c := newSilentHarness(t), chatStreamCase("both")
 	s := h.open(c)

@@ -32,6 +32,7 @@ type Config struct {
 	Admission       string             `yaml:"admission"`
 	MaxRequestBytes int64              `yaml:"max_request_bytes"`
 	Wait            time.Duration      `yaml:"wait"`
+	EarlyKeepAlives bool               `yaml:"early_keep_alives"`
 	OTLPEndpoint    string             `yaml:"otlp_endpoint"`
 	Defaults        string             `yaml:"defaults"` // for every deployment
 	Deployments     []DeploymentConfig `yaml:"deployments"`

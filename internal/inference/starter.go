@@ -10,6 +10,7 @@ func StarterConfig(addresses []string) []byte {
 	list, _ := json.Marshal(addresses) // strings always encode
 	return fmt.Appendf(nil, `listen: %s
 data_dir: data
+early_keep_alives: true
 cluster:
   addresses: %s
   ca_file: ca.pem

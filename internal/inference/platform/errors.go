@@ -54,10 +54,10 @@ func errorMessage(o object) string {
 	return cmp.Or(o.child("error").text("message"), o.text("message"), o.text("Message"))
 }
 
-// ErrorMessage returns the text in the body of any provider's error, or "".
-func ErrorMessage(body []byte) string {
+// ReadError returns the text in the body of any provider's error, and OpenAI's code. Either can be "".
+func ReadError(body []byte) (code, message string) {
 	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
-	return errorMessage(o)
+	return o.child("error").text("code"), errorMessage(o)
 }
 
 // toMessagesError converts a platform's error. It keeps the text, from which Claude Code learns
