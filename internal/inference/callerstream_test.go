@@ -240,6 +240,7 @@ func TestKeepAlivesFillSilences(t *testing.T) {
 
 func TestNoEarlyStatusWithoutRecommendedDefaults(t *testing.T) {
 	h := newSilentHarness(t)
+	h.config.EarlyKeepAlives = false // as in a file of release 0.5
 	status := make(chan string, 1)
 	go func() {
 		resp, err := h.post(chatStreamCase("plain"))
@@ -265,7 +266,6 @@ func TestNoEarlyStatusWithoutRecommendedDefaults(t *testing.T) {
 
 func TestEarlyKeepAlivesKeepTheProvidersErrorCode(t *testing.T) {
 	h := newSilentHarness(t)
-	h.config.EarlyKeepAlives = true
 	s := h.open(chatStreamCase("plain"))
 	h.answer(func(w http.ResponseWriter) {
 		http.Error(w, `{"error":{"code":"context_length_exceeded","message":"Too long"}}`, http.StatusBadRequest)
