@@ -63,6 +63,8 @@ func TestRequiredHeaders(t *testing.T) {
 			wantError(t, err, nil, buckettest.Denial, "kms:GenerateDataKey", "kms_key")
 		}
 		wantUsable(t, open(t, url+"&"+parameters))
+		url = "s3://mock?endpoint=" + serve(t, &buckettest.Store{Require: headers, EveryStep: true})
+		wantUsable(t, open(t, url+"&"+parameters))
 	}
 }
 

@@ -1,19 +1,18 @@
 package node
 
 import (
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/lib/bucket/buckettest"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -82,22 +81,13 @@ func TestArchivingFailsWhileAnObjectIsMissing(t *testing.T) {
 
 func TestArchivingSucceedsWithoutListing(t *testing.T) {
 	lane.Integration(t)
-	var objects sync.Map
+	var objects buckettest.Store
 	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		data, stored := objects.Load(r.URL.Path)
-		switch {
-		case r.URL.Query().Has("object-lock"):
-			http.Error(w, "<Error><Code>ObjectLockConfigurationNotFoundError</Code></Error>", http.StatusNotFound)
-		case r.URL.Query().Has("prefix"):
-			http.Error(w, "<Error><Code>AccessDenied</Code><Message>No listing.</Message></Error>", http.StatusForbidden)
-		case r.Method == http.MethodPut:
-			body, _ := io.ReadAll(r.Body)
-			objects.Store(r.URL.Path, body)
-		case stored:
-			_, _ = w.Write(data.([]byte))
-		default:
-			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
+		if r.URL.Query().Has("prefix") {
+			buckettest.Refuse(w, http.StatusForbidden, "AccessDenied", "No listing.")
+			return
 		}
+		objects.ServeHTTP(w, r)
 	}))
 	t.Cleanup(store.Close)
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")

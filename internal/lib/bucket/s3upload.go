@@ -33,6 +33,8 @@ type multipart struct {
 	key   string
 	id    *string
 	parts []types.CompletedPart
+	// repeatHeaders is set once the store has denied a step without the URL's headers.
+	repeatHeaders bool
 }
 
 func (s *s3Store) upload(ctx context.Context, name string, r io.Reader) error {
@@ -57,13 +59,27 @@ func (m *multipart) step(ctx context.Context, do func(context.Context, *s3.Clien
 	if err != nil {
 		return err
 	}
-	switch err := do(ctx, client); {
+	err = do(ctx, client)
+	// S3 takes the headers only at the start of an upload, but MinIO applies a policy to every step.
+	if m.id != nil && !m.repeatHeaders && errorCode(err) == "AccessDenied" {
+		m.repeatHeaders = true
+		if again := do(ctx, client); httpStatus(again) != http.StatusBadRequest { // that is S3 refusing them
+			err = again
+		}
+	}
+	switch {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case httpStatus(err) == http.StatusPreconditionFailed:
 		return errExists
 	default:
 		return m.store.explain(err, "s3:PutObject"+writeAdvice)
+	}
+}
+
+func (m *multipart) addHeaders(o *s3.Options) {
+	if m.repeatHeaders {
+		m.store.addHeaders(o)
 	}
 }
 
@@ -103,7 +119,7 @@ func (m *multipart) add(ctx context.Context, client *s3.Client, data []byte) err
 		Bucket: &m.store.bucket, Key: &m.key, UploadId: m.id, PartNumber: number, Body: bytes.NewReader(data),
 	}
 	// The SDK would send a checksum in a trailer, which many stores reject.
-	out, err := client.UploadPart(ctx, in, func(o *s3.Options) {
+	out, err := client.UploadPart(ctx, in, m.addHeaders, func(o *s3.Options) {
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 	})
 	if err != nil {
@@ -117,7 +133,7 @@ func (m *multipart) complete(ctx context.Context, client *s3.Client) error {
 	_, err := client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 		Bucket: &m.store.bucket, Key: &m.key, UploadId: m.id, IfNoneMatch: aws.String("*"),
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: m.parts},
-	})
+	}, m.addHeaders)
 	return err
 }
 

@@ -54,7 +54,7 @@ func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string)
 	}
 	all = slices.DeleteFunc(all, func(e entry) bool { return !e.complete() })
 	if len(all) == 0 {
-		return "", "", fmt.Errorf("bucket %s %w in %s; check the URL", b, ErrNoBackup, ledgerDir(ledger))
+		return "", "", fmt.Errorf("bucket %s %w in %s; check the URL, and that `creto doctor` reports a backup", b, ErrNoBackup, ledgerDir(ledger))
 	}
 	newest := all[0]
 	// Keyrings expire oldest first, so this one was lost. An older one lacks the latest keys.

@@ -103,9 +103,9 @@ func (r *Report) checkRemoteBackup(n Node) {
 	case b.GetLastNs() == 0:
 		c.warn("run `creto doctor` again in a minute; the leader writes the first backup once there is a tenant", "%s: %s", url, newest)
 	case b.GetOnDataDisk():
-		c.ok("%s, on the leader's data disk: %s; %d are kept", url, newest, b.GetKeep())
+		c.ok("%s, on the leader's data disk: %s; up to %d are kept", url, newest, b.GetKeep())
 	default:
-		c.ok("%s: %s; %d are kept", url, newest, b.GetKeep())
+		c.ok("%s: %s; up to %d are kept", url, newest, b.GetKeep())
 	}
 	if count := b.GetOverdueKeyrings(); count > 0 {
 		r.check("keyring", "backup", Node{}).fail("let the nodes delete objects and their versions at the `backups` URL",

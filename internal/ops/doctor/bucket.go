@@ -17,7 +17,7 @@ func (c check) bucket(setting string, problem *string) {
 	case problem == nil:
 		c.skip("%s: the node is stopped, still trying the bucket, or too old to try it", setting)
 	case *problem != "":
-		c.warn("fix the cause in the message; the node tries again", "%s: %s", setting, *problem)
+		c.warn("fix the cause in the message; the node tries again within an hour, and when it restarts", "%s: %s", setting, *problem)
 	default:
 		c.ok("%s: writes, conditional writes and reads worked at the last check", setting)
 	}

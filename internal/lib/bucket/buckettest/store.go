@@ -15,6 +15,7 @@ const Denial = "explicit deny in a resource-based policy"
 // Store serves one bucket in path style. A multipart upload can have only one part.
 type Store struct {
 	Require    map[string]string // headers of requests that create an object; "" forbids one
+	EveryStep  bool              // require them in each step of a multipart upload, as MinIO does
 	Retention  string            // content of DefaultRetention
 	Overwrites bool              // ignore If-None-Match, as Garage and Google do
 
@@ -39,7 +40,7 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	_, key, _ := strings.Cut(r.URL.Path[1:], "/")
 	object, exists := s.objects[key]
-	creates := (r.Method == http.MethodPut || r.Method == http.MethodPost) && !query.Has("uploadId")
+	creates := (r.Method == http.MethodPut || r.Method == http.MethodPost) && (s.EveryStep || !query.Has("uploadId"))
 	for name, want := range s.Require {
 		if got := r.Header.Get(name); creates && got != want || !creates && got != "" {
 			Refuse(w, http.StatusForbidden, "AccessDenied", Denial)
