@@ -42,12 +42,12 @@ func (q *quote) fittedOutput(limit, remaining uint64, failures int) uint64 {
 	return max(uint64(tooHigh), 1)
 }
 
-// fitSearches lowers the limit on web searches until the call, with a short reply, holds at most half
-// of a remaining budget. It takes few steps, because another limit means a miss in the prompt cache.
+// fitSearches lowers the limit on web searches until the call, with a short reply, holds at most a
+// quarter of a remaining budget. It has few steps, because a new limit misses the prompt cache.
 func (b *book) fitSearches(t target, req *wire.Request, limits wire.Limits, q *quote, remaining uint64) (*quote, wire.Limits) {
 	for _, searches := range []uint64{5, 2} {
 		cost, err := q.cost(q.bounds.Input, min(q.bounds.Output, (q.bounds.Searches+1)*wire.MinOutput))
-		if q.bounds.Searches <= searches || err == nil && cost <= remaining/2 {
+		if q.bounds.Searches <= searches || err == nil && cost <= remaining/outputShare {
 			continue
 		}
 		fewer := limits

@@ -32,6 +32,9 @@ var providerHosts = map[string]string{
 
 var knownProviders = slices.Collect(maps.Values(providerHosts))
 
+// IsKnownProvider reports whether the gateway knows which models a provider serves.
+func IsKnownProvider(name string) bool { return slices.Contains(knownProviders, name) }
+
 // HostProvider returns the provider that the deployment's URL belongs to, or "".
 func (d *DeploymentConfig) HostProvider() string {
 	u, err := url.Parse(strings.ToLower(d.URL))
@@ -91,6 +94,8 @@ func (t target) maker() string {
 	switch name := strings.TrimPrefix(t.model, "models/"); {
 	case strings.Contains(name, "/"):
 		return ""
+	case t.atMaker && strings.Contains(name, "@"):
+		return "vertex_ai"
 	case strings.HasPrefix(name, "claude-"):
 		return "anthropic"
 	case strings.HasPrefix(name, "gemini-"):
@@ -117,7 +122,7 @@ func (b *book) ownership(t target) ownership {
 			return ownModel
 		}
 		return unknownModel
-	case !slices.Contains(knownProviders, t.provider), t.provider == "openrouter": // a proxy can serve any name
+	case !IsKnownProvider(t.provider), t.provider == "openrouter": // a proxy can serve any name
 		return unknownModel
 	case !t.atMaker && strings.HasPrefix(t.model, t.provider+"/"): // a proxy's spelling
 		return unknownModel

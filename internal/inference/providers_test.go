@@ -26,6 +26,7 @@ func vendorList(t *testing.T) ([]byte, *book) {
 			"litellm_provider": provider, "mode": "chat", "input_cost_per_token": 1e-5, "output_cost_per_token": 1e-5, "max_input_tokens": 200_000,
 		}
 	}
+	delete(list["command-r"], "max_input_tokens")
 	list["gpt-5"]["search_context_cost_per_query"] = 0.01
 	text, err := json.Marshal(list)
 	check(t, err)
@@ -70,6 +71,7 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 		{"anthropic openai", "command-r", "", ""},
 		{"anthropic openai", "magistral", "", ""},
 		{"anthropic openai", "groq/llama", "", ""},
+		{"anthropic openai", "claude-a@default", "", ""},
 		{"anthropic", "gpt-5", "", ""},
 		{"groq anthropic openai", "claude-a", "anthropic", "anthropic"},
 		{"anthropic openai groq", "llama", "groq", "groq"},

@@ -143,12 +143,14 @@ func restrictedError(t target, names []string) *wire.Error {
 // unboundedError names the setting that would admit a request, and what that setting leaves unresolved.
 func unboundedError(t target, req *wire.Request, limits wire.Limits) *wire.Error {
 	names := req.Bounds(limits).Unbounded
-	e := permanent(http.StatusBadRequest, "unbounded_request",
-		"The cost of %s has no upper bound. Remove it, or ask the gateway's operator to list it in allow_fields or to set an allowance for deployment %q.",
-		strings.Join(names, ", "), t.Name)
-	if limits.HostedSearch = true; len(req.Bounds(limits).Unbounded) == 0 {
-		e.Message += " For web search and tool search, the better setting is hosted_search: true."
+	fix := "list it in allow_fields or to set an allowance"
+	limits.HostedSearch = true
+	if len(req.Bounds(limits).Unbounded) == 0 {
+		fix = "set hosted_search: true"
 	}
+	e := permanent(http.StatusBadRequest, "unbounded_request",
+		"The cost of %s has no upper bound. Remove it, or ask the gateway's operator to %s for deployment %q.",
+		strings.Join(names, ", "), fix, t.Name)
 	if t.SearchTokens > 0 && slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "tools.web_search") }) {
 		e.Message += " Web search is accepted with max_uses (Messages) or max_tool_calls (Responses)."
 	}

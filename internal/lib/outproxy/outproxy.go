@@ -33,7 +33,7 @@ func route(proxy *url.URL, scheme string) string {
 	if strings.Contains(proxy.Path+proxy.RawQuery+proxy.Fragment, "@") { // Host can be part of the password
 		return "through the proxy in " + variable + ", whose URL is malformed; percent-encode its password, or add the host to NO_PROXY"
 	}
-	return fmt.Sprintf("through the proxy %s (%s); check the proxy, or add the host to NO_PROXY", proxy.Host, variable)
+	return fmt.Sprintf("through the proxy %s (%s); check the proxy and the server, or add the host to NO_PROXY", proxy.Host, variable)
 }
 
 // Transport is an [http.Transport] that sends requests with [RoundTrip].

@@ -58,12 +58,16 @@ func ModelLimits(text []byte, provider string) (map[string]Limits, error) {
 		}
 		for _, spelling := range spellings {
 			if m, _ := book.ModelTable.Lookup(provider, spelling); m != nil && byName[m.Names[0]] != (Limits{}) {
-				limits := byName[m.Names[0]]
-				if !strings.Contains(spelling, "/") {
-					limits.Provider = list[spelling].text("litellm_provider")
-				}
-				out[spelling] = limits
+				out[spelling] = byName[m.Names[0]]
 			}
+		}
+	}
+	if len(out) == 0 { // callers take that for a list without limits
+		return out, nil
+	}
+	for name, e := range list {
+		if provider := e.text("litellm_provider"); provider != "" && !strings.Contains(name, "/") {
+			out[name] = Limits{out[name].Input, out[name].Output, provider}
 		}
 	}
 	return out, nil

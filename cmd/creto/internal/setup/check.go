@@ -87,6 +87,9 @@ func (p *preflight) checkTenant(prices []byte) {
 	if err == nil && book.Effective.After(time.Now()) {
 		p.note(pricesKey(p.File), "the book applies only from %s", book.Effective.Format(time.RFC3339))
 	}
+	if err == nil {
+		p.noteProviderMistakes(book)
+	}
 	for i, team := range p.Teams {
 		for _, field := range [][2]string{{"budget", team.Budget}, {"member_budget", team.MemberBudget}} {
 			if b, bad := money.ParseBudget(field[1]); err == nil && bad == nil && b.Meter != kind.MoneyMeter(book.Currency) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/modelprice"
+	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -19,7 +20,7 @@ type ModelPrice struct {
 
 // priceProvider returns the provider under which the book has the entry's price. That keeps it apart
 // from other providers' prices for the same model.
-func (p *Provider) priceProvider() string { return cmp.Or(p.Provider, p.HostProvider(), p.Name) }
+func (p *Provider) priceProvider() string { return cmp.Or(p.Provider, p.Name) }
 
 func (p *Provider) priceName() string { return p.priceProvider() + "/" + p.Model }
 
@@ -32,10 +33,14 @@ func (f *File) validatePrice(i int) error {
 	_, badOutput := modelprice.ParsePerMillion(p.Price.Output)
 	badName := modelprice.CheckName(p.priceName())
 	conflicts := func(o Provider) bool { return o.Price != nil && o.priceName() == p.priceName() && *o.Price != *p.Price }
+	sharesProvider := func(o Provider) bool { return o.Price == nil && o.Model == p.Model && o.Provider == p.priceProvider() }
+	isVendor := inference.IsKnownProvider(p.priceProvider()) || inference.IsPlatform(p.priceProvider())
 	const amount = "write the price of a million tokens without a currency, such as 0.25 or 0"
 	return errors.Join(
 		f.require(p.Model != "", key, "a price is for one model; add model, and give each further model its own entry"),
 		f.require(p.Platform == "" && p.Credentials == "", key, "a cloud's prices depend on the region; put them in the prices file"),
+		f.require(!isVendor && !slices.ContainsFunc(f.Providers, sharesProvider), key,
+			"it would also apply to other calls to %s; set provider to a name of your own, such as in-house", p.priceProvider()),
 		f.require(badInput == nil, key+".input", amount),
 		f.require(badOutput == nil, key+".output", amount),
 		f.require(badName == nil, key, "%v", badName),
@@ -64,8 +69,11 @@ func (f *File) addProviderPrices(book *price.Book) (_ *price.Book, err error) {
 	return book, nil
 }
 
-// providerPrices describes the prices under providers, so that setup notices a change to them.
+// providerPrices describes what providers add to the prices, so that setup notices a change to it.
 func (f *File) providerPrices() (text string) {
+	if slices.ContainsFunc(f.Providers, func(p Provider) bool { return p.HostedSearch }) {
+		text = ", with search prices" // release 0.5 imported fewer of them
+	}
 	for _, p := range f.Providers {
 		if p.Price != nil {
 			text += fmt.Sprintf(", %s at %s and %s", p.priceName(), p.Price.Input, p.Price.Output)

@@ -7,7 +7,13 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/inference"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
 )
+
+// lowestLikelyPrice is 0.001 for a million tokens.
+var lowestLikelyPrice = price.MustParse("0.000000001")
 
 // Provider is a deployment of the gateway, as written and without defaults.
 type Provider struct {
@@ -54,6 +60,23 @@ func (s *Setup) checkRouting() error {
 		s.Log("warning: %v", err)
 	}
 	return nil
+}
+
+// noteProviderMistakes reports entries that are valid, but probably not what their author meant.
+func (p *preflight) noteProviderMistakes(book *price.Book) {
+	for i, d := range p.Providers {
+		key := fmt.Sprintf("providers[%d].", i)
+		rate, unpriced := money.UnitPrice(book, kind.TokensInput, map[string]string{kind.DimProvider: d.priceProvider(), kind.DimModel: d.Model})
+		switch {
+		case d.Platform != "" || d.Credentials != "" || d.HostProvider() != "" && d.Price == nil:
+		case d.Price != nil && rate.Sign() > 0 && rate.Cmp(lowestLikelyPrice) < 0:
+			p.note(key+"price.input", "this looks like the price of one token; write that of a million")
+		case d.Model != "" && unpriced != nil:
+			p.note(key+"model", "the file has no price for it; unless the cluster has one, add price: {input: N, output: N}")
+		case d.Model == "" && d.Provider != "" && len(p.Providers) > 1 && !inference.IsKnownProvider(d.Provider):
+			p.note(key+"provider", "Creto does not know this provider, so it gets the prompts for every model that no other entry serves; check the spelling")
+		}
+	}
 }
 
 // addDefaults completes the keys of a provider's entry for gateway.yaml.

@@ -67,14 +67,39 @@ func TestProviderPriceAppliesOnlyToItsEntry(t *testing.T) {
 	}
 }
 
+func TestLikelyProviderMistakes(t *testing.T) {
+	for fields, want := range map[string]string{
+		`model: m, price: {input: 2e-07, output: 6e-07}`: "price of one token",
+		`model: m`:                               "no price for it",
+		`provider: opnai`:                        "check the spelling",
+		`provider: openai`:                       "",
+		`model: m, price: {input: 0, output: 0}`: "",
+	} {
+		p := preflight{File: orPanic(loadProviders(t, `{name: a, url: "http://a", `+fields+`}, {name: b, url: "http://b"}`))}
+		p.checkTenant(provider.CodingPriceList())
+		if got := strings.Join(p.notes, ""); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", fields, got, want)
+		}
+	}
+}
+
+func TestOptingIntoSearchImportsThePricesAgain(t *testing.T) {
+	before := orPanic(loadProviders(t, `{name: a, url: "http://a"}`)).providerPrices()
+	after := orPanic(loadProviders(t, `{name: a, url: "http://a", hosted_search: true}`)).providerPrices()
+	if before != "" || after == "" {
+		t.Errorf("got %q and %q, want a change only for the second file", before, after)
+	}
+}
+
 func TestInvalidProviderPrices(t *testing.T) {
 	for fields, want := range map[string]string{
-		`price: {input: 1, output: 1}`:                            "add model",
-		`model: m, price: {input: 1}`:                             "price.output",
-		`model: m, price: {input: -1, output: 1}`:                 "price.input",
-		`model: m, price: {input: 1USD, output: 1}`:               "price.input",
-		`model: m, price: {input: 0,25, output: 1}`:               "line 1",
-		`model: m, platform: azure, price: {input: 1, output: 1}`: "prices file",
+		`price: {input: 1, output: 1}`:                             "add model",
+		`model: m, provider: openai, price: {input: 0, output: 0}`: "other calls to openai",
+		`model: m, price: {input: 1}`:                              "price.output",
+		`model: m, price: {input: -1, output: 1}`:                  "price.input",
+		`model: m, price: {input: 1USD, output: 1}`:                "price.input",
+		`model: m, price: {input: 0,25, output: 1}`:                "line 1",
+		`model: m, platform: azure, price: {input: 1, output: 1}`:  "prices file",
 		`model: m, price: {input: 1, output: 1}}, {name: b, provider: a, url: "http://b", model: m, price: {input: 2, output: 1}`: "another price",
 	} {
 		if _, err := loadProviders(t, `{name: a, url: "http://a", `+fields+`}`); err == nil || !strings.Contains(err.Error(), want) {
