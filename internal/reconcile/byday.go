@@ -46,7 +46,7 @@ func (t totalTable) add(file int, r *providerfile.Record) {
 	t[key].lines++
 }
 
-// merge adds another file's totals and counts the repeated lines. Of two versions of a total it
+// merge adds another export's totals and counts the repeated lines. Of two versions of a total it
 // keeps the larger, which was exported later in the day.
 func (t totalTable) merge(file totalTable, skipped skipTable) {
 	size := func(n *total) int64 { return n.prompt() + n.output + max(n.cost, -n.cost) }
@@ -98,6 +98,7 @@ func (s span) String() string {
 // dayRow has both sides' totals of one model and span.
 type dayRow struct {
 	model    string
+	item     string // names a charge without a model
 	provider statement
 	first    *total // nil if the files lack the row
 	rounding int64  // of all lines' costs together
@@ -125,16 +126,16 @@ func (m *match) byDay(events source) error {
 		allClaude = allClaude || key.model == providerfile.AllClaude && !t.skipped
 	}
 	keyOf := func(model string) string { return m.dayKey(model, allClaude) }
-	row := func(s span, model string) *dayRow {
+	row := func(s span, model, item string) *dayRow {
 		if !byModel { // the export has one total for all models
-			model = ""
+			model, item = "", ""
 		}
 		if days[s] == nil {
 			days[s] = map[string]*dayRow{}
 		}
-		key := keyOf(model)
+		key := keyOf(model) + item
 		if days[s][key] == nil {
-			days[s][key] = &dayRow{model: model}
+			days[s][key] = &dayRow{model: model, item: item}
 		}
 		return days[s][key]
 	}
@@ -154,7 +155,11 @@ func (m *match) byDay(events source) error {
 		if s.start < m.body.From || s.end > m.body.To {
 			return fileError("%s line %d is a total for %s, of which the period has only a part; choose whole days", m.files[t.file].Name, t.line, s)
 		}
-		r, p := row(s, key.model), statement{t.usage, key.columns}
+		var item string
+		if key.model == "" && !m.v1 {
+			item = t.service + ": " + cmp.Or(key.item, "no line item")
+		}
+		r, p := row(s, key.model, item), statement{t.usage, key.columns}
 		if r.provider.priced && p.priced && r.provider.currency != p.currency {
 			return fileError("%s line %d has %s, and another line for its day and model has %s", m.files[t.file].Name, t.line, p.currency, r.provider.currency)
 		}
@@ -185,11 +190,11 @@ func (m *match) byDay(events source) error {
 		case !m.compares(c):
 			m.Counts.OtherCalls++
 		case c.settlement == nil:
-			row(spanAt(max(c.start, m.body.From)), c.model()).open++
+			row(spanAt(max(c.start, m.body.From)), c.model(), "").open++
 		default:
 			for model, u := range c.byModel() {
 				if starts {
-					r := row(first, model)
+					r := row(first, model, "")
 					r.creto, r.high, r.currency = r.creto.plus(u), r.high.plus(u), c.reservation.Currency
 					r.calls++
 					if r.rounding++; first == last {
@@ -197,7 +202,7 @@ func (m *match) byDay(events source) error {
 					}
 				}
 				if first != last {
-					r := row(last, model)
+					r := row(last, model, "")
 					r.high, r.currency = r.high.plus(u), c.reservation.Currency
 				}
 			}
@@ -256,15 +261,20 @@ func (c *call) byModel() map[string]usage {
 }
 
 func (m *match) compareDay(s span, rows map[string]*dayRow) {
+	if !m.v1 {
+		joinSpellings(rows)
+	}
 	oneCurrency := m.v1 || convertDay(rows)
 	// Providers bill web searches and the like without a model, but Creto adds them to the call. If
 	// they explain the day's cost, only tokens are compared by model.
 	var day dayRow
+	fees := rows[""] != nil
 	for _, r := range rows {
+		fees = fees || r.item != ""
 		day.provider.cost, day.rounding = day.provider.cost+r.provider.cost, day.rounding+r.rounding
 		day.low, day.high = day.low.plus(r.low), day.high.plus(r.high)
 	}
-	explained := oneCurrency && rows[""] != nil && day.provider.cost > day.low.cost-day.rounding && day.provider.cost < day.high.cost+day.rounding
+	explained := oneCurrency && fees && day.provider.cost > day.low.cost-day.rounding && day.provider.cost < day.high.cost+day.rounding
 	for _, key := range slices.Sorted(maps.Keys(rows)) {
 		r := rows[key]
 		p := r.provider
@@ -293,6 +303,9 @@ func (m *match) compareDay(s span, rows map[string]*dayRow) {
 		m.Rows.Listed += r.lines
 		if !m.v1 && p.currency != "" && r.currency != "" && p.currency != r.currency {
 			notes = append(notes, fmt.Sprintf("the bill is in %s and states no amount in %s", p.currency, r.currency))
+		}
+		if !m.v1 && r.model == "" && r.first != nil {
+			notes = append(notes, cmp.Or(r.item, r.first.service+": all charges"))
 		}
 		if r.open > 0 {
 			notes = append(notes, fmt.Sprintf("calls that are not settled: %d", r.open))

@@ -2,9 +2,9 @@ package reconcile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/reconcile/providerfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -37,6 +36,9 @@ type File struct {
 	Format string `json:"format"`
 
 	digest nhi.Digest
+	// export is the same for the parts of one export, and 0 for a file that is not a part.
+	export       int
+	manifestRows int // 0 if no manifest states the file's rows
 
 	// read sets these.
 	provider         string
@@ -52,31 +54,9 @@ var companionFile = regexp.MustCompile(`([/_-][Mm]anifest\.json|amazon-bedrock-l
 
 func isCompanion(f File) bool { return companionFile.MatchString("/" + filepath.ToSlash(f.Name)) }
 
-// checkManifest requires every part that a manifest of AWS or Azure lists, compressed or not.
-func checkManifest(name string, files []File) error {
-	var m struct {
-		DataFiles []string
-		Blobs     []struct{ BlobName string }
-	}
-	text, err := boundedfile.Read(name, 16<<20)
-	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &m) != nil {
-		return fileError("%s is not a readable manifest; download it again, or leave it out", name)
-	}
-	for _, blob := range m.Blobs {
-		m.DataFiles = append(m.DataFiles, blob.BlobName)
-	}
-	base := func(name string) string { return strings.TrimSuffix(filepath.Base(name), ".gz") }
-	for _, part := range m.DataFiles {
-		if !slices.ContainsFunc(files, func(f File) bool { return base(f.Name) == base(part) }) {
-			return fileError("%s lists the part %q, which is missing; download it, or leave out the manifest", name, part)
-		}
-	}
-	return nil
-}
-
 // listFiles hashes the files at paths and in directories below them. It orders them by digest and
-// drops copies, so that a result does not depend on their names or order. If delivered, it
-// also drops companion files.
+// drops copies, so that a result does not depend on their order. If delivered, it also drops
+// companion files and groups the parts of each export.
 func listFiles(paths []string, delivered bool) (files []File, dropped int, _ error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -121,8 +101,14 @@ func listFiles(paths []string, delivered bool) (files []File, dropped int, _ err
 		}
 		f.SHA256 = fmt.Sprintf("%x", f.digest[:])
 	}
-	slices.SortStableFunc(files, func(a, b File) int { return bytes.Compare(a.digest[:], b.digest[:]) })
+	slices.SortStableFunc(files, func(a, b File) int {
+		// Of two copies, keep the one that a manifest describes.
+		return cmp.Or(bytes.Compare(a.digest[:], b.digest[:]), cmp.Compare(b.manifestRows, a.manifestRows))
+	})
 	files = slices.CompactFunc(files, func(a, b File) bool { return a.digest == b.digest })
+	if delivered {
+		numberExports(files)
+	}
 	return files, found - len(files), nil
 }
 

@@ -1,7 +1,8 @@
 // Package reconcile compares the model calls in a tenant's log with a provider's records.
 //
-// A result depends only on the files' contents, the log and the fields of the event that records
-// it. An evidence pack repeats it offline, so a change to any result needs a new pack format.
+// A result depends only on the files' contents, which of them are parts of one export, the log and
+// the fields of the event that records it. An evidence pack repeats it offline, so a change to any
+// result needs a new pack format.
 package reconcile
 
 import (
@@ -53,6 +54,9 @@ func limitHeap() (restore func()) {
 
 // load reads all files. zone is an IANA name or empty.
 func load(ctx context.Context, files []File, zone string, v1 bool) (p *records, err error) {
+	// The parts of an export are read in a row, and their totals add up like those of one file.
+	files = slices.SortedStableFunc(slices.Values(files), func(a, b File) int { return cmp.Compare(a.export, b.export) })
+	totals := totalTable{}
 	p = &records{files: files, providers: map[string]bool{}, keys: modelKeys{}, totals: totalTable{}, unread: skipTable{}, v1: v1}
 	p.kept.models = map[string]bool{}
 	if zone != "" {
@@ -62,7 +66,6 @@ func load(ctx context.Context, files []File, zone string, v1 bool) (p *records, 
 	}
 	for i := range files {
 		p.rounding = append(p.rounding, cent)
-		totals := totalTable{}
 		err := files[i].read(ctx, p.zone, v1, func(format providerfile.Format, r *providerfile.Record) error {
 			p.rows++
 			files[i].rows++
@@ -95,7 +98,14 @@ func load(ctx context.Context, files []File, zone string, v1 bool) (p *records, 
 		if err != nil {
 			return nil, err
 		}
-		p.totals.merge(totals, p.unread)
+		f := files[i]
+		if f.rows < f.manifestRows {
+			return nil, fileError("%s has %d rows, but its manifest states %d; download it again, or leave out the manifest", f.Name, f.rows, f.manifestRows)
+		}
+		if f.export == 0 || i+1 == len(files) || files[i+1].export != f.export {
+			p.totals.merge(totals, p.unread)
+			clear(totals)
+		}
 		if p.daily() && p.lines.size > 0 {
 			return nil, fileError("%s cannot be compared together with the other files: reconcile single calls and daily totals separately", files[i].Name)
 		}

@@ -302,6 +302,7 @@ func TestResolution(t *testing.T) {
 		{at: time.Hour, unresolved: true},
 		{id: "late", at: 24*time.Hour - time.Second, takes: time.Minute, unresolved: true},
 		{id: "empty", at: noon, unresolved: true},
+		{at: 20 * time.Hour, unresolved: true},
 	}, "", io.Discard, header+row("listed", "150,10,1")+row("unknown", "1,1,1")+row("empty", "0,0,0")))
 	reported := map[string]uint64{kind.TokensInput: 100, kind.TokensCacheRead: 50, kind.TokensReasoning: 1, "llm_web_searches": 2}
 	for _, tc := range []struct {
@@ -314,12 +315,13 @@ func TestResolution(t *testing.T) {
 		{10, false, &cretov1.OpenCall{Reported: reported}, "[{llm_tokens_cache_read 50} {llm_tokens_input 100} {llm_tokens_output 10} {llm_web_searches 2}]"},
 		{10, true, &cretov1.OpenCall{SilentNs: 1}, "may still settle"},
 		{20, false, nil, "pass --complete"},
-		{20, true, nil, "[]"},
+		{20, true, nil, "begun to answer"},
 		{30, true, nil, "may be about them"},
 		{40, true, nil, "[]"},
 		{50, true, nil, "ran past the end"},
 		{60, false, nil, "pass --complete"},
 		{60, true, nil, "[]"},
+		{70, true, nil, "after the files' last line"},
 	} {
 		r, got := m.resolution(m.open[tc.id], tc.open, tc.complete)
 		if got == "" {

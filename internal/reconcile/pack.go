@@ -42,6 +42,8 @@ type manifest struct {
 	Entry  uint64 `json:"entry,string"`
 	// Body repeats the entry's, so that verification reads the log once.
 	Body []byte `json:"body"`
+	// Exports has each File.export, in the order of the digests, because a pack can rename files.
+	Exports []int `json:"exports"`
 }
 
 // writePack creates the directory j.Pack, whole or not at all.
@@ -63,7 +65,11 @@ func (j *Job) writePack(ctx context.Context, e *Entry, files []File, findings st
 	if err != nil {
 		return err
 	}
-	text, err := json.MarshalIndent(manifest{PackFormat, e.Index, body}, "", "  ")
+	m := manifest{Format: PackFormat, Entry: e.Index, Body: body}
+	for _, f := range files {
+		m.Exports = append(m.Exports, f.export)
+	}
+	text, err := json.MarshalIndent(m, "", "  ")
 	if err := cmp.Or(err, os.WriteFile(filepath.Join(temp, manifestFile), text, 0o600), os.Mkdir(filepath.Join(temp, providerDir), 0o700)); err != nil {
 		return err
 	}
@@ -202,7 +208,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 		return 0, nil, nil, err
 	}
 	defer in.Close()
-	if err = json.NewDecoder(io.LimitReader(in, 1<<20)).Decode(&m); err == nil && m.Format != PackFormat && m.Format != packFormatV1 {
+	if err = json.NewDecoder(io.LimitReader(in, 16<<20)).Decode(&m); err == nil && m.Format != PackFormat && m.Format != packFormatV1 {
 		err = fmt.Errorf("%w: %q", verify.ErrNewerVersion, m.Format)
 	}
 	if err == nil {
@@ -232,6 +238,9 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 	}
 	if digest, err := copyFile(io.Discard, filepath.Join(v.dir, findingsFile)); err != nil || digest != b.Findings {
 		return 0, nil, nil, cmp.Or(err, fmt.Errorf("%s was changed", findingsFile))
+	}
+	for i := range min(len(files), len(m.Exports)) {
+		files[i].export = m.Exports[i]
 	}
 	p, err := load(ctx, files, b.TimeZone, m.Format == packFormatV1)
 	return m.Entry, b, p, err

@@ -106,6 +106,10 @@ func (m *match) resolution(c *openCall, open *cretov1.OpenCall, complete bool) (
 	case !m.logged[m.servedModel(c.call)] && slices.ContainsFunc(m.files, func(f File) bool { return f.provider != "" }):
 		// The clouds log only some models, regions and endpoints.
 		return r, "the cloud's log has no call of their deployment and model, so it may not cover them; use `creto inference resolve ID`"
+	case c.end > m.last:
+		return r, "they ended after the files' last line; export the files again, or use `creto inference resolve ID`"
+	case c.requestID != "":
+		return r, "the files lack them, but the provider had begun to answer; use `creto inference resolve ID`"
 	}
 	r.Reason = "reconciled: the provider's complete records have no usage for it"
 	return r, ""

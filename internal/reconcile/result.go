@@ -41,6 +41,25 @@ type Result struct {
 	Entry uint64 `json:"entry,omitempty,string"`
 }
 
+// Problems returns every reason why the result does not show that the files agree with the log.
+func (r *Result) Problems() (problems []string) {
+	if n := r.Counts; n.Different+n.OnlyProvider+n.OnlyCreto > 0 {
+		const text = "the provider's records differ from the log: %d different, %d only at the provider, %d only in Creto"
+		problems = append(problems, fmt.Sprintf(text, n.Different, n.OnlyProvider, n.OnlyCreto))
+	}
+	if n := r.Rows.SkippedModel; n > 0 {
+		const text = "charges of a model service were not compared (rows: %d); filter out those that are not model calls"
+		problems = append(problems, fmt.Sprintf(text, n))
+	}
+	for _, format := range r.Incomplete {
+		problems = append(problems, "the "+format+" report lacks its last page")
+	}
+	if r.Counts.Outside > 0 && r.Rows.Skipped == r.Rows.Total {
+		problems = append(problems, "the files have no row to compare in the period; check --from and --to")
+	}
+	return problems
+}
+
 // Counts has the full lengths of the lists of a Result, and what is in none of them.
 type Counts struct {
 	Different    uint64 `json:"different"`

@@ -78,6 +78,25 @@ func TestBills(t *testing.T) {
 		"euros are not dollars": {azure,
 			[]string{bill("", "0.00045,EUR"+onAzure, "0,EUR,Usage,Microsoft,Azure OpenAI,Tools")},
 			[]string{"matched 1", "different 03-14 gpt-5-mini cost, the bill is in EUR and states no amount in USD"}},
+		"Azure's exchange rate": {azure, []string{bill(",x_BillingExchangeRate", "0.00036,EUR"+onAzure+",0.8")}, []string{"matched 1"}},
+		"a rate from another currency": {azure,
+			[]string{bill(",x_BillingExchangeRate,x_PricingCurrency", "0.00036,EUR"+onAzure+",0.8,GBP")},
+			[]string{"matched 0", "different 03-14 gpt-5-mini cost, the bill is in EUR and states no amount in USD"}},
+		"prepaid calls": {azure,
+			[]string{bill(",EffectiveCost,x_BilledCostInUsd,x_EffectiveCostInUsd", "0,EUR"+onAzure+",0.00039,0,0.00045")},
+			[]string{"matched 1"}},
+		"prepaid usage without calls": {nil,
+			[]string{bill(",EffectiveCost", "0,USD"+onAzure+",70")},
+			[]string{"matched 0", "only_provider 03-14 gpt-5-mini"}},
+		"a correction hides nothing": {aws,
+			[]string{bill(",ChargeClass", "5.00045"+onBedrock+",", "-5"+onBedrock+",Correction")},
+			[]string{"matched 0", "different 03-14 claude-sonnet-4-5 cost", "1 credit -5.00 USD"}},
+		"model serving": {nil,
+			[]string{bill("", "7,USD,Usage,Microsoft,Databricks,Gemini Model Serving")},
+			[]string{"matched 0", "only_provider 03-14  not compared: Databricks: Gemini Model Serving", "1 model_service 7.00 USD"}},
+		"charges without a model": {[]testCall{{deployment: "openai", model: "o3"}},
+			[]string{costHeader + day14 + "0.00045,usd,o3\n" + day14 + "4,usd,file search\n" + day14 + "2,usd,\n"},
+			[]string{"matched 1", "only_provider 03-14  OpenAI cost: file search", "only_provider 03-14  OpenAI cost: no line item"}},
 		"a line without figures": {[]testCall{{id: "a", deployment: "bedrock"}},
 			[]string{bedrock("a", "", `"input":{}`)},
 			[]string{"matched 0", "different a not compared: the line has neither tokens nor a cost"}},
@@ -190,7 +209,7 @@ func TestCompanionFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range append(companions, exports...) {
 		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, fmt.Appendf(nil, `{"name":%q,"dataFiles":["s3://b/focus-00001.csv.gz"]}`, name), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, fmt.Appendf(nil, `{"name":%q}`, name), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -239,7 +258,7 @@ func TestResolveKeepsWhatFilesCannotShow(t *testing.T) {
 		{haiku, log, testCall{unused: true}, 0, "may not cover"},
 		{sonnet, `{"nextToken":"2","events":[` + log + "]}", testCall{unused: true}, 0, "last page"},
 	} {
-		m := must(run(t, []testCall{{id: "open", model: tc.model, unresolved: true}, {id: "a"}, tc.other}, "", io.Discard, tc.file))
+		m := must(run(t, []testCall{{model: tc.model, unresolved: true}, {id: "a"}, tc.other}, "", io.Discard, tc.file))
 		_, got := m.resolution(m.open[10], &cretov1.OpenCall{Reported: map[string]uint64{kind.TokensInput: tc.reported}}, true)
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("got the reason %q, want %q", got, tc.want)

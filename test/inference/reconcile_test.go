@@ -134,6 +134,10 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 		t.Errorf("got %v, want the billing role to be refused --resolve", err)
 	}
 
+	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve"); !strings.Contains(fmt.Sprint(err), "only a tenant admin") {
+		t.Errorf("got %v, want to be told who can resolve", err)
+	}
+
 	after := run(s.tenant, "--resolve", "--pack", "pack")
 	equal(t, "after --resolve", [4]uint64{after.Resolved, after.Matched, after.Counts.OnlyProvider, after.Counts.OnlyCreto}, [4]uint64{uint64(broken), uint64(calls + broken - 1), 7, 0})
 	if diff := cmp.Diff([]string{bill.Calls[doubled].RequestID}, ids(after.Different)); diff != "" {
@@ -164,12 +168,27 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 		writeFile(t, path, string(original))
 	}
 
-	// A stream that the provider's file lacks costs nothing only in a complete period.
-	_, _ = g.try(t.Context(), a, request{stream: true, script: "fail=drop"})
+	// Verification adds up an export's parts too.
+	const part = "ChargePeriodStart,ChargePeriodEnd,ServiceName,ChargeDescription,BillingCurrency,BilledCost\n" +
+		"2026-03-14,2026-03-15,Amazon Bedrock,Claude Haiku 4.5,USD,"
+	writeFile(t, s.path("part_0.csv"), part+"1")
+	writeFile(t, s.path("part_1.csv"), part+"2")
+	if out := s.run(t, "inference", "reconcile", "part_0.csv", "part_1.csv", "--pack", "parts"); !strings.Contains(out, "3.00 USD") {
+		t.Errorf("got %s, want the sum of both parts", out)
+	}
+	s.run(t, "verify", "parts", "--trust", "trust.txt")
+
+	// A call that the files lack costs nothing only if it got no answer and complete files cover it.
+	_, _ = g.try(t.Context(), a, request{script: "fail=drop"})
 	awaitUnresolved(1)
-	open := run(s.tenant, "--resolve")
+	writeFile(t, s.path("later.csv"), file[0]+"\nreq_later,"+start.Add(5*time.Hour).Format(time.RFC3339)+",other,1,1,0,0,1")
+	open := run(s.tenant, "later.csv", "--resolve")
 	equal(t, "without --complete", [2]uint64{open.Resolved, open.Counts.OnlyCreto}, [2]uint64{0, 1})
-	complete := run(s.tenant, "--resolve", "--complete")
+	// A direct call of the same model and time could be this one.
+	file = slices.DeleteFunc(file, func(line string) bool { return slices.Contains(direct, strings.Split(line, ",")[0]) })
+	writeFile(t, s.path("bill.csv"), strings.Join(file, "\n"))
+	equal(t, "resolved with an older file", run(s.tenant, "--resolve", "--complete").Resolved, 0)
+	complete := run(s.tenant, "later.csv", "--resolve", "--complete")
 	equal(t, "with --complete", [2]uint64{complete.Resolved, complete.Counts.OnlyCreto}, [2]uint64{1, 0})
 	spent, held, _ = s.budget(s.team, "total")
 	equal(t, "spent and held at the end", [2]int64{spent, held}, [2]int64{throughGateway, 0})

@@ -19,7 +19,8 @@ var (
 	focusMeters   = []string{"SkuMeter", "x_SkuMeterName", "x_UsageType"}
 	focusOptional = []string{
 		"ProviderName", "ServiceProviderName", "PublisherName", "ServiceSubcategory", "x_SkuMeterCategory",
-		"x_BilledCostInUsd", "x_CurrencyConversionRate",
+		"x_BilledCostInUsd", "x_CurrencyConversionRate", "x_BillingExchangeRate",
+		"EffectiveCost", "x_EffectiveCostInUsd", "PricingCurrency", "x_PricingCurrency",
 	}
 	// revisedColumn matches the columns that a later export of the same charge can change.
 	revisedColumn = regexp.MustCompile(`(?i)(cost|price|quantity|rate|amount|percent|savings)(inusd|date)?$|` +
@@ -48,6 +49,10 @@ func focusRecord(r *row) Record {
 	// An unreadable amount is an error only in a row that counts.
 	trial := *r
 	record.Cost, record.Currency = trial.cost("BilledCost", wholeUnits), trial.currency("BillingCurrency")
+	usdColumn := "x_BilledCostInUsd"
+	if record.Cost == 0 && r.provider != "" && r.value("EffectiveCost") != "" && !r.v1 { // prepaid usage
+		record.Cost, usdColumn = trial.cost("EffectiveCost", wholeUnits), "x_EffectiveCostInUsd"
+	}
 	record.HasCost = trial.err == nil
 
 	var calls bool
@@ -57,7 +62,7 @@ func focusRecord(r *row) Record {
 		record.Skip = SkipTax
 	case r.provider == "", !calls && azureTool.MatchString(service+" "+description):
 		record.Skip = SkipOtherService
-	case record.Cost < 0 && (!calls || category == "credit" && !r.v1): // it would hide usage of the same amount
+	case record.Cost < 0 && (!calls || !r.v1): // it would hide usage of the same amount
 		record.Skip = SkipCredit
 	case !calls && record.HasCost && record.Cost == 0:
 		record.Skip = SkipNoUsage
@@ -76,7 +81,7 @@ func focusRecord(r *row) Record {
 		return record
 	}
 	record.Scope += otherColumns(r)
-	record.USD = dollars(*r, &record)
+	record.USD = dollars(*r, &record, usdColumn)
 	// A monthly fee cannot be divided among days.
 	if (category == "purchase" || record.Model == AllClaude) && record.End.Sub(record.Start) > 25*time.Hour {
 		record.Skip = SkipModelCharge
@@ -119,16 +124,21 @@ func otherColumns(r *row) string {
 	return string(sum.Sum(nil)[:12])
 }
 
-// dollars returns Record.USD from Azure's amount or Google's exchange rate. It takes a copy of the
+// dollars returns Record.USD from Azure's amount or an exchange rate. It takes a copy of the
 // row, because a file need not have either.
-func dollars(r row, record *Record) int64 {
+func dollars(r row, record *Record, usdColumn string) int64 {
 	if record.Currency == "USD" {
 		return 0
 	}
-	if r.value("x_BilledCostInUsd") != "" {
-		return r.cost("x_BilledCostInUsd", wholeUnits)
+	if r.value(usdColumn) != "" {
+		return r.cost(usdColumn, wholeUnits)
 	}
 	rate := r.cost("x_CurrencyConversionRate", wholeUnits)
+	// Azure's rate converts from the currency of its prices, and is 1 if that is the bill's.
+	pricedIn := cmp.Or(r.value("x_PricingCurrency"), r.value("PricingCurrency"), "USD")
+	if azure := r.cost("x_BillingExchangeRate", wholeUnits); pricedIn == "USD" && azure != 1e9 {
+		rate = cmp.Or(rate, azure)
+	}
 	if rate <= 0 {
 		return 0
 	}
@@ -148,7 +158,7 @@ func marketplaceProvider(r *row, service, meter, description string) string {
 		return "azure_ai"
 	case claude:
 		return "anthropic"
-	case modelVendor.MatchString(seller + " " + strings.ToLower(meter)), tokenCharge.MatchString(description):
+	case modelVendor.MatchString(seller + " " + strings.ToLower(meter)), modelCharge.MatchString(meter + " " + description):
 		return otherVendor
 	}
 	return ""
@@ -158,7 +168,7 @@ var (
 	azureService = regexp.MustCompile(`azure openai|azure ai|foundry|cognitive services`)
 	azureTool    = regexp.MustCompile(`(?i)azure (ai|cognitive) search|translator|document intelligence|form recognizer`)
 	modelVendor  = regexp.MustCompile(`\b(anthropic|claude|openai|mistral|cohere|llama|deepseek|grok|qwen|ai21|generative ai)\b`)
-	tokenCharge  = regexp.MustCompile(`(?i)(in|out)put[ _-]?token`)
+	modelCharge  = regexp.MustCompile(`(?i)(in|out)put[ _-]?token|model[ _-]serving|foundation[ _-]model`)
 	openAIModel  = regexp.MustCompile(`^(gpt-|o\d|text-embedding)`)
 )
 

@@ -81,6 +81,8 @@ var (
 	claudeUnits = regexp.MustCompile(`consumption[ _-]?unit|(\b|_)ccus?\b|claude platform`)
 	// anyGemini matches the variants that geminiName does not list.
 	anyGemini = regexp.MustCompile(`(?i)gemini[ -](\d+(\.\d+)?[ -][a-z]+|embedding)`)
+	// sharedVersions matches one price for two versions, as in "Gemini 3.0 / 3.1 Pro".
+	sharedVersions = regexp.MustCompile(`(\d[\d.]*) ?/ ?(\d[\d.]*)`)
 	// meterOption matches a service tier, a deployment type or a context size after a model's name.
 	meterOption = regexp.MustCompile(`-(pp|priority|flex|std|gl|global|dz|data-zone|regional|(short|long)-context|cache|mantle)(-.*)?$`)
 	azureFamily = regexp.MustCompile(`(?i)azure (grok|deepseek|kimi)\b`)
@@ -95,6 +97,9 @@ func isClaudeUnits(text string) bool {
 func refineModel(model, seller, meter, description string) string {
 	if isClaudeUnits(seller + " " + meter + " " + description) {
 		return AllClaude
+	}
+	if m := sharedVersions.FindStringSubmatch(description); m != nil && model == "" {
+		model = strings.Replace(modelIn(strings.Replace(description, m[0], m[1], 1)), m[1], m[1]+"-or-"+m[2], 1)
 	}
 	if family := azureFamily.FindStringSubmatch(description); family != nil {
 		// The meter can have only the version.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,7 +64,7 @@ export the log, such as auditor.`,
 	f.BoolVar(&o.Complete, "complete", false, "declare that the files have every call from --from to --to, so that --resolve settles the others at zero")
 	f.StringVar(&o.csv, "csv", "", "write every line that does not match to this new file")
 	f.StringVar(&o.Pack, "pack", "", "write an evidence pack for creto verify to this new directory")
-	f.BoolVar(&o.fail, "fail-on-difference", false, "exit with 1 if anything differs, or a charge of a model service was skipped")
+	f.BoolVar(&o.fail, "fail-on-difference", false, "exit with 1 if anything differs or the comparison is incomplete")
 	return c
 }
 
@@ -100,6 +101,10 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		return cmdenv.UsageError(errors.New("a login reads only its own agent's calls, whatever your roles"),
 			"run `creto login --role finance`; at feature level 5, set CRETO_TOKEN_FILE to a token from `creto token create --role billing`")
 	}
+	if o.Resolve && !env.Settings.HasSigner(cmdenv.ByAuthority) {
+		return cmdenv.UsageError(errors.New("only a tenant admin or the tenant's authority can run --resolve"),
+			"ask one of them to run it with their key (--as KEYFILE), or leave out --resolve to compare")
+	}
 	o.Warn = func(message string) { env.Infof("warning: %s", message) }
 	var result *reconcile.Result
 	if o.csv != "" {
@@ -114,7 +119,7 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		}()
 		o.CSV = f
 	}
-	if o.Resolve || env.Settings.HasSigner(cmdenv.ByAuthority) {
+	if env.Settings.HasSigner(cmdenv.ByAuthority) {
 		err = cmdenv.ActUnbounded(ctx, env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) (err error) {
 			o.Client, o.Tenant, o.Signer = w.Client, w.Tenant(), w.Agent
 			result, err = o.Run(ctx)
@@ -143,12 +148,8 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 	case o.Pack != "":
 		env.Infof("pack written; check it with `creto verify %s --trust FILE`", cmdenv.ShellQuote(o.Pack))
 	}
-	if n := result.Rows.SkippedModel; o.fail && n > 0 {
-		return cmdenv.LocalError(fmt.Errorf("charges of a model service were not compared (rows: %d)", n),
-			"check the rows that are only at the provider; if they are not model calls, filter them out of the export")
-	}
-	if n := result.Counts; o.fail && n.Different+n.OnlyProvider+n.OnlyCreto > 0 {
-		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("the provider's records differ from the log")}
+	if problems := result.Problems(); o.fail && len(problems) > 0 {
+		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New(strings.Join(problems, "; "))}
 	}
 	return nil
 }
