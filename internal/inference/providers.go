@@ -94,8 +94,8 @@ func (t target) maker() string {
 	switch name := strings.TrimPrefix(t.model, "models/"); {
 	case strings.Contains(name, "/"):
 		return ""
-	case t.atMaker && strings.Contains(name, "@"):
-		return "vertex_ai"
+	case t.atMaker && strings.HasPrefix(name, "claude-") && strings.ContainsAny(name, "@:"):
+		return "a cloud"
 	case strings.HasPrefix(name, "claude-"):
 		return "anthropic"
 	case strings.HasPrefix(name, "gemini-"):

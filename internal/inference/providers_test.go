@@ -72,6 +72,7 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 		{"anthropic openai", "magistral", "", ""},
 		{"anthropic openai", "groq/llama", "", ""},
 		{"anthropic openai", "claude-a@default", "", ""},
+		{"anthropic openai", "claude-a-v1:0", "", ""},
 		{"anthropic", "gpt-5", "", ""},
 		{"groq anthropic openai", "claude-a", "anthropic", "anthropic"},
 		{"anthropic openai groq", "llama", "groq", "groq"},

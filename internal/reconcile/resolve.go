@@ -46,7 +46,7 @@ func (j *Job) resolve(ctx context.Context, m *match) (resolved uint64, _ error) 
 		if len(ids) > 5 {
 			ids = append(ids[:5:5], fmt.Sprintf("and %d more", len(ids)-5))
 		}
-		j.Warn(fmt.Sprintf("calls left unresolved (%s): %s", strings.Join(ids, ", "), reason))
+		j.Warn(fmt.Sprintf("calls left unresolved (IDs: %s): %s", strings.Join(ids, ", "), reason))
 	}
 	err := modelcall.Submit(ctx, j.Signer, plan)
 	for _, p := range plan {

@@ -6,7 +6,7 @@ import "math"
 type extent struct {
 	text         value
 	size, images uint64
-	searchSize   uint64 // bytes of earlier searches and their results
+	searchSize   uint64 // estimated tokens of earlier searches and their results
 	opaque       []opaque
 	tools        []string // whose definitions the provider inserts here
 	features     feature  // only those in extentFeatures

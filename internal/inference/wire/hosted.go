@@ -154,10 +154,10 @@ func (r *Request) hostedInput(b *Bounds, l Limits, prompt uint64) (tokens uint64
 }
 
 // searchHistory reads an earlier search or its result, whose size in tokens has no bound. With hosted
-// search, the estimate is its bytes and not the context window.
+// search, it counts as one token for two bytes, because results are in base64.
 func (p *parser) searchHistory(v value) {
 	p.features |= imageInput
-	p.current.searchSize += p.jsonSize(v)
+	p.current.searchSize += p.jsonSize(v)/2 + 1
 	for reference := range v.get("content").get("tool_references").elements() {
 		p.current.tools = append(p.current.tools, reference.get("tool_name").text())
 	}
