@@ -136,6 +136,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"docs", "README.md", "tools/site", ".github"}, []string{"test/docs/site_test.go"}},
 	{[]string{scripts + "*.txt", "test/compat/testdata/*/scripts.tar.gz"}, []string{"cmd/creto/released_test.go"}},
 	{[]string{"docs/runbooks"}, []string{"test/{deploy,ops}"}},
+	{[]string{"docs/operations/proxies.md"}, []string{"test/company/proxies_test.go"}},
 	{[]string{guides + "billing.md", "test/fakes/stripe"}, []string{"test/docs/billing_guide_test.go"}},
 	{[]string{guides + "clouds.md"}, []string{"test/docs/clouds_guide_test.go"}},
 	{[]string{guides + "deploy.md", "docs/reference/setup.md", "docs/operations"}, []string{"test/deploy", "test/docs/airgap_test.go"}},
