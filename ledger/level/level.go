@@ -127,4 +127,6 @@ const (
 
 	HostedTools = V6 // a model call records the tools that its provider runs, and policies see them
 	SkippedRows = V6 // a reconciliation records how many rows it did not compare
+
+	Runs = V6 // the ledger counts a run's calls and actions, and samples count transfers
 )

@@ -129,6 +129,15 @@ type SampleBody struct {
 	Omitted  uint64       `cbor:"6,keyasint,omitempty"` // denials that did not fit in Flows
 	End      End          `cbor:"7,keyasint,omitempty"` // set in the final sample
 	Message  string       `cbor:"8,keyasint,omitempty"` // explains End, in printable ASCII
+
+	Transfers Transfers `cbor:"9,keyasint,omitzero"` // feature level 6
+}
+
+// Transfers counts the bytes that passed between a sandbox and its client. They are not charged.
+type Transfers struct {
+	Uploaded   uint64 `cbor:"1,keyasint,omitempty"` // files and standard input
+	Downloaded uint64 `cbor:"2,keyasint,omitempty"` // files
+	Output     uint64 `cbor:"3,keyasint,omitempty"` // of commands
 }
 
 // Denials returns the number of egress denials in the sample.

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -41,6 +43,11 @@ type Hooks struct {
 	Flush func()
 	// IssueToken returns a new token for the model calls of the sandbox's agent.
 	IssueToken func(context.Context) ([]byte, error)
+
+	// Actions requests and reports the actions of a run, and ToolHook serves runspec.HookHost. Other
+	// sandboxes have neither.
+	Actions  *toolcheck.Checker
+	ToolHook http.Handler
 }
 
 // A Session is the network of one sandbox. It is safe for concurrent use.

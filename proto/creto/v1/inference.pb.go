@@ -675,8 +675,10 @@ type GetTokenResponse struct {
 	ToolRequests []uint64 `protobuf:"varint,7,rep,packed,name=tool_requests,json=toolRequests,proto3" json:"tool_requests,omitempty"`
 	// Log index of the conversation's last allowed or claimed action. 0 means none.
 	LastActionIndex uint64 `protobuf:"varint,8,opt,name=last_action_index,json=lastActionIndex,proto3" json:"last_action_index,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The ID of the run that the token was issued for. 0 means none.
+	Run           uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTokenResponse) Reset() {
@@ -765,6 +767,13 @@ func (x *GetTokenResponse) GetLastActionIndex() uint64 {
 	return 0
 }
 
+func (x *GetTokenResponse) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
 var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
@@ -845,7 +854,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"count_keys\x18\x04 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h\x10R\tcountKeys\x12.\n" +
 	"\n" +
 	"tool_calls\x18\x05 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h R\ttoolCalls\x12+\n" +
-	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xc0\x02\n" +
+	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xd2\x02\n" +
 	"\x10GetTokenResponse\x12%\n" +
 	"\x05token\x18\x01 \x01(\v2\x0f.creto.v1.TokenR\x05token\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12!\n" +
@@ -856,7 +865,8 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"supervised\x18\x06 \x01(\bR\n" +
 	"supervised\x12#\n" +
 	"\rtool_requests\x18\a \x03(\x04R\ftoolRequests\x12*\n" +
-	"\x11last_action_index\x18\b \x01(\x04R\x0flastActionIndexB\f\n" +
+	"\x11last_action_index\x18\b \x01(\x04R\x0flastActionIndex\x12\x10\n" +
+	"\x03run\x18\t \x01(\x04R\x03runB\f\n" +
 	"\n" +
 	"_remaining2\x9b\x01\n" +
 	"\x10InferenceService\x12D\n" +

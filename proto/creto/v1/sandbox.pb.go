@@ -742,7 +742,9 @@ type SandboxSession struct {
 	// Up to this much run time was not measured because the node failed. It is not charged.
 	UnmeasuredNs int64 `protobuf:"varint,14,opt,name=unmeasured_ns,json=unmeasuredNs,proto3" json:"unmeasured_ns,omitempty"`
 	// Number of the sandbox's egress denials.
-	Denials       uint64 `protobuf:"varint,15,opt,name=denials,proto3" json:"denials,omitempty"`
+	Denials uint64 `protobuf:"varint,15,opt,name=denials,proto3" json:"denials,omitempty"`
+	// Set if the sandbox is a run.
+	Run           *SandboxRun `protobuf:"bytes,16,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -882,6 +884,84 @@ func (x *SandboxSession) GetDenials() uint64 {
 	return 0
 }
 
+func (x *SandboxSession) GetRun() *SandboxRun {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+// SandboxRun counts the accepted events that were made with a run's tokens.
+type SandboxRun struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	ModelCalls uint64                 `protobuf:"varint,1,opt,name=model_calls,json=modelCalls,proto3" json:"model_calls,omitempty"`
+	// Commands, tool calls, pushes, and egress that needed approval.
+	Requests uint64 `protobuf:"varint,2,opt,name=requests,proto3" json:"requests,omitempty"`
+	Claims   uint64 `protobuf:"varint,3,opt,name=claims,proto3" json:"claims,omitempty"`
+	// SHA-256 of each token. Lists omit them.
+	TokenDigests  [][]byte `protobuf:"bytes,4,rep,name=token_digests,json=tokenDigests,proto3" json:"token_digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SandboxRun) Reset() {
+	*x = SandboxRun{}
+	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SandboxRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SandboxRun) ProtoMessage() {}
+
+func (x *SandboxRun) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SandboxRun.ProtoReflect.Descriptor instead.
+func (*SandboxRun) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SandboxRun) GetModelCalls() uint64 {
+	if x != nil {
+		return x.ModelCalls
+	}
+	return 0
+}
+
+func (x *SandboxRun) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *SandboxRun) GetClaims() uint64 {
+	if x != nil {
+		return x.Claims
+	}
+	return 0
+}
+
+func (x *SandboxRun) GetTokenDigests() [][]byte {
+	if x != nil {
+		return x.TokenDigests
+	}
+	return nil
+}
+
 type SandboxResources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Thousandths of a core.
@@ -896,7 +976,7 @@ type SandboxResources struct {
 
 func (x *SandboxResources) Reset() {
 	*x = SandboxResources{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +988,7 @@ func (x *SandboxResources) String() string {
 func (*SandboxResources) ProtoMessage() {}
 
 func (x *SandboxResources) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[8]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1001,7 @@ func (x *SandboxResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxResources.ProtoReflect.Descriptor instead.
 func (*SandboxResources) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SandboxResources) GetCpuMillis() uint64 {
@@ -963,7 +1043,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1055,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[9]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1068,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetSandboxRequest) GetTenant() []byte {
@@ -1022,7 +1102,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1114,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[10]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1127,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -1078,7 +1158,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1170,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[11]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1183,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListSandboxesRequest) GetTenant() []byte {
@@ -1152,7 +1232,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1244,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_proto_msgTypes[12]
+	mi := &file_creto_v1_sandbox_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1257,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_sandbox_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -1267,7 +1347,7 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\rmeasured_from\x18\x10 \x01(\tR\fmeasuredFrom\x12\x16\n" +
 	"\x06leases\x18\x11 \x03(\x04R\x06leases\x12\x16\n" +
 	"\x06reason\x18\x12 \x01(\tR\x06reason\x122\n" +
-	"\asession\x18\x13 \x01(\v2\x18.creto.v1.SandboxSessionR\asession\"\xf6\x03\n" +
+	"\asession\x18\x13 \x01(\v2\x18.creto.v1.SandboxSessionR\asession\"\x9e\x04\n" +
 	"\x0eSandboxSession\x128\n" +
 	"\tresources\x18\x01 \x01(\v2\x1a.creto.v1.SandboxResourcesR\tresources\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x18\n" +
@@ -1288,7 +1368,15 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"end_reason\x18\f \x01(\tR\tendReason\x12\x18\n" +
 	"\asamples\x18\r \x01(\x04R\asamples\x12#\n" +
 	"\runmeasured_ns\x18\x0e \x01(\x03R\funmeasuredNs\x12\x18\n" +
-	"\adenials\x18\x0f \x01(\x04R\adenials\"\x91\x01\n" +
+	"\adenials\x18\x0f \x01(\x04R\adenials\x12&\n" +
+	"\x03run\x18\x10 \x01(\v2\x14.creto.v1.SandboxRunR\x03run\"\x86\x01\n" +
+	"\n" +
+	"SandboxRun\x12\x1f\n" +
+	"\vmodel_calls\x18\x01 \x01(\x04R\n" +
+	"modelCalls\x12\x1a\n" +
+	"\brequests\x18\x02 \x01(\x04R\brequests\x12\x16\n" +
+	"\x06claims\x18\x03 \x01(\x04R\x06claims\x12#\n" +
+	"\rtoken_digests\x18\x04 \x03(\fR\ftokenDigests\"\x91\x01\n" +
 	"\x10SandboxResources\x12\x1d\n" +
 	"\n" +
 	"cpu_millis\x18\x01 \x01(\x04R\tcpuMillis\x12!\n" +
@@ -1334,7 +1422,7 @@ func file_creto_v1_sandbox_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_creto_v1_sandbox_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_creto_v1_sandbox_proto_goTypes = []any{
 	(*NodeMessage)(nil),           // 0: creto.v1.NodeMessage
 	(*NodeHello)(nil),             // 1: creto.v1.NodeHello
@@ -1344,39 +1432,41 @@ var file_creto_v1_sandbox_proto_goTypes = []any{
 	(*ReportAck)(nil),             // 5: creto.v1.ReportAck
 	(*Sandbox)(nil),               // 6: creto.v1.Sandbox
 	(*SandboxSession)(nil),        // 7: creto.v1.SandboxSession
-	(*SandboxResources)(nil),      // 8: creto.v1.SandboxResources
-	(*GetSandboxRequest)(nil),     // 9: creto.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),    // 10: creto.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),  // 11: creto.v1.ListSandboxesRequest
-	(*ListSandboxesResponse)(nil), // 12: creto.v1.ListSandboxesResponse
-	(*Quantity)(nil),              // 13: creto.v1.Quantity
-	(*ReadInfo)(nil),              // 14: creto.v1.ReadInfo
+	(*SandboxRun)(nil),            // 8: creto.v1.SandboxRun
+	(*SandboxResources)(nil),      // 9: creto.v1.SandboxResources
+	(*GetSandboxRequest)(nil),     // 10: creto.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),    // 11: creto.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),  // 12: creto.v1.ListSandboxesRequest
+	(*ListSandboxesResponse)(nil), // 13: creto.v1.ListSandboxesResponse
+	(*Quantity)(nil),              // 14: creto.v1.Quantity
+	(*ReadInfo)(nil),              // 15: creto.v1.ReadInfo
 }
 var file_creto_v1_sandbox_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.NodeMessage.hello:type_name -> creto.v1.NodeHello
 	2,  // 1: creto.v1.NodeMessage.report:type_name -> creto.v1.NodeReport
 	4,  // 2: creto.v1.ServerMessage.allocation:type_name -> creto.v1.Allocation
 	5,  // 3: creto.v1.ServerMessage.ack:type_name -> creto.v1.ReportAck
-	13, // 4: creto.v1.Sandbox.usage:type_name -> creto.v1.Quantity
+	14, // 4: creto.v1.Sandbox.usage:type_name -> creto.v1.Quantity
 	7,  // 5: creto.v1.Sandbox.session:type_name -> creto.v1.SandboxSession
-	8,  // 6: creto.v1.SandboxSession.resources:type_name -> creto.v1.SandboxResources
-	6,  // 7: creto.v1.GetSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	14, // 8: creto.v1.GetSandboxResponse.read:type_name -> creto.v1.ReadInfo
-	6,  // 9: creto.v1.ListSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
-	14, // 10: creto.v1.ListSandboxesResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 11: creto.v1.SandboxService.Connect:input_type -> creto.v1.NodeMessage
-	9,  // 12: creto.v1.SandboxService.GetSandbox:input_type -> creto.v1.GetSandboxRequest
-	11, // 13: creto.v1.SandboxService.ListSandboxes:input_type -> creto.v1.ListSandboxesRequest
-	9,  // 14: creto.v1.SandboxService.AwaitSandbox:input_type -> creto.v1.GetSandboxRequest
-	3,  // 15: creto.v1.SandboxService.Connect:output_type -> creto.v1.ServerMessage
-	10, // 16: creto.v1.SandboxService.GetSandbox:output_type -> creto.v1.GetSandboxResponse
-	12, // 17: creto.v1.SandboxService.ListSandboxes:output_type -> creto.v1.ListSandboxesResponse
-	10, // 18: creto.v1.SandboxService.AwaitSandbox:output_type -> creto.v1.GetSandboxResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	9,  // 6: creto.v1.SandboxSession.resources:type_name -> creto.v1.SandboxResources
+	8,  // 7: creto.v1.SandboxSession.run:type_name -> creto.v1.SandboxRun
+	6,  // 8: creto.v1.GetSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	15, // 9: creto.v1.GetSandboxResponse.read:type_name -> creto.v1.ReadInfo
+	6,  // 10: creto.v1.ListSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
+	15, // 11: creto.v1.ListSandboxesResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 12: creto.v1.SandboxService.Connect:input_type -> creto.v1.NodeMessage
+	10, // 13: creto.v1.SandboxService.GetSandbox:input_type -> creto.v1.GetSandboxRequest
+	12, // 14: creto.v1.SandboxService.ListSandboxes:input_type -> creto.v1.ListSandboxesRequest
+	10, // 15: creto.v1.SandboxService.AwaitSandbox:input_type -> creto.v1.GetSandboxRequest
+	3,  // 16: creto.v1.SandboxService.Connect:output_type -> creto.v1.ServerMessage
+	11, // 17: creto.v1.SandboxService.GetSandbox:output_type -> creto.v1.GetSandboxResponse
+	13, // 18: creto.v1.SandboxService.ListSandboxes:output_type -> creto.v1.ListSandboxesResponse
+	11, // 19: creto.v1.SandboxService.AwaitSandbox:output_type -> creto.v1.GetSandboxResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_sandbox_proto_init() }
@@ -1399,7 +1489,7 @@ func file_creto_v1_sandbox_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_proto_rawDesc), len(file_creto_v1_sandbox_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -46,6 +46,9 @@ type CreateSandboxRequest struct {
 	Network string `protobuf:"bytes,9,opt,name=network,proto3" json:"network,omitempty"`
 	// Names of the node's secrets that the sandbox may use.
 	Secrets []string `protobuf:"bytes,10,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	// The secret creto.run makes the sandbox a run; feature level 6. This is the coding agent whose hook
+	// the caller will install in it: claude, or empty. A supervised agent must name one.
+	HookClient string `protobuf:"bytes,11,opt,name=hook_client,json=hookClient,proto3" json:"hook_client,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -150,6 +153,13 @@ func (x *CreateSandboxRequest) GetSecrets() []string {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *CreateSandboxRequest) GetHookClient() string {
+	if x != nil {
+		return x.HookClient
+	}
+	return ""
 }
 
 func (x *CreateSandboxRequest) GetTenantText() string {
@@ -3529,7 +3539,7 @@ var File_creto_v1_sandbox_session_proto protoreflect.FileDescriptor
 
 const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\n" +
-	"\x1ecreto/v1/sandbox_session.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\x86\x04\n" +
+	"\x1ecreto/v1/sandbox_session.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xb0\x04\n" +
 	"\x14CreateSandboxRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\btemplate\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\btemplate\x121\n" +
@@ -3542,6 +3552,8 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\anetwork\x18\t \x01(\tB\a\xbaH\x04r\x02\x18\x10R\anetwork\x12(\n" +
 	"\asecrets\x18\n" +
 	" \x03(\tB\x0e\xbaH\v\x92\x01\b\x10\x10\"\x04r\x02\x18@R\asecrets\x12(\n" +
+	"\vhook_client\x18\v \x01(\tB\a\xbaH\x04r\x02\x18\x10R\n" +
+	"hookClient\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"D\n" +
 	"\x15CreateSandboxResponse\x12+\n" +
