@@ -153,7 +153,11 @@ func (c *Config) invalidSecret() string {
 
 func (c *Config) openImages(dir string) (*image.Store, error) {
 	limits := image.Limits{Bytes: int64(min(c.Images.MaxBytes, 1<<60)), Files: int(c.Images.MaxFiles), Layers: int(c.Images.MaxLayers)}
-	store, err := image.NewStore(image.Config{Dir: dir, Sources: c.Images.Sources, Limits: limits})
+	transport, err := c.Egress.ImageTransport()
+	if err != nil {
+		return nil, c.errorAt("egress", err.Error())
+	}
+	store, err := image.NewStore(image.Config{Dir: dir, Transport: transport, Sources: c.Images.Sources, Limits: limits})
 	if err != nil && len(c.Images.Registries) > 0 {
 		return nil, c.errorAt("images", err.Error())
 	}

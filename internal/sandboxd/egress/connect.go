@@ -57,6 +57,10 @@ func (s *Session) Connect(ctx context.Context, name string, port uint16, conn ne
 	defer context.AfterFunc(ctx, c.cancel)()
 	context.AfterFunc(c.ctx, func() { conn.Close() })
 	c.buffer = bufio.NewReaderSize(conn, bufferSize)
+	if s.isToolHook(c.endpoint) {
+		c.proxy(false)
+		return
+	}
 
 	if c.grant, c.refusal = s.authorize(c.ctx, c.question()); c.grant != nil {
 		c.flow = c.grant.rules.flow(c.question(), kind.FlowAllowed, c.grant.policies)
@@ -115,7 +119,7 @@ func (c *connection) serve() {
 	_ = c.SetReadDeadline(time.Time{})
 
 	hasSecrets := slices.ContainsFunc(c.session.secrets, func(l *lease) bool { return l.covers(c.endpoint) })
-	passTLS := p == protocolTLS && c.relayed.Load() && !hasSecrets
+	passTLS := p == protocolTLS && c.relayed.Load() && !hasSecrets && !c.session.isRun()
 	if passTLS && out == nil {
 		out = c.startRelay()
 	}

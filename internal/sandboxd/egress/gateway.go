@@ -24,6 +24,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/lib/pemfile"
 	"github.com/creto-systems/creto/internal/lib/publicaddr"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
@@ -47,6 +48,10 @@ type Settings struct {
 	CAFiles []string `yaml:"ca_files"`
 	// InferenceURL is the inference gateway's URL, with or without /v1.
 	InferenceURL string `yaml:"inference_url"`
+	// Proxy is the URL of an outbound HTTP proxy for egress and image pulls.
+	Proxy string `yaml:"proxy"`
+	// NoProxy lists the hosts that are reached directly, in the syntax of NO_PROXY.
+	NoProxy []string `yaml:"no_proxy"`
 
 	// Dir is the directory of relative file names.
 	Dir string `yaml:"-"`
@@ -68,6 +73,7 @@ type Gateway struct {
 	networks  []netip.Prefix
 	hosts     map[endpoint]netip.AddrPort // port 0 means every port in a key, and the same port in a value
 	inference *url.URL
+	outbound  *outproxy.Proxy
 	roots     []byte // PEM
 	pool      func() *x509.CertPool
 }
@@ -90,7 +96,11 @@ func New(cfg Config) (*Gateway, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
 	}
-	g := &Gateway{cfg: cfg, hosts: map[endpoint]netip.AddrPort{}, roots: hostRoots()}
+	outbound, err := outproxy.Parse("egress", cfg.Proxy, cfg.NoProxy)
+	if err != nil {
+		return nil, err
+	}
+	g := &Gateway{cfg: cfg, outbound: outbound, hosts: map[endpoint]netip.AddrPort{}, roots: hostRoots()}
 	for _, text := range cfg.AllowNetworks {
 		network, err := netip.ParsePrefix(text)
 		if err != nil {
@@ -202,8 +212,11 @@ func (g *Gateway) mapping(to endpoint) (netip.AddrPort, bool) {
 }
 
 // dial resolves a name once and connects to an address that it has checked, so that a second DNS
-// answer cannot redirect it. Its messages reveal nothing about the node's network.
+// answer cannot redirect it. Its messages reveal nothing about the node's network but its proxy.
 func (g *Gateway) dial(ctx context.Context, to endpoint) (net.Conn, *refusal) {
+	if g.proxied(to) {
+		return g.dialProxy(ctx, to, true)
+	}
 	var addresses []netip.AddrPort
 	if address, ok := g.mapping(to); ok {
 		addresses = append(addresses, address)

@@ -37,14 +37,15 @@ type rules struct {
 	assignment *kind.Assignment
 	facts      *cretov1.SandboxAssignment
 	guards     []*authz.Guard
-	inference  bool // the node has an inference gateway
+	gateway    *Gateway
+	run        bool
 	// approved maps an endpoint to the soft policies that its approval satisfies. It is shared by
 	// successive rules with the same soft policies.
 	approved *sync.Map
 }
 
 func (s *Session) newRules(p *Policy, facts *cretov1.SandboxAssignment, old *rules) *rules {
-	r := &rules{assignment: s.assignment, facts: proto.CloneOf(facts), inference: s.gateway.inference != nil, approved: new(sync.Map)}
+	r := &rules{assignment: s.assignment, facts: proto.CloneOf(facts), gateway: s.gateway, run: s.isRun(), approved: new(sync.Map)}
 	if p != nil {
 		r.Policy = *p
 	}
@@ -141,12 +142,14 @@ func (r *rules) request(q question) *authz.Request {
 func (r *rules) decide(q question, satisfied []string) ([]string, *refusal) {
 	if q.action != kind.ActionSecret {
 		switch network := r.assignment.Network; {
-		case q.host == InferenceHost && network != kind.NetworkNone && r.inference && (q.port == 80 || q.action == kind.ActionResolve):
+		case q.host == InferenceHost && network != kind.NetworkNone && r.gateway.inference != nil && (q.port == 80 || q.action == kind.ActionResolve):
 			return []string{ruleInference}, nil // the inference gateway applies the policies to each call
 		case network != kind.NetworkPolicy:
 			return nil, deny(ruleNetwork, "the sandbox's network is %s", network)
 		case q.host == InferenceHost:
 			return nil, deny(ruleInference, "the inference gateway is on port 80 of nodes that set egress.inference_url")
+		case r.run && q.action != kind.ActionResolve && r.gateway.isInference(q.endpoint):
+			return nil, errUncounted
 		}
 		satisfied = slices.Concat(satisfied, r.approvedFor(q.endpoint))
 	}
@@ -163,6 +166,8 @@ func (r *rules) decide(q question, satisfied []string) ([]string, *refusal) {
 		no.message = fmt.Sprintf("%s is denied: %s", q, d.Invalid)
 	case len(d.Policies) > 0:
 		no.message = fmt.Sprintf("%s is forbidden by policy %s", q, strings.Join(d.Policies, ", "))
+	case r.run && q.secret == kind.InferenceSecret:
+		return []string{ruleRun}, nil // it needs no permit
 	default:
 		no.message = fmt.Sprintf("no policy permits %s", q)
 	}

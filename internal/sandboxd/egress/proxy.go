@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/outproxy"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -34,7 +35,9 @@ type proxy struct {
 	scheme  string
 	secrets []*lease // that this endpoint can receive
 	// Without TLS, a host gets the HTTP version that the guest has used.
-	transport, h2c *http.Transport
+	transport, h2c http.RoundTripper
+	// proxyCredentials is set if each request carries them. A proxy's error page can quote a request.
+	proxyCredentials string
 }
 
 // proxy serves HTTP/1 and HTTP/2 until the connection ends.
@@ -45,9 +48,16 @@ func (c *connection) proxy(secure bool) {
 			p.secrets = append(p.secrets, l)
 		}
 	}
-	p.transport, p.h2c = p.newTransport(), p.newTransport()
-	p.h2c.Protocols = new(http.Protocols)
-	p.h2c.Protocols.SetUnencryptedHTTP2(true)
+	if g := c.session.gateway; !secure && g.proxied(c.endpoint) { // most proxies refuse a tunnel to port 80
+		p.proxyCredentials = g.outbound.Credentials()
+		p.transport = g.outbound.Apply(p.newTransport(true))
+	} else {
+		p.transport = p.newTransport(false)
+	}
+	h2c := p.newTransport(false)
+	h2c.Protocols = new(http.Protocols)
+	h2c.Protocols.SetUnencryptedHTTP2(true)
+	p.h2c = h2c
 
 	conns := make(chan net.Conn, 1)
 	if secure {
@@ -74,20 +84,28 @@ func (p *proxy) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return ca.issue(p.host)
 }
 
-// newTransport returns a transport whose connections end with the guest's. It follows no redirect
-// and uses no proxy.
-func (p *proxy) newTransport() *http.Transport {
+func (p *proxy) scrubs() bool { return len(p.secrets) > 0 || p.proxyCredentials != "" }
+
+// newTransport returns a transport whose connections end with the guest's. It follows no redirect.
+// With toProxy, it connects to the outbound proxy instead of the host.
+func (p *proxy) newTransport(toProxy bool) *http.Transport {
 	g := p.session.gateway
 	t := &http.Transport{
 		ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: idleTimeout, ExpectContinueTimeout: time.Second,
 		MaxResponseHeaderBytes: 1 << 20, TLSClientConfig: &tls.Config{RootCAs: g.pool()},
-		DisableCompression: len(p.secrets) == 0, // otherwise the transport decompresses, for the scrubber
+		DisableCompression: !p.scrubs(), // otherwise the transport decompresses, for the scrubber
 	}
 	t.DialContext = func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		var no *refusal
-		if p.host == InferenceHost {
+		switch {
+		case p.host == InferenceHost:
 			conn, err = g.cfg.Dial(p.ctx, network, address)
-		} else if conn, no = g.dial(p.ctx, p.endpoint); no != nil {
+		case toProxy:
+			conn, no = g.dialProxy(p.ctx, p.endpoint, false)
+		default:
+			conn, no = g.dial(p.ctx, p.endpoint)
+		}
+		if no != nil {
 			err = no
 		}
 		if err != nil {
@@ -99,7 +117,9 @@ func (p *proxy) newTransport() *http.Transport {
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if p.refusal != nil {
+	if p.session.isToolHook(p.endpoint) {
+		p.session.hooks.ToolHook.ServeHTTP(w, req)
+	} else if p.refusal != nil {
 		w.Header().Set("Connection", "close") // so that a retry gets a new decision
 		p.refusal.write(w)
 	} else if no := p.serve(w, req); no != nil {
@@ -151,7 +171,7 @@ func (p *proxy) serve(w http.ResponseWriter, req *http.Request) *refusal {
 	if req.ProtoMajor == 2 && out.URL.Scheme == "http" && p.host != InferenceHost {
 		rp.Transport = p.h2c
 	}
-	if len(p.secrets) > 0 {
+	if p.scrubs() {
 		rp.ModifyResponse, w = values.scrubResponse, &scrubbingWriter{w, values}
 	}
 	w.Header()["Content-Type"] = nil // or the server would guess one that the host did not send
@@ -181,6 +201,9 @@ func (p *proxy) parse(req *http.Request) (question, *refusal) {
 		return q, deny(ruleInference, "the inference gateway's paths start with /v1/")
 	}
 	q.websocket = strings.EqualFold(req.Header.Get("Upgrade"), "websocket")
+	if p.host == InferenceHost && p.session.isRun() {
+		return q, p.session.checkRunKey(req.Header)
+	}
 	return q, nil
 }
 
@@ -196,6 +219,7 @@ func (p *proxy) outgoing(req *http.Request, q question) *http.Request {
 	if base := p.session.gateway.inference; p.host == InferenceHost {
 		out.URL, out.Host = &url.URL{Scheme: base.Scheme, Host: base.Host, RawPath: base.EscapedPath() + q.path}, base.Host
 	}
+	out.URL.RawQuery = req.URL.RawQuery
 	out.URL.Path, _ = url.PathUnescape(out.URL.RawPath) // the normal form is valid
 	for _, name := range methodOverrides {
 		out.Header.Del(name)
@@ -210,6 +234,9 @@ func (p *proxy) outgoing(req *http.Request, q question) *http.Request {
 func (p *proxy) explain(err error) *refusal {
 	if no, ok := errors.AsType[*refusal](err); ok {
 		return no
+	}
+	if e, ok := errors.AsType[*outproxy.Error](err); ok {
+		return failure(http.StatusBadGateway, "%s: %v", p.endpoint, e)
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return failure(http.StatusBadGateway, "cannot verify the certificate of %s; an operator can add its authority to egress.ca_files", p.host)

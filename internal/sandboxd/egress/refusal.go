@@ -24,6 +24,8 @@ const (
 	ruleSecretScope     = "builtin:secret-scope"
 	ruleSecretExpired   = "builtin:secret-expired"
 	ruleSecretPlaintext = "builtin:secret-plaintext"
+	ruleRun             = "builtin:run"
+	ruleRunToken        = "builtin:run-token"
 	ruleStopped         = "builtin:stopped"
 )
 

@@ -23,15 +23,19 @@ type lease struct {
 	start       time.Time
 }
 
-// newLease prefers the operator's secret to a built-in one of the same name.
+// newLease prefers the operator's secret to a built-in one of the same name, except in a run.
 func (s *Session) newLease(name string) (*lease, error) {
 	switch secret, ok := s.gateway.cfg.Secrets.Get(name); {
+	case name == kind.InferenceSecret && s.hooks.IssueToken != nil && (!ok || s.isRun()):
+		return s.inferenceLease()
+	case ok && secret.Git && !s.isRun():
+		return nil, fmt.Errorf("secret %q is a git secret, which only a run can use; start one with creto run --sandbox", name)
+	case ok && secret.Git:
+		return &lease{Secret: secret}, nil
 	case ok && secret.Delivery == secrets.Memory:
 		return &lease{Secret: secret, variables: []string{secret.Env + "_FILE"}}, nil
 	case ok:
 		return &lease{Secret: secret, variables: []string{secret.Env}}, nil
-	case name == kind.InferenceSecret && s.hooks.IssueToken != nil:
-		return s.inferenceLease()
 	}
 	return nil, fmt.Errorf("the node has no secret %q; an operator can add it to the node's secrets", name)
 }
@@ -88,9 +92,10 @@ func (l *lease) check(r *rules) ([]string, *refusal) {
 func (p *proxy) inject(out *http.Request, r *rules, q question) (used []*lease, values needles, _ *refusal) {
 	s, ctx := p.session, out.Context()
 	_, mapped := s.gateway.mapping(p.endpoint)
+	git := p.authenticateGit(out, q)
 	for _, l := range s.secrets {
 		present := false
-		if l.placeholder != "" {
+		if l.placeholder != "" && (!l.Git || l == git) {
 			editHeaders(out.Header, func(text string) string {
 				present = present || strings.Contains(text, l.placeholder)
 				return text
@@ -131,7 +136,12 @@ func (p *proxy) inject(out *http.Request, r *rules, q question) (used []*lease, 
 	if encoded, _, ok := basicCredentials(out.Header.Get("Authorization")); ok && len(used) > 0 {
 		values.add([]byte(encoded))
 	}
-	if len(p.secrets) > 0 { // the scrubber must be able to read the response
+	if s.isRun() && p.host != InferenceHost && hasCretoToken(out.Header) {
+		s.refuse(r, q, errUncounted)
+		return nil, nil, errUncounted
+	}
+	values.add([]byte(p.proxyCredentials))
+	if p.scrubs() { // the scrubber must be able to read the response
 		for _, name := range []string{"Accept-Encoding", "Grpc-Accept-Encoding", "Sec-Websocket-Extensions"} {
 			out.Header.Del(name)
 		}

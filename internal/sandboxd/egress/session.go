@@ -81,6 +81,9 @@ func (g *Gateway) Open(ctx context.Context, a *kind.Assignment, p *Policy, facts
 	}
 	s.rules.Store(s.newRules(p, facts, nil))
 	for _, name := range a.Secrets {
+		if name == kind.RunSecret && s.isRun() {
+			continue // its value stays in Hooks.Actions
+		}
 		if err := s.addSecret(ctx, name); err != nil {
 			return nil, err
 		}
@@ -157,6 +160,9 @@ func (s *Session) Resolve(ctx context.Context, name string) (ports []uint16, ok 
 	if q.host, err = target.Host(name); err != nil {
 		s.refuse(r, q, deny(ruleHostName, "%v", err))
 		return nil, false
+	}
+	if s.isToolHook(endpoint{q.host, 80}) {
+		return []uint16{80}, s.ctx.Err() == nil
 	}
 	policies, no := r.decide(q, nil)
 	switch {

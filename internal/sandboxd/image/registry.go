@@ -21,8 +21,8 @@ type repository struct {
 	puller *remote.Puller
 }
 
-func openRepository(repo name.Repository) (*repository, error) {
-	puller, err := remote.NewPuller(remote.WithAuthFromKeychain(authn.DefaultKeychain))
+func openRepository(repo name.Repository, through http.RoundTripper) (*repository, error) {
+	puller, err := remote.NewPuller(remote.WithAuthFromKeychain(authn.DefaultKeychain), remote.WithTransport(through))
 	return &repository{repo, puller}, err
 }
 
@@ -32,7 +32,7 @@ func resolveRemote(ctx context.Context, ref name.Reference) (v1.Hash, error) {
 	if d, ok := ref.(name.Digest); ok {
 		return v1.NewHash(d.DigestStr())
 	}
-	r, err := openRepository(ref.Context())
+	r, err := openRepository(ref.Context(), remote.DefaultTransport)
 	if err != nil {
 		return v1.Hash{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/internal/sandboxd/driver"
@@ -50,6 +52,8 @@ type Config struct {
 	Dir     string // used by one process at a time
 	Sources Sources
 	Limits  Limits
+	// Transport reaches registries. The default uses the proxy of the environment.
+	Transport http.RoundTripper
 }
 
 // Prepared is an image that is ready to run.
@@ -66,6 +70,7 @@ type Store struct {
 	images, temp string
 	sources      Sources
 	limits       Limits
+	transport    http.RoundTripper
 
 	mu   sync.Mutex
 	busy map[string]chan struct{} // by digest; closed when the holder is done
@@ -82,8 +87,8 @@ func NewStore(c Config) (*Store, error) {
 	}
 	s := &Store{
 		images: filepath.Join(dir, "sha256"), temp: filepath.Join(dir, "tmp"), busy: map[string]chan struct{}{},
-		sources: Sources{Host: c.Sources.Host, Any: c.Sources.Any},
-		limits:  Limits{cmp.Or(c.Limits.Bytes, defaultMaxBytes), cmp.Or(c.Limits.Files, defaultMaxFiles), cmp.Or(c.Limits.Layers, defaultMaxLayers)},
+		sources: Sources{Host: c.Sources.Host, Any: c.Sources.Any}, transport: cmp.Or(c.Transport, remote.DefaultTransport),
+		limits: Limits{cmp.Or(c.Limits.Bytes, defaultMaxBytes), cmp.Or(c.Limits.Files, defaultMaxFiles), cmp.Or(c.Limits.Layers, defaultMaxLayers)},
 	}
 	for _, entry := range c.Sources.Registries {
 		host, prefix, _ := strings.Cut(entry, "/")
@@ -170,7 +175,7 @@ func (s *Store) prepare(ctx context.Context, t *kind.TemplateBody) (*Prepared, e
 	var src source
 	open := sync.OnceValues(func() (source, error) {
 		if ref.remote != nil {
-			return openRepository(ref.remote.Context())
+			return openRepository(ref.remote.Context(), s.transport)
 		}
 		l, err := openLocal(ctx, ref, confined, s.temp, s.limits.Bytes)
 		if err == nil {

@@ -50,6 +50,10 @@ type Item struct {
 	Ports   []uint16 `yaml:"ports"`
 	Methods []string `yaml:"methods"`
 	Paths   []string `yaml:"paths"` // prefixes of whole segments
+
+	// Git limits the secret to the git requests of runs. The node sends it as the password of Username.
+	Git      bool   `yaml:"git"`
+	Username string `yaml:"username"` // the default is x-access-token
 }
 
 var (
@@ -119,7 +123,10 @@ func newSecret(name string, item Item, server *vault) (*Secret, error) {
 			return nil, err
 		}
 	}
-	return &Secret{Name: name, Env: item.Env, Delivery: item.Delivery, TTL: item.TTL, scope: item, read: cached(read, cacheTime)}, nil
+	return &Secret{
+		Name: name, Env: item.Env, Delivery: item.Delivery, TTL: item.TTL, Git: item.Git, Username: cmp.Or(item.Username, "x-access-token"),
+		scope: item, read: cached(read, cacheTime),
+	}, nil
 }
 
 func (it *Item) check() error {
@@ -128,6 +135,10 @@ func (it *Item) check() error {
 		return fmt.Errorf("env %q is not the name of an environment variable", it.Env)
 	case it.Delivery != Proxy && it.Delivery != Memory:
 		return fmt.Errorf("delivery %q must be proxy or memory", it.Delivery)
+	case it.Git && it.Delivery == Memory:
+		return errors.New("a git secret never enters a sandbox; remove delivery")
+	case it.Username != "" && !it.Git, strings.Contains(it.Username, ":"):
+		return errors.New("username needs git: true, and must not contain a colon")
 	case it.TTL < 0:
 		return errors.New("ttl must not be negative")
 	case (it.File == "") == (it.Vault == nil):

@@ -32,6 +32,8 @@ type Secret struct {
 	Env      string
 	Delivery Delivery
 	TTL      time.Duration // from the sandbox's start; 0 means until it ends
+	Git      bool          // only for the git requests of runs
+	Username string        // for git requests
 
 	scope Item
 	read  source // a closure, so that reflection and fmt cannot reach the cached value
@@ -76,7 +78,7 @@ func (s *Secret) Matches(host string, port uint16, method, path string) bool {
 		return false
 	}
 	return len(s.scope.Paths) == 0 || !mayTraverse(path) && slices.ContainsFunc(s.scope.Paths, func(prefix string) bool {
-		return path == prefix || strings.HasPrefix(path, strings.TrimSuffix(prefix, "/")+"/")
+		return path == prefix || strings.HasPrefix(path, strings.TrimSuffix(prefix, "/")+"/") || s.Git && strings.HasPrefix(path, prefix+".git/")
 	})
 }
 

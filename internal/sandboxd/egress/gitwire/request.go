@@ -1,0 +1,38 @@
+// Package gitwire reads and writes the parts of git's smart HTTP protocol that deciding a push needs.
+// See gitprotocol-http(5) and gitprotocol-pack(5). It never parses a pack.
+package gitwire
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+)
+
+// The last segments of the three requests of the protocol.
+const (
+	InfoRefs    = "info/refs"
+	UploadPack  = "git-upload-pack"
+	ReceivePack = "git-receive-pack"
+)
+
+// A repository's name has escapes only for spaces and non-ASCII text, so all servers read it alike.
+var pathSyntax = regexp.MustCompile(`^((?:/(?:[\w.~+@()-]|%20|%[89A-F][0-9A-F])+)*)/(info/refs|git-upload-pack|git-receive-pack)$`)
+
+// Classify returns the repository and service of a request that has exactly the form that git sends.
+// Otherwise the service is empty. The path is in the normal form of package target.
+func Classify(req *http.Request, path string) (repository, service string) {
+	parts := pathSyntax.FindStringSubmatch(path)
+	if parts == nil {
+		return "", ""
+	}
+	repository, service = parts[1], parts[2]
+	query := req.URL.RawQuery
+	valid := req.Method == http.MethodPost && query == "" && slices.Equal(req.Header["Content-Type"], []string{"application/x-" + service + "-request"})
+	if service == InfoRefs {
+		valid = req.Method == http.MethodGet && req.ContentLength == 0 && (query == "service="+UploadPack || query == "service="+ReceivePack)
+	}
+	if !valid {
+		return "", ""
+	}
+	return repository, service
+}
