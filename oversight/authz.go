@@ -40,7 +40,7 @@ func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry
 			return authz.Request{}, nil, err
 		}
 		req, err = o.authzRequest(v, ev.Agent, &b.Action, arguments, chain)
-		req.Groups = CallerTeam(v, chain, ev.Account, o.ancestors).Groups()
+		req.Groups = o.groups(v, ev, chain, ev.Account)
 		return req, nil, err
 	case kind.Claim:
 		return o.claimAuthz(v, ev, chain, arguments)
@@ -67,8 +67,21 @@ func (o *Oversight) claimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Cha
 	if req, err = o.authzRequest(v, ev.Agent, &r.Action, arguments, chain); err != nil {
 		return authz.Request{}, nil, err
 	}
-	req.Groups = CallerTeam(v, chain, r.Account, o.ancestors).Groups()
+	req.Groups = o.groups(v, ev, chain, r.Account)
 	return req, r.satisfied(v), nil
+}
+
+// groups returns the groups of the caller who asks for an action that charges an account.
+func (o *Oversight) groups(v ledger.View, ev *nhi.Event, chain *registry.Chain, account nhi.ID) []string {
+	groups := CallerTeam(v, chain, account, o.ancestors).Groups()
+	if o.inRun(v, ev) {
+		groups = append(groups, authz.GroupSandbox)
+	}
+	return groups
+}
+
+func (o *Oversight) inRun(v ledger.View, ev *nhi.Event) bool {
+	return o.cfg.InRun != nil && o.cfg.InRun(v, ev)
 }
 
 func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, arguments []byte, chain *registry.Chain) (authz.Request, error) {

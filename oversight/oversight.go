@@ -78,6 +78,9 @@ type Config struct {
 	// PeriodEnd returns the end of the calendar period that contains a time, in the tenant's time zone.
 	// It must be a pure function, and is optional: periods then roll.
 	PeriodEnd func(v ledger.View, period kind.Period, at int64) int64
+	// InRun reports whether an event was made with the token of a sandbox's run. The right to create
+	// that sandbox covers the run's actions, so the delegation need not name them. It may be nil.
+	InRun func(v ledger.View, ev *nhi.Event) bool
 }
 
 // Oversight decides oversight's events. It holds no state, so every Oversight with the same Config decides alike. It is safe

@@ -286,7 +286,7 @@ func members(ev *ledger.Event) []nhi.ID {
 // covered holds the action, not only the asking, against the requester's chain: nobody is asked to approve what the chain
 // would not let happen.
 func (o *Oversight) covered(v ledger.View, ev *ledger.Event, r *requestRow, at int64) error {
-	if ev.Chain == nil {
+	if ev.Chain == nil || o.inRun(v, ev.Event) {
 		return nil
 	}
 	req := registry.RequestOf(ev.Event, ev.Agent, at, o.tree(v))

@@ -23,6 +23,9 @@ const (
 	TableTemplate ledger.Table = 0x55 // name → Template
 	TableInstance ledger.Table = 0x56 // instance → the session that it was bound to
 	TableSample   ledger.Table = 0x57 // claim ‖ index of a sample → present
+
+	TableRun      ledger.Table = 0x58 // claim → a run's counts; claim ‖ token digest → present
+	TableRunToken ledger.Table = 0x59 // token digest → claim
 )
 
 // State is where a claim stands.

@@ -31,6 +31,17 @@ func addSession(p *cretov1.Sandbox, snap *ledger.Snapshot, t ledger.Tenant, i *I
 	for _, q := range s.Used.Quantities() {
 		p.Usage = append(p.Usage, &cretov1.Quantity{Meter: q.Meter, N: q.N})
 	}
+	if s.Run {
+		v, err := snap.View(t)
+		if err != nil {
+			return err
+		}
+		counts := readRun(v, i.Claim).Counts
+		p.Session.Run = &cretov1.SandboxRun{ModelCalls: counts.Calls, Requests: counts.Requests, Claims: counts.Claims}
+		for _, token := range runTokens(v, i.Claim) {
+			p.Session.Run.TokenDigests = append(p.Session.Run.TokenDigests, token[:])
+		}
+	}
 	if !payloads {
 		return nil
 	}

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -18,7 +20,7 @@ const maxSampleEgress = 1 << 30
 // decideSample charges what a session used since its previous sample. It renews the lease of a
 // session that may go on, and ends a session with its final sample.
 func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	b, err := kind.DecodeSampleBody(ev.Body)
+	b, err := kind.DecodeSampleBodyAt(ev.Body, v.Active())
 	if err != nil {
 		return refuseBody(err)
 	}
@@ -53,6 +55,12 @@ func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	}
 	c.set(TableClaim, indexKey(b.Claim), row)
 	return c.decision()
+}
+
+// holdSample refuses at the edge what a binary of the active level would refuse there.
+func holdSample(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
+	_, err := kind.DecodeSampleBodyAt(ev.Body, v.Active())
+	return err
 }
 
 // checkSample returns why a sample cannot be the session's next, or "".

@@ -77,7 +77,7 @@ func New(c Charger) *Sandbox {
 
 // Tables are the sandbox's own tables.
 func Tables() []ledger.Table {
-	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample}
+	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken}
 }
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.

@@ -41,6 +41,8 @@ type Session struct {
 	End        kind.End `cbor:"18,keyasint,omitempty"` // set as soon as the session must end
 	Ended      int64    `cbor:"19,keyasint,omitempty"`
 	Unmeasured int64    `cbor:"20,keyasint,omitempty"` // the most that it ran after its last sample
+
+	Run bool `cbor:"21,keyasint,omitempty"` // the ledger counts its calls and actions
 }
 
 // SessionConfig is what sessions need from other domains. Its functions are called in Apply and
@@ -69,7 +71,7 @@ func (s *Sandbox) sessionKinds() []ledger.Kind {
 		{Name: kind.Extend, Right: ledger.WorkRight(), Class: ledger.Ask, Tokens: true, Cedar: true, Check: eventbody.Check(kind.DecodeExtendBody)},
 		{Name: kind.Kill, Class: ledger.Ask, Tokens: true, Check: eventbody.Check(kind.DecodeKillBody)},
 		{Name: kind.Bind, Class: ledger.Ask, Nodes: true, Object: registry.ClassAttest, Open: receiptInUse, Check: eventbody.Check(kind.DecodeBindBody), Hold: holdBind},
-		{Name: kind.Sample, Class: ledger.Ask, Nodes: true, Check: eventbody.Check(kind.DecodeSampleBody)},
+		{Name: kind.Sample, Class: ledger.Ask, Nodes: true, Check: eventbody.Check(kind.DecodeSampleBody), Hold: holdSample},
 	}
 	for i := range kinds {
 		kinds[i].Since, kinds[i].Handler = level.Sessions, s
@@ -106,6 +108,7 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 		return refuse(verify.OutcomeUnsupported, fmt.Sprintf("no sandbox node offers isolation %s or stronger; run creto sandbox doctor on the nodes", class))
 	}
 	session := &Session{Template: *t, Resources: resources, Network: b.Network, Secrets: b.Secrets, Idle: b.Idle, Timeout: b.Timeout, Created: at.Time}
+	session.Run = v.Active() >= level.Runs && kind.IsRun(b.Secrets)
 	if ev.Gateway != nil {
 		session.Token = ev.Gateway.Token
 	}
@@ -226,6 +229,9 @@ func (c *change) finish(claim uint64, row *claimRow) {
 		row.State = Failed
 	}
 	row.Session.Ended = c.at
+	if row.Session.Run && row.Session.Receipt != 0 {
+		c.closeRun(claim, row)
+	}
 	c.endPlacement(claim, row)
 	c.release(row)
 	c.set(TableClaim, indexKey(claim), row)

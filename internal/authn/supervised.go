@@ -17,8 +17,8 @@ const (
 )
 
 // NoSandboxHook says why a supervised agent's sandbox gets no model calls.
-const NoSandboxHook = "a supervised agent cannot have the secret creto.inference, because no hook checks tool calls in a sandbox; " +
-	"run the coding agent outside the sandbox with `creto run`, or use an agent without supervision"
+const NoSandboxHook = "a supervised agent cannot have the secret creto.inference, unless a hook checks its tool calls; " +
+	"start Claude Code with `creto run --sandbox TEMPLATE -- claude`, or use an agent without supervision"
 
 // Supervised reports whether every tool call made with a token needs a decision in the ledger.
 // Supervision extends to everything that a supervised agent delegates to.

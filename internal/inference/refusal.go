@@ -20,6 +20,7 @@ import (
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi/authz"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -74,6 +75,8 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		return g.exhausted(why.Meter, r.Time, x.caller, tokens, t.FitOutput)
 	case why.Cause == refusal.KillSwitch:
 		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
+	case why.Policy != nil && slices.Contains(why.Policy.Policies, authz.RuleHostedTools):
+		return errHostedInRun(asked.HostedTools)
 	case why.Cause == refusal.Policy:
 		x.caller.noteDenial(denial{t, x.class})
 		if why.Policy != nil && slices.ContainsFunc(why.Policy.Policies, models.IsTeamRule) {
@@ -203,4 +206,10 @@ func raiseCommand(r *kind.Refusal) string {
 func wholeAmount(n uint64) uint64 {
 	unit := uint64(math.Pow10(kind.MoneyScale))
 	return n/unit + min(n%unit, 1)
+}
+
+func errHostedInRun(tools []string) *wire.Error {
+	return permanent(http.StatusForbidden, "policy_denied",
+		"A run cannot use %s, because the provider could contact hosts that the sandbox may not. A tenant admin can permit it with a condition on context.hosted_tools.",
+		strings.Join(tools, ", "))
 }

@@ -55,6 +55,7 @@ type caller struct {
 	login bool // the token is short-lived, like that of creto login
 	*spender
 	supervised atomic.Bool // set once the cluster records actions
+	inRun      atomic.Bool // the token is a run's
 	spares     spares.Holder
 
 	mu       sync.Mutex
@@ -262,6 +263,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	c := &caller{Caller: accounting.NewCaller(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
 	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
 	c = g.callers.add(c)
+	c.inRun.Store(r.GetRun() != 0)
 	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
 	c.noteValid()
 	return c, nil

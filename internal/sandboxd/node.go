@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -66,7 +67,8 @@ type Node struct {
 	retained retention
 	tasks    sync.WaitGroup
 	// attached outlives Run's context until the node has drained. Streams and events use it.
-	attached context.Context
+	attached     context.Context
+	featureLevel atomic.Uint32 // of the newest state
 
 	mu          sync.Mutex
 	changed     notifier
@@ -114,6 +116,9 @@ func open(ctx context.Context, o Options, driverOf func(Backend) driver.Driver) 
 		return nil, fmt.Errorf("lock %s: %w", o.Dir, err)
 	} else if !locked {
 		return nil, fmt.Errorf("another sandbox node is running in %s; stop it first", o.Dir)
+	}
+	if err := os.RemoveAll(filepath.Join(o.Dir, runsDir)); err != nil {
+		return nil, errors.Join(err, n.lock.Close())
 	}
 	if n.backends, err = probeBackends(ctx, o.Config.Backends, driverOf, o.Log); err == nil {
 		n.images, err = o.Config.openImages(filepath.Join(o.Dir, "images"))

@@ -146,12 +146,13 @@ func (s *session) startProcess(ctx context.Context, r *cretov1.StartProcessReque
 		return s.processes.get(ctx, r.GetProcessId())
 	}
 	defer close(p.started)
-	command.Stdout, command.Stderr = p.out.stream(s.alive, false), p.out.stream(s.alive, true)
+	command.Stdout, command.Stderr = s.countOutput(p.out.stream(s.alive, false)), s.countOutput(p.out.stream(s.alive, true))
 	if p.guest, p.err = s.startCommand(p.id, command); p.err != nil {
 		s.processes.remove(p)
 		return nil, p.err
 	}
 	p.in.pending, p.in.accepted, p.in.closed = r.GetStdin(), uint64(len(r.GetStdin())), !r.GetKeepStdin()
+	s.transfers.uploaded.Add(uint64(len(r.GetStdin())))
 	go p.in.copyTo(p.guest.Stdin)
 	p.info = &cretov1.SandboxProcess{
 		ProcessId: p.id, Command: abbreviate(command.Args), Daemon: r.GetDaemon(), Terminal: command.Terminal != nil, StartedNs: time.Now().UnixNano(),
@@ -174,9 +175,17 @@ func (s *session) startCommand(id string, command guest.Command) (*guest.Process
 	if err := s.alive.Err(); err != nil {
 		return nil, err
 	}
+	report, err := s.authorizeCommand(command.Args)
+	if err != nil {
+		return nil, err
+	}
 	p, err := s.instance.guest.Start(s.alive, command)
-	if _, refused := errors.AsType[*guest.Error](err); !refused {
+	_, refused := errors.AsType[*guest.Error](err)
+	if !refused {
 		s.recordCommand(id, command.Args)
+	}
+	if err == nil || refused { // otherwise the outcome is unknown
+		report(!refused)
 	}
 	return p, err
 }

@@ -95,6 +95,7 @@ func (ps *processService) ReadProcess(ctx context.Context, r *cretov1.ReadProces
 
 func (ps *processService) WriteProcess(ctx context.Context, r *cretov1.WriteProcessRequest) (*cretov1.WriteProcessResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteProcessResponse, error) {
+		s.transfers.uploaded.Add(uint64(len(r.GetData())))
 		p, err := s.processes.get(ctx, r.GetProcessId())
 		if err != nil {
 			return nil, err
@@ -119,12 +120,14 @@ func (ps *processService) SignalProcess(ctx context.Context, r *cretov1.SignalPr
 func (ps *processService) ReadSandboxFile(ctx context.Context, r *cretov1.ReadSandboxFileRequest) (*cretov1.ReadSandboxFileResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ReadSandboxFileResponse, error) {
 		data, eof, err := s.instance.guest.ReadFile(ctx, r.GetPath(), r.GetOffset())
+		s.transfers.downloaded.Add(uint64(len(data)))
 		return &cretov1.ReadSandboxFileResponse{Data: data, Eof: eof}, err
 	})
 }
 
 func (ps *processService) WriteSandboxFile(ctx context.Context, r *cretov1.WriteSandboxFileRequest) (*cretov1.WriteSandboxFileResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteSandboxFileResponse, error) {
+		s.transfers.uploaded.Add(uint64(len(r.GetData())))
 		switch {
 		case r.GetUploadId() != "":
 			return &cretov1.WriteSandboxFileResponse{}, s.instance.guest.Upload(ctx, guest.Chunk{
@@ -181,12 +184,14 @@ func (ps *processService) MakeSandboxDirectory(ctx context.Context, r *cretov1.M
 func (ps *processService) ReadSandboxArchive(ctx context.Context, r *cretov1.ReadSandboxArchiveRequest) (*cretov1.ReadSandboxArchiveResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.ReadSandboxArchiveResponse, error) {
 		data, eof, err := s.instance.guest.ReadArchive(ctx, r.GetTransferId(), r.GetPath(), r.GetOffset())
+		s.transfers.downloaded.Add(uint64(len(data)))
 		return &cretov1.ReadSandboxArchiveResponse{Data: data, Eof: eof}, err
 	})
 }
 
 func (ps *processService) WriteSandboxArchive(ctx context.Context, r *cretov1.WriteSandboxArchiveRequest) (*cretov1.WriteSandboxArchiveResponse, error) {
 	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(ctx context.Context, s *session) (*cretov1.WriteSandboxArchiveResponse, error) {
+		s.transfers.uploaded.Add(uint64(len(r.GetData())))
 		return &cretov1.WriteSandboxArchiveResponse{}, s.instance.guest.WriteArchive(ctx, guest.Chunk{
 			Upload: r.GetTransferId(), Path: r.GetPath(), Offset: r.GetOffset(), Data: r.GetData(), Last: r.GetLast(), Cancel: r.GetCancel(),
 		})

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/oversight/hook"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	"github.com/creto-systems/creto/internal/sandboxd/secrets"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -48,6 +50,10 @@ type session struct {
 	env      []string
 	lease    *time.Timer
 
+	actionToken *secrets.Secret
+	actions     *runActions // nil unless the sandbox is a run
+	transfers   transfers
+
 	variables variables
 	processes processTable
 	starting  sync.RWMutex // read-locked while a command starts, so that the final sample has it
@@ -70,6 +76,10 @@ func (n *Node) newSession(ctx context.Context, a *kind.Assignment) (*session, co
 	}
 	s.alive, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.settle = sync.OnceFunc(n.claimSettled)
+	s.actionToken = s.newActionToken()
+	if kind.IsRun(a.Secrets) {
+		s.actions = newRunActions(s)
+	}
 	ctx, s.unlist = context.WithCancel(ctx)
 	return s, ctx
 }
@@ -175,11 +185,11 @@ func (s *session) start(ctx context.Context) (err error) {
 func (s *session) openEgress() (err error) {
 	n := s.node
 	hooks := egress.Hooks{
-		Flush: s.sampleSoon, IssueToken: s.issueToken,
-		Approve: func(ctx context.Context, r *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
-			r.Tenant = n.Tenant[:]
-			return cretov1.NewSandboxNodeServiceClient(n.Cluster).ApproveEgress(ctx, r)
-		},
+		Flush: s.sampleSoon, Approve: s.approveEgress,
+		IssueToken: func(ctx context.Context) ([]byte, error) { return s.issueToken(ctx, false) },
+	}
+	if s.actions != nil {
+		hooks.Actions, hooks.ToolHook = s.actions.checker, hook.NewServer(s.actions.checker)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -287,6 +297,9 @@ func (s *session) destroy() {
 	defer s.starting.Unlock()
 	if s.instance != nil {
 		s.node.destroy(s.alive, s.instance)
+	}
+	if s.actions != nil {
+		s.actions.close(s.alive)
 	}
 	s.log.Info("sandbox ended", "reason", end.reason, "detail", end.detail)
 	close(s.destroyed)

@@ -105,6 +105,9 @@ func (e *Engine) decide(req *Request, satisfied []string, guards []*Guard) Decis
 	if !hard.allow || len(forbids) > 0 {
 		return Decision{Outcome: Deny, Policies: sorted(forbids)}
 	}
+	if req.leavesSandbox() && !e.permitsHostedTools(hard.reasons) {
+		return Decision{Outcome: Deny, Policies: []string{RuleHostedTools}}
+	}
 
 	// Pass 2: what people must approve.
 	soft := e.soft.evaluate(sc, in)

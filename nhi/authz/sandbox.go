@@ -27,6 +27,9 @@ const (
 // even if it has the name of a sandbox action.
 const KeySandbox = "sandbox"
 
+// GroupSandbox is the group of a principal while it acts in a run.
+const GroupSandbox = "supervision/sandbox"
+
 // The steps of egress, as indexes of egressActions and laterKeys.
 const (
 	stepResolve = iota

@@ -2,12 +2,15 @@ package kind
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // Meters of a session, besides MeterCPU and MeterWall.
@@ -158,7 +161,8 @@ func (b *SampleBody) Check() error {
 		return invalid("end", "is unknown")
 	case b.Sequence == 0 && (b.End == "" || u != Counters{}):
 		return invalid("sequence", "can be 0 only in a final sample without usage")
-	case max(u.CPU, u.Wall, u.MemoryTime) > 1<<60 || max(u.Egress, b.Omitted) > maxCount:
+	case max(u.CPU, u.Wall, u.MemoryTime) > 1<<60 || max(u.Egress, b.Omitted) > maxCount,
+		max(b.Transfers.Uploaded, b.Transfers.Downloaded, b.Transfers.Output) > maxCount:
 		return invalid("usage", "is out of range")
 	case len(b.Commands) > MaxCommands || len(b.Flows) > MaxFlows:
 		return invalid("sample", fmt.Sprintf("has more than %d commands or %d flows", MaxCommands, MaxFlows))
@@ -178,3 +182,16 @@ func (b *SampleBody) Encode() ([]byte, error) { return encode("sample", b) }
 
 // DecodeSampleBody parses and validates the body of sandbox.sample.
 func DecodeSampleBody(body []byte) (*SampleBody, error) { return decode[SampleBody]("sample", body) }
+
+// DecodeSampleBodyAt is DecodeSampleBody for a feature level. Below level.Runs, it fails exactly as a
+// binary that does not know Transfers.
+func DecodeSampleBodyAt(body []byte, active uint32) (*SampleBody, error) {
+	if active < level.Runs {
+		if err := canon.UnmarshalMax(body, reflect.New(level5Sample).Interface(), nhi.MaxPayloadBytes); err != nil {
+			return nil, fmt.Errorf("decode sample: %w", err)
+		}
+	}
+	return DecodeSampleBody(body)
+}
+
+var level5Sample = reflect.StructOf(reflect.VisibleFields(reflect.TypeFor[SampleBody]())[:8])

@@ -14,6 +14,10 @@ const (
 	// TokenLifetime is how long that token lasts.
 	TokenLifetime = 30 * time.Minute
 
+	// ActionsMark is among the actions of a sandbox's token for actions. It allows nothing, and limits
+	// the token to the operations of sandboxes.
+	ActionsMark = "sandbox.actions"
+
 	// InferenceSecret is the secret that a sandbox must ask for to call models as its agent.
 	InferenceSecret = "creto.inference"
 )
@@ -22,6 +26,8 @@ const (
 type TokenBody struct {
 	Claim uint64     `cbor:"1,keyasint"`
 	Token nhi.Digest `cbor:"2,keyasint"` // SHA-256 of the token's text
+	// Actions asks for a token that requests actions instead of calling models; feature level 6.
+	Actions bool `cbor:"3,keyasint,omitempty"`
 }
 
 // Check validates the body.

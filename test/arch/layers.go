@@ -42,6 +42,12 @@ const sharedLayer = 1
 var productImports = [][2]string{
 	// A sandbox uses approvals to allow egress.
 	{"internal/sandbox/sandboxapi", "internal/oversight/approvalapi"},
+	// A sandbox node checks and records a run's commands, tool calls and pushes.
+	{"internal/sandboxd", "internal/oversight/hook"},
+	{"internal/sandboxd", "internal/oversight/toolcheck"},
+	{"internal/sandboxd", "internal/sandbox/runspec"},
+	{"internal/sandboxd/egress", "internal/oversight/toolcheck"},
+	{"internal/sandboxd/egress", "internal/sandbox/runspec"},
 	// Policies name hosts in the form that the egress proxy matches.
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
 )
 
 type inferenceService struct {
@@ -137,6 +138,7 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 		for i, key := range req.GetCountKeys() {
 			resp.Counts[i] = inference.LookupCount(v, token.Agent, [16]byte(key))
 		}
+		resp.Run = sandbox.RunOfToken(v, token.ID)
 		if resp.Supervised, err = authn.Supervised(rows, token, v.NextIndex()); err != nil {
 			return err
 		}

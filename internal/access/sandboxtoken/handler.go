@@ -1,12 +1,14 @@
 // Package sandboxtoken issues the short-lived tokens with which a sandbox node makes a sandbox's
-// model calls in the name of its agent.
+// model calls and requests its actions, in the name of its agent.
 //
-// A token allows only model calls, and nothing that the token that created the sandbox does not
-// allow. The creator consents by asking for the secret [kind.InferenceSecret]. The node generates
-// the token's text, so neither the servers nor the sandbox learn it.
+// A token allows only one of the two. The creator consents to model calls by asking for the secret
+// [kind.InferenceSecret], and to the recording of actions with [kind.RunSecret]. The node generates
+// the token's text, so the sandbox never learns it.
 package sandboxtoken
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/access/signin"
@@ -17,6 +19,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	approval "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -27,14 +30,34 @@ func Kinds(sandboxes *sandbox.Sandbox) []ledger.Kind {
 		_, err := kind.DecodeTokenBody(ev.Body)
 		return err
 	}
-	return []ledger.Kind{{Name: kind.Token, Since: level.CodingAgents, Class: ledger.Ask, Nodes: true, Handler: handler{sandboxes}, Check: check}}
+	hold := func(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
+		_, err := decodeBody(v, ev)
+		return err
+	}
+	return []ledger.Kind{{
+		Name: kind.Token, Since: level.CodingAgents, Class: ledger.Ask, Nodes: true,
+		Handler: handler{sandboxes}, Check: check, Hold: hold,
+	}}
+}
+
+func decodeBody(v ledger.View, ev *nhi.Event) (*kind.TokenBody, error) {
+	b, err := kind.DecodeTokenBody(ev.Body)
+	if err != nil {
+		return nil, err
+	}
+	if b.Actions && v.Active() < level.Runs {
+		return nil, fmt.Errorf("a token for actions requires feature level %d", level.Runs)
+	}
+	return b, nil
 }
 
 type handler struct{ sandboxes *sandbox.Sandbox }
 
 func (handler) Name() string { return "sandboxtoken" }
 
-func (handler) Tables() []ledger.Table { return []ledger.Table{ledger.Table(registry.TableShortToken)} }
+func (handler) Tables() []ledger.Table {
+	return []ledger.Table{ledger.Table(registry.TableShortToken), sandbox.TableRun, sandbox.TableRunToken}
+}
 
 // Expire has no timers: package signin deletes expired tokens.
 func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
@@ -42,7 +65,7 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 }
 
 func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	b, err := kind.DecodeTokenBody(ev.Body)
+	b, err := decodeBody(v, ev.Event)
 	if err != nil {
 		return refuse(verify.OutcomeInvalid, "the body is invalid")
 	}
@@ -52,22 +75,55 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return refuse(verify.OutcomeNotFound, "the sandbox does not exist, or belongs to another node")
 	case s.Session.Receipt == 0 || h.sandboxes.MustEnd(v, b.Claim, at.Time) != "":
 		return refuse(verify.OutcomeClosed, "the sandbox is not running")
-	case !slices.Contains(s.Session.Secrets, kind.InferenceSecret):
-		return refuse(verify.OutcomeUnauthorized, "the sandbox did not ask for the secret "+kind.InferenceSecret)
+	}
+	scopeOf := modelScope
+	if b.Actions {
+		scopeOf = actionScope
+	}
+	scope, refusal := scopeOf(v, s)
+	if refusal != "" {
+		return refuse(verify.OutcomeUnauthorized, refusal)
+	}
+	d := signin.IssueToken(v, at, &registry.TokenCreateBody{
+		Token: b.Token, Agent: s.Agent, Link: s.Link, Account: s.Account, Expires: at.Time + int64(kind.TokenLifetime), Actions: scope,
+	})
+	if !s.Session.Run || !d.Outcome.Accepted() {
+		return d
+	}
+	added := sandbox.AddRunToken(v, b.Claim, b.Token)
+	if !added.Outcome.Accepted() {
+		return added
+	}
+	d.Writes = append(d.Writes, added.Writes...)
+	return d
+}
+
+// modelScope returns what a sandbox's token for model calls allows, or why it gets none.
+func modelScope(v ledger.View, s *sandbox.Info) (scope []string, refusal string) {
+	if !slices.Contains(s.Session.Secrets, kind.InferenceSecret) {
+		return nil, "the sandbox did not ask for the secret " + kind.InferenceSecret
 	}
 	creator, err := registry.ResolveToken(ledger.RegistryView(v), s.Session.Token, v.NextIndex())
 	if err != nil || creator.Account != s.Account || !creator.Covers(meterkind.CallReserve) || !creator.Covers(meterkind.CallSettle) {
-		return refuse(verify.OutcomeUnauthorized, "create the sandbox with a token that is bound to an account and allows inference.*")
+		return nil, "create the sandbox with a token that is bound to an account and allows inference.*"
 	}
-	if v.Active() >= level.SandboxHooks {
+	if v.Active() >= level.SandboxHooks && !s.Session.Run {
 		if supervised, err := authn.Supervised(ledger.RegistryView(v), creator, v.NextIndex()); supervised || err != nil {
-			return refuse(verify.OutcomeUnauthorized, authn.NoSandboxHook)
+			return nil, authn.NoSandboxHook
 		}
 	}
-	return signin.IssueToken(v, at, &registry.TokenCreateBody{
-		Token: b.Token, Agent: s.Agent, Link: s.Link, Account: s.Account, Expires: at.Time + int64(kind.TokenLifetime),
-		Actions: []string{meterkind.TokenDataClass(creator.Actions).Action(), meterkind.CallReserve, meterkind.CallSettle},
-	})
+	return []string{meterkind.TokenDataClass(creator.Actions).Action(), meterkind.CallReserve, meterkind.CallSettle}, ""
+}
+
+// actionScope returns what a sandbox's token for actions allows, or why it gets none.
+func actionScope(v ledger.View, s *sandbox.Info) (scope []string, refusal string) {
+	if !s.Session.Run {
+		creator, err := registry.ResolveToken(ledger.RegistryView(v), s.Session.Token, v.NextIndex())
+		if err != nil || !creator.Covers(approval.Request) || !creator.Covers(approval.Claim) {
+			return nil, "create the sandbox with a token that allows approval.*"
+		}
+	}
+	return []string{approval.Cancel, approval.Claim, approval.Report, approval.Request, kind.ActionsMark}, ""
 }
 
 func refuse(code verify.OutcomeCode, hint string) ledger.Decision {

@@ -45,6 +45,9 @@ func (r *Request) HostedTools() (names []string) {
 	return slices.Compact(names)
 }
 
+// HasRemoteContent reports whether the provider must fetch a part of the prompt.
+func (r *Request) HasRemoteContent() bool { return r.features&remoteContent != 0 }
+
 // Unmetered returns the entries of Bounds.Unbounded that leave a call without a known cost.
 func (r *Request) Unmetered(unbounded []string) []string {
 	return slices.DeleteFunc(slices.Clone(unbounded), func(name string) bool {

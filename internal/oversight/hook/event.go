@@ -38,13 +38,13 @@ type event struct {
 	Transcript string `json:"transcript_path"`
 }
 
-func readEvent(r io.Reader) (*event, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxEvent+1))
+func readEvent(r io.Reader, limit int) (*event, error) {
+	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the event: %w", err)
 	}
-	if len(data) > maxEvent {
-		return nil, fmt.Errorf("the event is larger than %d bytes", maxEvent)
+	if len(data) > limit {
+		return nil, fmt.Errorf("the event is larger than %d bytes", limit)
 	}
 	e := new(event)
 	if json.Unmarshal(data, e) != nil {

@@ -76,10 +76,14 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 			err = failure(fmt.Errorf("internal error: %v", p))
 		}
 	}()
-	e, err := readEvent(in)
+	e, err := readEvent(in, maxEvent)
 	if err != nil {
 		return failure(err)
 	}
+	return h.handle(ctx, e, out)
+}
+
+func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) error {
 	if h.goesToGateway(e) {
 		return nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 const pageSize = 500
@@ -56,6 +57,9 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 	filters := []*cretov1.EventFilter{
 		{Kind: kind.Publish, FromIndex: first}, {Kind: registry.KindGuard}, {Kind: kind.SetTeam},
 		{Kind: kind.Request, FromTimeNs: start, ToTimeNs: o.To}, {Kind: meterkind.CallReserve, FromTimeNs: o.From, ToTimeNs: o.To},
+		// A run's calls have one more group. A run can have started before the period.
+		{Kind: sandboxkind.Create, FromTimeNs: max(start-7*sandboxkind.MaxWall, 0), ToTimeNs: o.To},
+		{Kind: sandboxkind.Token, FromTimeNs: max(start-int64(sandboxkind.TokenLifetime), 0), ToTimeNs: o.To},
 	}
 	if longest > 0 {
 		for _, name := range endings {

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // directory has a tenant's identities, delegations and accounts. It follows an export from its
@@ -27,6 +28,8 @@ type directory struct {
 	parents    map[nhi.ID]nhi.ID // of accounts
 	principals map[signer]*principal
 	teams      map[nhi.ID]string // the supervision of each account with a team record
+	runs       map[uint64]bool   // the sandboxes that are runs
+	runTokens  map[nhi.Digest]bool
 
 	// Sign-in creates agents, delegations and accounts without events of their own.
 	rules    *access.RulesBody
@@ -70,6 +73,7 @@ func newDirectory(tenant nhi.ID) *directory {
 	return &directory{
 		tenant: tenant, types: map[nhi.ID]registry.Type{}, links: map[nhi.LinkID]link{}, guards: map[nhi.Digest]string{},
 		parents: map[nhi.ID]nhi.ID{}, principals: map[signer]*principal{}, teams: map[nhi.ID]string{},
+		runs: map[uint64]bool{}, runTokens: map[nhi.Digest]bool{},
 		rules: new(access.RulesBody), people: map[nhi.ID]*person{}, personal: map[nhi.ID]nhi.ID{},
 	}
 }
@@ -103,6 +107,14 @@ func (d *directory) follow(e *entry) {
 	case kind.SetTeam:
 		b := decode[kind.TeamBody](e.body)
 		d.teams[b.Account] = b.Supervision
+	case sandboxkind.Create:
+		if sandboxkind.IsRun(decode[sandboxkind.CreateBody](e.body).Secrets) {
+			d.runs[e.Index] = true
+		}
+	case sandboxkind.Token:
+		if b := decode[sandboxkind.TokenBody](e.body); d.runs[b.Claim] {
+			d.runTokens[b.Token] = true
+		}
 	case access.Rules:
 		d.rules = new(decode[access.RulesBody](e.body))
 	case access.SCIMUser:

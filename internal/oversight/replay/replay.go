@@ -153,6 +153,9 @@ func (d *decider) addCall(e *entry) error {
 	c, err := d.readCall(e)
 	if c != nil && err == nil {
 		c.req.Groups, c.exactGroups, err = d.groups(c.principal, e.Account)
+		if d.runTokens[e.Token] {
+			c.req.Groups = append(c.req.Groups, authz.GroupSandbox)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("read event %d: %w", e.Index, err)

@@ -24,17 +24,18 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
-// ApproveEgress asks for approval of a connection or request in the name of the token that created
-// the sandbox. Calls about the same action share one request until a call uses its approval.
+// ApproveEgress asks for approval of a connection or request in the name of the sandbox's agent.
+// Calls about the same action share one request until a call uses its approval.
 func (s *Service) ApproveEgress(ctx context.Context, req *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
 	node, ok := s.cfg.Peer(ctx)
 	if !ok {
 		return nil, errNotNode
 	}
+	presented, _ := s.cfg.Approvals.Token(ctx, nhi.ID(req.GetTenant())) // nil without one
 	var token *registry.Token
 	var key string
 	err := s.read(ctx, nhi.ID(req.GetTenant()), current, func(st *state) (err error) {
-		if token, err = s.creatorToken(st, node, req.GetClaim()); err != nil {
+		if token, err = s.egressToken(st, node, req.GetClaim(), presented); err != nil {
 			return err
 		}
 		action, err := egressAction(token.Agent, req)
@@ -53,14 +54,21 @@ func (s *Service) ApproveEgress(ctx context.Context, req *cretov1.ApproveEgressR
 	return useApproval(ctx, approvalapi.New(cfg), req, key)
 }
 
-// creatorToken returns the token that created a sandbox, if the sandbox runs on that node.
-func (s *Service) creatorToken(st *state, node nhi.ID, claim uint64) (*registry.Token, error) {
+// egressToken returns the token with which a sandbox on that node asks for approvals. That is the one
+// that the node presented, or else the one that created the sandbox.
+func (s *Service) egressToken(st *state, node nhi.ID, claim uint64, presented *registry.Token) (*registry.Token, error) {
 	i, ok := sandbox.Get(st, claim)
 	if !ok || i.Session == nil || i.Node != node || i.Session.Receipt == 0 {
 		return nil, errNoSandbox(claim)
 	}
 	if end := s.cfg.Sandbox.MustEnd(st, claim, s.cfg.Now()); end != "" {
 		return nil, errEnded(claim, end, "")
+	}
+	if i.Session.Run && (presented == nil || sandbox.RunOfToken(st, presented.ID) != claim) {
+		return nil, status.Error(codes.Unauthenticated, "the request lacks the run's token for actions")
+	}
+	if presented != nil && presented.Agent == i.Agent && presented.Link == i.Link && presented.Account == i.Account {
+		return presented, nil
 	}
 	if i.Session.Token == (nhi.Digest{}) {
 		return nil, failure(codes.FailedPrecondition, "denied", "sandbox %d was created with a key; create it with a token to use approvals", claim)

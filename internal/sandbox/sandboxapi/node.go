@@ -142,6 +142,7 @@ func (s *Service) watch(ctx context.Context, key nodeKey, out chan<- *cretov1.No
 func (s *Service) nodeState(st *state, node nhi.ID) (*cretov1.NodeState, error) {
 	nodes := sandbox.Nodes(st)
 	out := &cretov1.NodeState{Registered: slices.ContainsFunc(nodes, func(n sandbox.NodeInfo) bool { return n.ID == node && !n.Lost })}
+	out.FeatureLevel = st.Active()
 	for _, t := range sandbox.Templates(st) {
 		out.Templates = append(out.Templates, &cretov1.NodeTemplate{
 			Body: canon.MustMarshal(&t.Body), Warm: uint32(sandbox.WarmShare(nodes, node, &t.Body)),
@@ -190,6 +191,9 @@ func addPolicyFacts(st *state, i *sandbox.Info, a *cretov1.SandboxAssignment) er
 		}
 	}
 	a.Groups = oversight.CallerTeam(st, chain, i.Account, meter.Ancestors).Groups()
+	if i.Session.Run {
+		a.Groups = append(a.Groups, authz.GroupSandbox)
+	}
 	if chain == nil {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
@@ -52,7 +53,7 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 		}
 	}
 	if err := s.check(ctx, c.tenant, func(st *state) error {
-		return cmp.Or(c.checkSupervision(st, body), c.checkServed(st, body.Template))
+		return cmp.Or(c.checkSupervision(st, body, req.GetHookClient()), c.checkServed(st, body.Template))
 	}); err != nil {
 		return nil, err
 	}
@@ -74,9 +75,14 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 	return nil, status.Error(codes.Unavailable, "the sandbox has not started yet; retry the same request")
 }
 
-// checkSupervision refuses model calls to a supervised agent's sandbox, whose tools would run unchecked.
-func (c *caller) checkSupervision(st *state, body *kind.CreateBody) error {
-	if !slices.Contains(body.Secrets, kind.InferenceSecret) {
+// checkSupervision refuses model calls to a supervised agent's sandbox if its tools would run
+// unchecked. If the caller installs no hook after all, the gateway refuses the next call.
+func (c *caller) checkSupervision(st *state, body *kind.CreateBody, hookClient string) error {
+	run := kind.IsRun(body.Secrets)
+	if run && st.Active() < level.Runs {
+		return status.Errorf(codes.FailedPrecondition, "runs require feature level %d; upgrade all nodes, then run creto cluster finalize", level.Runs)
+	}
+	if !slices.Contains(body.Secrets, kind.InferenceSecret) || run && hookClient == "claude" {
 		return nil
 	}
 	supervised, err := authn.Supervised(ledger.RegistryView(st), c.token, st.NextIndex())

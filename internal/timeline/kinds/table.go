@@ -450,6 +450,9 @@ var table = map[string]Kind{
 	sandbox.Gap: {Body: sandbox.GapBody{},
 		Timeline: "The last report of {claim:sandbox} is missing", Fallback: "A sandbox's last report is missing",
 		OCSF: "sandbox {claim} ended without its last report"},
+	sandbox.RunEnd: {Body: sandbox.RunEndBody{},
+		Timeline: "The record of the run in {claim:sandbox} was closed", Fallback: "A run's record was closed",
+		OCSF: "the record of the run in sandbox {claim} was closed"},
 	sandbox.Kill: {Body: sandbox.KillBody{},
 		Timeline: "end/Ended {claim:sandbox}", Fallback: "a sandbox",
 		OCSF: "kill/killed sandbox {claim}"},
@@ -461,7 +464,7 @@ var table = map[string]Kind{
 		OCSF: "report/reported the activity of sandbox {claim}[, ended: {end}]"},
 	sandbox.Token: {Body: sandbox.TokenBody{},
 		Timeline: "issue/Issued a token for {claim:sandbox}", Fallback: "a token for a sandbox",
-		OCSF: "issue/issued a token for the model calls of sandbox {claim}"},
+		OCSF: "issue/issued a token for sandbox {claim}"},
 	sandbox.SetTemplate: {Body: sandbox.TemplateBody{},
 		OCSF: "set/set sandbox template {name}[, image {image}]"},
 

@@ -898,7 +898,7 @@ type SandboxRun struct {
 	// Commands, tool calls, pushes, and egress that needed approval.
 	Requests uint64 `protobuf:"varint,2,opt,name=requests,proto3" json:"requests,omitempty"`
 	Claims   uint64 `protobuf:"varint,3,opt,name=claims,proto3" json:"claims,omitempty"`
-	// SHA-256 of each token. Lists omit them.
+	// SHA-256 of each token.
 	TokenDigests  [][]byte `protobuf:"bytes,4,rep,name=token_digests,json=tokenDigests,proto3" json:"token_digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

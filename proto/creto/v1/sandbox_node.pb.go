@@ -530,9 +530,11 @@ type NodeState struct {
 	// The node's open sandboxes. It destroys any other.
 	Sandboxes []*SandboxAssignment `protobuf:"bytes,4,rep,name=sandboxes,proto3" json:"sandboxes,omitempty"`
 	// The tenant's Cedar policies. Empty without sandboxes.
-	PolicyEpoch   uint64 `protobuf:"varint,5,opt,name=policy_epoch,json=policyEpoch,proto3" json:"policy_epoch,omitempty"`
-	HardPolicies  []byte `protobuf:"bytes,6,opt,name=hard_policies,json=hardPolicies,proto3" json:"hard_policies,omitempty"`
-	SoftPolicies  []byte `protobuf:"bytes,7,opt,name=soft_policies,json=softPolicies,proto3" json:"soft_policies,omitempty"`
+	PolicyEpoch  uint64 `protobuf:"varint,5,opt,name=policy_epoch,json=policyEpoch,proto3" json:"policy_epoch,omitempty"`
+	HardPolicies []byte `protobuf:"bytes,6,opt,name=hard_policies,json=hardPolicies,proto3" json:"hard_policies,omitempty"`
+	SoftPolicies []byte `protobuf:"bytes,7,opt,name=soft_policies,json=softPolicies,proto3" json:"soft_policies,omitempty"`
+	// The cluster's active feature level. Servers before level 6 omit it.
+	FeatureLevel  uint32 `protobuf:"varint,8,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -614,6 +616,13 @@ func (x *NodeState) GetSoftPolicies() []byte {
 		return x.SoftPolicies
 	}
 	return nil
+}
+
+func (x *NodeState) GetFeatureLevel() uint32 {
+	if x != nil {
+		return x.FeatureLevel
+	}
+	return 0
 }
 
 type NodeTemplate struct {
@@ -986,7 +995,7 @@ const file_creto_v1_sandbox_node_proto_rawDesc = "" +
 	"\fRelayedReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bresponse\x18\x02 \x01(\fR\bresponse\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\fR\x05error\"\xa4\x02\n" +
+	"\x05error\x18\x03 \x01(\fR\x05error\"\xc9\x02\n" +
 	"\tNodeState\x12\x19\n" +
 	"\blog_size\x18\x01 \x01(\x04R\alogSize\x12\x1e\n" +
 	"\n" +
@@ -996,7 +1005,8 @@ const file_creto_v1_sandbox_node_proto_rawDesc = "" +
 	"\tsandboxes\x18\x04 \x03(\v2\x1b.creto.v1.SandboxAssignmentR\tsandboxes\x12!\n" +
 	"\fpolicy_epoch\x18\x05 \x01(\x04R\vpolicyEpoch\x12#\n" +
 	"\rhard_policies\x18\x06 \x01(\fR\fhardPolicies\x12#\n" +
-	"\rsoft_policies\x18\a \x01(\fR\fsoftPolicies\"6\n" +
+	"\rsoft_policies\x18\a \x01(\fR\fsoftPolicies\x12#\n" +
+	"\rfeature_level\x18\b \x01(\rR\ffeatureLevel\"6\n" +
 	"\fNodeTemplate\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x12\n" +
 	"\x04warm\x18\x02 \x01(\rR\x04warm\"\xe7\x02\n" +

@@ -256,6 +256,9 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 		}
 	}
 	if ev.Kind == meterkind.CallReserve {
+		if inRun(v, ev) {
+			req.Groups = append(req.Groups, authz.GroupSandbox)
+		}
 		var err error
 		req.Context, err = inference.PolicyContextAt(ev.Body, v.Active())
 		return req, err

@@ -58,6 +58,7 @@ func New() *Domains {
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
+		InRun: inRun,
 	})
 	return &Domains{
 		Meter:     m,
@@ -86,7 +87,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 func (d *Domains) Kinds() []ledger.Kind {
 	kinds := slices.Concat(d.endingBudgetRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(d.Oversight.Kinds()), d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingBudgetRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
-	return slices.Concat(d.Outbox.Wrap(withTopics(kinds)), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), sandboxtoken.Kinds(d.Sandbox))
+	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), sandboxtoken.Kinds(d.Sandbox))
 }
 
 // Authorizer returns what asks a tenant's published policy about an event.

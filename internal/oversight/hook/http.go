@@ -1,0 +1,76 @@
+package hook
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+)
+
+// Limits of one Server. Its client is not trusted.
+const (
+	maxHTTPEvent      = 16 << 20
+	maxParallelEvents = 16
+)
+
+// Server answers Claude Code's HTTP hook for an agent that runs elsewhere, with nobody watching.
+type Server struct {
+	hook  Hook
+	slots chan struct{}
+}
+
+// NewServer returns a server that keeps its state in the checker's directory.
+func NewServer(checker *toolcheck.Checker) *Server {
+	return &Server{
+		hook: Hook{
+			Client: Claude, Wait: Claude.DefaultWait(), StateDir: checker.StateDir, Attended: "0",
+			Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
+		},
+		slots: make(chan struct{}, maxParallelEvents),
+	}
+}
+
+// ServeHTTP handles one event. The client must be set to block a call on any status but 200.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPost || r.URL.Path != "/"+string(Claude) {
+		http.Error(w, "post hook events to /"+string(Claude), http.StatusNotFound)
+		return
+	}
+	select {
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
+	case <-r.Context().Done():
+		http.Error(w, "too many tool calls are waiting", http.StatusServiceUnavailable)
+		return
+	}
+	e, err := readEvent(r.Body, maxHTTPEvent)
+	if err != nil {
+		http.Error(w, failure(err).Error(), http.StatusBadRequest)
+		return
+	}
+	// Both are used to find the transcript, and would name a file of this host.
+	e.Transcript, e.Agent = "", ""
+
+	w.Header().Set("Content-Type", "application/json")
+	var answer bytes.Buffer
+	if err := s.hook.handle(r.Context(), e, &answer); err != nil {
+		_ = json.NewEncoder(w).Encode(block(e, err)) // a failed response blocks too
+		return
+	}
+	if answer.Len() == 0 {
+		answer.WriteString("{}")
+	}
+	_, _ = answer.WriteTo(w)
+}
+
+// block returns the answer that has the effect of a command hook's exit code 2.
+func block(e *event, reason error) map[string]any {
+	if e.Name != preToolUse {
+		return map[string]any{"decision": "block", "reason": reason.Error()}
+	}
+	return map[string]any{"hookSpecificOutput": map[string]string{
+		"hookEventName": e.Name, "permissionDecision": "deny", "permissionDecisionReason": reason.Error(),
+	}}
+}
