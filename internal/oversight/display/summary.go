@@ -84,6 +84,9 @@ func Summarize(r Request) Summary {
 	if !s.phrase(append(d.phrases, builtinPhrases(r.Operation)...), d, members, rest) {
 		s.write("run " + r.Operation)
 	}
+	if r.Operation == "git.push" {
+		s.pushUpdates(d, rest)
+	}
 	if r.Resource != "" && !r.OwnAccount {
 		s.write(" on ")
 		s.isolate(s.Resource, escape(s.Resource))
@@ -99,6 +102,10 @@ func builtinPhrases(operation string) []string {
 	switch operation {
 	case "ask":
 		return []string{"ask {question}"}
+	case "git.push":
+		return []string{"push to {repository} at {host}"}
+	case "run.command":
+		return []string{"start {argv}"}
 	case "tool.Bash":
 		return []string{"run the command {command}"}
 	case "tool.Edit", "tool.MultiEdit":

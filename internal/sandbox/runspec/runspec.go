@@ -30,12 +30,14 @@ type Push struct {
 	Sandbox    uint64   `json:"sandbox"`
 	Template   string   `json:"template"`
 	Host       string   `json:"host"`
+	Port       uint16   `json:"port,omitempty"`
 	Repository string   `json:"repository"` // the URL's path
 	Updates    []Update `json:"updates"`
+	Options    []string `json:"options,omitempty"` // of git push -o
 	// Refs repeats the names in Updates, because a policy cannot search a set of records.
 	Refs []string `json:"refs"`
 	// OwnBranches is true if every update creates a branch below agent/, or changes one that this run
-	// has created.
+	// has created there. It is false with Options, which can ask a server to merge the branch.
 	OwnBranches bool `json:"own_branches"`
 }
 

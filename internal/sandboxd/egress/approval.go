@@ -28,7 +28,11 @@ func (s *Session) approve(ctx context.Context, r *rules, q question, need *refus
 	}
 	ctx, cancel := context.WithTimeout(ctx, approvalWait+10*time.Second)
 	defer cancel()
-	parameters, _ := json.Marshal(r.context(q)) // strings, integers and booleans
+	fields := r.context(q)
+	if q.push != nil {
+		q.push.describe(fields)
+	}
+	parameters, _ := json.Marshal(fields) // strings, integers and booleans
 	resp, err := s.hooks.Approve(ctx, &cretov1.ApproveEgressRequest{
 		Claim: s.assignment.Claim, Action: q.action, Resource: q.host, Parameters: string(parameters), WaitMs: uint32(approvalWait.Milliseconds()),
 	})

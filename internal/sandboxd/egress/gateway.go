@@ -74,7 +74,8 @@ type Gateway struct {
 	hosts     map[endpoint]netip.AddrPort // port 0 means every port in a key, and the same port in a value
 	inference *url.URL
 	outbound  *outproxy.Proxy
-	roots     []byte // PEM
+	unchecked sync.Once // warns of the first name that is left to the proxy
+	roots     []byte    // PEM
 	pool      func() *x509.CertPool
 }
 

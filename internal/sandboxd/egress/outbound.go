@@ -3,6 +3,7 @@ package egress
 import (
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -46,6 +47,11 @@ func (g *Gateway) dialProxy(ctx context.Context, to endpoint, tunnel bool) (net.
 	private := func(ip netip.Addr) bool { return !publicaddr.Allowed(ip, g.networks) }
 	if slices.ContainsFunc(ips, private) || len(ips) == 0 && localName.MatchString(to.host) {
 		return nil, deny(rulePrivateAddress, "%s is not a public host; an operator can allow it with egress.allow_networks or egress.hosts", to.host)
+	}
+	if len(ips) == 0 {
+		g.unchecked.Do(func() {
+			slog.Warn("the node cannot resolve a host, so egress.proxy must refuse private addresses itself", "host", to.host)
+		})
 	}
 	conn, err := g.cfg.Dial(ctx, "tcp", g.outbound.Address())
 	if err == nil && tunnel {

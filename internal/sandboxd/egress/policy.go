@@ -3,6 +3,7 @@ package egress
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,10 @@ type Policy struct {
 	soft   string
 	engine *authz.Engine
 }
+
+// pushRule finds a soft rule about git.push. Only with one do a run's pushes skip the soft egress
+// rules. Otherwise starting a run would bypass a policy that guards pushes by their path.
+var pushRule = regexp.MustCompile(`(?m)^(?:/?[^/\n])*Action::"git(\.push)?"`)
 
 // CompilePolicy compiles the policies of a NodeState.
 func CompilePolicy(epoch uint64, hard, soft []byte) (*Policy, error) {
@@ -79,6 +84,7 @@ type question struct {
 	scheme, method, path string
 	websocket            bool
 	secret, delivery     string
+	push                 *push
 }
 
 func (q question) resource() string {
@@ -154,6 +160,9 @@ func (r *rules) decide(q question, satisfied []string) ([]string, *refusal) {
 		satisfied = slices.Concat(satisfied, r.approvedFor(q.endpoint))
 	}
 	d := r.engine.Decide(r.request(q), satisfied, r.guards, authz.Epochs{})
+	if d.Outcome == authz.NeedsOversight && r.run && q.push != nil && pushRule.MatchString(r.soft) {
+		d = r.engine.Decide(r.request(q), slices.Concat(satisfied, d.Policies), r.guards, authz.Epochs{})
+	}
 	no := &refusal{status: http.StatusForbidden, outcome: kind.FlowDenied, rules: d.Policies}
 	switch {
 	case d.Outcome == authz.Allow:

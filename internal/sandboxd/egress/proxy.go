@@ -8,12 +8,15 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/http/httputil"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/outproxy"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -139,6 +142,15 @@ func (p *proxy) serve(w http.ResponseWriter, req *http.Request) *refusal {
 		s.refuse(s.rules.Load(), q, no)
 		return no
 	}
+	if gitwire.MayPush(req, q.path) {
+		return p.servePush(w, req, q)
+	}
+	return p.forward(w, req, q)
+}
+
+// forward decides a valid request, and sends it to its host.
+func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *refusal {
+	s := p.session
 	g, no := s.authorize(req.Context(), q)
 	if no != nil {
 		return no
@@ -156,6 +168,18 @@ func (p *proxy) serve(w http.ResponseWriter, req *http.Request) *refusal {
 		}
 		return g.check(r)
 	}, p.cancel})()
+	if q.push != nil && s.isRun() {
+		execution, no := s.authorizePush(req.Context(), q)
+		if no != nil {
+			s.refuse(g.rules, q, no)
+			return no
+		}
+		var connected atomic.Bool
+		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+		w, out = &q.push.Reply, out.WithContext(httptrace.WithClientTrace(out.Context(), trace))
+		out.Header.Del("Accept-Encoding") // the report must be readable
+		defer func() { s.reportPush(q, execution, !connected.Load()) }()
+	}
 	if s.meter.allow(req.Context(), g.rules.flow(q, kind.FlowAllowed, g.policies)) != nil {
 		return errEnded
 	}

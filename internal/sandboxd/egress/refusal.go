@@ -26,6 +26,7 @@ const (
 	ruleSecretPlaintext = "builtin:secret-plaintext"
 	ruleRun             = "builtin:run"
 	ruleRunToken        = "builtin:run-token"
+	rulePush            = "builtin:push"
 	ruleStopped         = "builtin:stopped"
 )
 

@@ -60,6 +60,7 @@ type Session struct {
 	meter      *meter
 	ca         func() (*authority, error)
 	secrets    []*lease
+	created    sync.Map // the branches below agent/ that a server has created for this run
 
 	connections, requests atomic.Int32
 	rules                 atomic.Pointer[rules]

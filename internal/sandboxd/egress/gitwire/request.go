@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 )
 
 // The last segments of the three requests of the protocol.
@@ -35,4 +38,14 @@ func Classify(req *http.Request, path string) (repository, service string) {
 		return "", ""
 	}
 	return repository, service
+}
+
+// MayPush reports whether some server could take a request for a push. Servers differ: some decode
+// twice, ignore case, or allow a suffix such as a slash, ";x" or ".json".
+func MayPush(req *http.Request, path string) bool {
+	text := strings.Join(req.Header["Content-Type"], " ")
+	if req.Method != http.MethodGet && req.Method != http.MethodHead || req.ContentLength != 0 {
+		text += " " + target.Unescape(target.Unescape(path+"?"+req.URL.RawQuery))
+	}
+	return strings.Contains(strings.ToLower(text), ReceivePack)
 }

@@ -43,7 +43,7 @@ func Path(escaped string) (string, error) {
 	for i := 0; i < len(escaped); i++ {
 		c, literal := escaped[i], "-._~!$&'()*+,;=:@[]/"
 		if c == '%' {
-			c, literal = unescape(escaped[i : i+3])[0], "-._~"
+			c, literal = Unescape(escaped[i : i+3])[0], "-._~"
 			i += 2
 		}
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte(literal, c) >= 0 {
@@ -59,14 +59,14 @@ func Path(escaped string) (string, error) {
 	if len(normal) > MaxPath {
 		return "", fmt.Errorf("the path is longer than %d bytes", MaxPath)
 	}
-	if twice := unescape(unescape(normal)); dotSegment.MatchString(twice) || strings.Contains(twice, "\x00") {
+	if twice := Unescape(Unescape(normal)); dotSegment.MatchString(twice) || strings.Contains(twice, "\x00") {
 		return "", errors.New("the path has an encoded dot segment or NUL")
 	}
 	return normal, nil
 }
 
-// unescape decodes the valid escapes in s.
-func unescape(s string) string {
+// Unescape decodes the valid escapes in s.
+func Unescape(s string) string {
 	return escape.ReplaceAllStringFunc(s, func(e string) string {
 		c, _ := url.PathUnescape(e) // e is valid
 		return c
