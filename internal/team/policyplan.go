@@ -8,6 +8,8 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -22,12 +24,25 @@ type PolicyPlan struct {
 // PlanPolicy plans the one publication that teams need: when the first team enforces, or the policy
 // still has copies for each team. Call it after PlanRecord, and submit its steps after the records.
 func (t *Tenant) PlanPolicy(ctx context.Context) (*PolicyPlan, error) {
-	plan := new(PolicyPlan)
-	if isShared(t.policy) || len(t.copied) == 0 && !t.anyEnforces() {
+	if isShared(t.policy) {
+		return new(PolicyPlan), nil
+	}
+	return t.PlanSetupPolicy(ctx, nil)
+}
+
+// PlanSetupPolicy is PlanPolicy for setup. It also updates unedited shared rules, and replaces the
+// rules of the sandbox templates.
+func (t *Tenant) PlanSetupPolicy(ctx context.Context, templates []SandboxAccess) (*PolicyPlan, error) {
+	next, shared, err := t.nextPolicy(templates)
+	if err != nil {
+		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
+	}
+	plan := &PolicyPlan{Kept: shared.kept}
+	if next.Hard == t.policy.Hard && next.Soft == t.policy.Soft && !shared.addedChain {
 		return plan, nil
 	}
 	// The shared rules cover a team only if it has a record.
-	for _, team := range t.copied {
+	for _, team := range shared.copied {
 		_, stored := t.Stored(team.Account)
 		if _, planned := t.planned[team.Account]; stored || planned {
 			continue
@@ -38,10 +53,6 @@ func (t *Tenant) PlanPolicy(ctx context.Context) (*PolicyPlan, error) {
 		}
 		plan.Steps = append(plan.Steps, Step{fmt.Sprintf("record that team %s enforces, with the approvers in group %s", team.Name, team.Group), *event})
 	}
-	next, shared, err := share(t.policy, t.copied)
-	if err != nil {
-		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
-	}
 	body, err := next.Body(nhi.ParseID)
 	if err != nil {
 		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
@@ -50,13 +61,34 @@ func (t *Tenant) PlanPolicy(ctx context.Context) (*PolicyPlan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
 	}
-	voided, err := t.openRequests(ctx, slices.Concat(shared.removed, shared.extended))
+	voided, err := t.openRequests(ctx, slices.Concat(shared.removed, shared.extended, shared.exempted, shared.written, shared.dropped))
 	if err != nil {
 		return nil, fmt.Errorf("list the open approval requests: %w", err)
 	}
 	publish := change.Event{Kind: kind.Publish, Body: encoded, Addenda: []nhi.Addendum{kind.Replaces(t.epoch)}}
-	plan.Steps, plan.Kept = append(plan.Steps, Step{shared.describe(voided), publish}), shared.kept
+	plan.Steps = append(plan.Steps, Step{shared.describe(voided), publish})
 	return plan, nil
+}
+
+func (t *Tenant) nextPolicy(templates []SandboxAccess) (next *policy.Source, s *sharing, err error) {
+	next, s = new(*t.policy), new(sharing)
+	if !isShared(next) && (len(t.copied)+len(templates) > 0 || t.anyEnforces()) {
+		if next, s, err = share(next, t.copied); err != nil {
+			return nil, nil, err
+		}
+	}
+	hard, soft := sandboxRules(templates)
+	next.Hard = s.replaceGenerated(next.Hard, hard)
+	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)
+	if s.addedChain || len(s.added)+len(s.written) == 0 {
+		return next, s, nil
+	}
+	// The new rules need the chain, which the company may have deleted.
+	if err := yamlfile.DecodeConfig([]byte(next.Chains), &s.chains); err != nil || chainIndex(s.chains, Chain) >= 0 {
+		return next, s, err
+	}
+	next.Chains, err = s.shareChains(next.Soft)
+	return next, s, err
 }
 
 // openRequests returns the pending and approved requests that any of the rules opened.
@@ -80,18 +112,24 @@ func (t *Tenant) openRequests(ctx context.Context, rules []string) (open []strin
 }
 
 func (s *sharing) describe(voided []string) string {
-	parts := []string{"add the chain " + Chain}
-	if len(s.added) > 0 {
-		parts = append(parts, "add the rules "+strings.Join(s.added, ", "))
+	var parts []string
+	title := "publish the policy: "
+	if s.addedChain {
+		title, parts = "publish the policy for all teams that enforce: ", []string{"add the chain " + Chain}
 	}
-	if len(s.extended) > 0 {
-		parts = append(parts, "extend the rules "+strings.Join(s.extended, ", ")+", with any edits")
+	list := func(format string, ids []string) {
+		if len(ids) > 0 {
+			parts = append(parts, fmt.Sprintf(format, strings.Join(ids, ", ")))
+		}
 	}
+	list("add the rules %s", s.added)
+	list("extend the rules %s, with any edits", s.extended)
+	list("skip the rules %s in runs", s.exempted)
+	list("write the rules %s as the file says", s.written)
+	list("remove the rules %s", s.dropped)
 	if len(s.removed) > 0 {
 		parts = append(parts, fmt.Sprintf("remove %d unedited copies for single teams", len(s.removed)))
 	}
-	if len(voided) > 0 {
-		parts = append(parts, "this voids the open requests "+strings.Join(voided, ", ")+", so their agents must ask again")
-	}
-	return "publish the policy for all teams that enforce: " + strings.Join(parts, "; ")
+	list("this voids the open requests %s, so their agents must ask again", voided)
+	return title + strings.Join(parts, "; ")
 }

@@ -52,10 +52,12 @@ func (list rules) String() string {
 	return text.String()
 }
 
-// starter returns the engineering starter and its soft rules.
+// starter returns the engineering starter and its soft rules, without what they say about runs.
+// Clusters have published that form, and adaptToRuns adds the rest.
 func starter() (*policy.Source, rules) {
 	source, _ := policy.Starter("engineering") // embedded, so it exists
-	return source, slices.DeleteFunc(splitRules(source.Soft), func(r rule) bool { return r.id == "" })
+	list := splitRules(strings.ReplaceAll(source.Soft, exceptRuns, ""))
+	return source, slices.DeleteFunc(list, func(r rule) bool { return r.id == "" || r.id == pushRule })
 }
 
 func asks(chain string) string { return `@oversight("` + chain + `")` }

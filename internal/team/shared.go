@@ -26,8 +26,10 @@ type sharing struct {
 	chains []policy.Chain
 	copied []Copied
 
-	added, extended, removed []string // IDs of rules
-	kept                     []string // sentences about the company's edits
+	added, extended, removed   []string // IDs of rules
+	exempted, written, dropped []string // IDs of rules that now skip runs, and of generated rules
+	addedChain                 bool
+	kept                       []string // sentences about the company's edits
 }
 
 // isShared reports whether a policy has had the shared rules added. From then on they are the
@@ -147,6 +149,7 @@ func (s *sharing) shareChains(soft string) (string, error) {
 		return "", err
 	}
 	shared[0].Steps[0].Deny = 1
+	s.addedChain = true
 	text, err := yamlfile.MarshalConfig(append(s.chains, shared...))
 	return string(text), err
 }

@@ -33,6 +33,7 @@ type testCase struct {
 
 	Team        nhi.ID `json:"team"`
 	Supervision string `json:"supervision"` // of the team
+	Run         bool   `json:"run"`
 
 	Expect Outcome  `json:"expect"`
 	Chains []string `json:"chains"` // compared if present
@@ -87,6 +88,7 @@ func (p *Policy) run(c testCase, errorAt func(field, problem string) error) (Tes
 	if c.Supervision != "" && !callerteam.ValidSupervision(c.Supervision) {
 		return TestResult{}, errorAt(".supervision", "use off, record or enforce")
 	}
+	who.InRun = c.Run
 	who.Team = callerteam.Team{Account: c.Team, Supervision: callerteam.Off}
 	switch c.Type {
 	case "", "agent":

@@ -34,6 +34,7 @@ type Principal struct {
 	Chain  *registry.Chain // nil without a delegation
 	Guards []*authz.Guard
 	Team   callerteam.Team
+	InRun  bool
 }
 
 // AnyAgent returns an agent that no policy names, with a delegation from a human.
@@ -113,6 +114,9 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 		who.Team = callerteam.Team{Account: cmp.Or(who.Team.Account, anyTeam), Supervision: a.Supervision}
 	}
 	req.Groups = who.Team.Groups()
+	if who.InRun {
+		req.Groups = append(req.Groups, authz.GroupSandbox)
+	}
 	totals, denied, err := addTotals(&req, p.totals, a.Totals)
 	if denied != nil || err != nil {
 		return denied, err

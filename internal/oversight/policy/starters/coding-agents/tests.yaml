@@ -173,3 +173,32 @@ tests:
     resource: tools
     parameters: {status: complete}
     expect: allow
+
+  - name: a run's command starts
+    run: true
+    operation: run.command
+    resource: tools
+    parameters: {argv: [claude]}
+    expect: allow
+
+  - name: a run asks about the push, not about its command
+    run: true
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "git push --force origin main"}
+    expect: allow
+
+  - name: a run pushes its own branch
+    run: true
+    operation: git.push
+    resource: tools
+    parameters: {own_branches: true}
+    expect: allow
+
+  - name: any other push of a run needs approval
+    run: true
+    operation: git.push
+    resource: tools
+    parameters: {own_branches: false}
+    expect: approval
+    rules: [run-push]

@@ -7,13 +7,15 @@
 @oversight("tools")
 @reason("It force-pushes, or deletes a remote branch or repository.")
 forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.containsAny(["git-delete-remote", "git-force-push"]) };
+when { context has parsed && context.parsed.effects.containsAny(["git-delete-remote", "git-force-push"]) }
+unless { principal in Group::"supervision/sandbox" };
 
 @id("delete-outside-project")
 @oversight("tools")
 @reason("It deletes files that appear to be outside the project.")
 forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.contains("delete-outside") };
+when { context has parsed && context.parsed.effects.contains("delete-outside") }
+unless { principal in Group::"supervision/sandbox" };
 
 @id("infrastructure-and-data")
 @oversight("tools")
@@ -31,7 +33,8 @@ when { context has parsed && context.parsed.effects.contains("publish") };
 @oversight("tools")
 @reason("It downloads a script and runs it.")
 forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.contains("download-run") };
+when { context has parsed && context.parsed.effects.contains("download-run") }
+unless { principal in Group::"supervision/sandbox" };
 
 @id("supervision")
 @oversight("tools")
@@ -45,13 +48,22 @@ when { context has parsed && context.parsed.effects.containsAny(["agent-settings
 forbid (principal, action in [Action::"tool.Bash", Action::"tool.PowerShell"], resource)
 unless { context has parsed && !context.parsed.effects.contains("exceeds-limit") };
 
+// In a run (creto run --sandbox), the sandbox node asks about each push, however the agent started it.
+// own_branches means that the push changes only branches below agent/ that the run has created.
+@id("run-push")
+@oversight("tools")
+@reason("It changes a tag, or a branch other than the run's own below agent/.")
+forbid (principal in Group::"supervision/sandbox", action == Action::"git.push", resource)
+unless { context has own_branches && context.own_branches };
+
 // The owner confirms the calls that match the remaining rules.
 
 @id("local-loss")
 @oversight("owner")
 @reason("It can discard uncommitted work, or change files outside the project.")
 forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.containsAny(["delete-maybe-outside", "git-discard"]) };
+when { context has parsed && context.parsed.effects.containsAny(["delete-maybe-outside", "git-discard"]) }
+unless { principal in Group::"supervision/sandbox" };
 
 // Pushes, installs and most network calls are left out on purpose. A command that a wrapper such as
 // npx runs must be listed too. Adding an entry never skips the rules above.
@@ -118,4 +130,5 @@ unless {
   ].containsAll(context.parsed.commands)
 }
 // GET requests with "gh api", and commands such as "node --version".
-unless { context has parsed && context.parsed.effects.containsAny(["github-read", "version-only"]) };
+unless { context has parsed && context.parsed.effects.containsAny(["github-read", "version-only"]) }
+unless { principal in Group::"supervision/sandbox" };

@@ -99,3 +99,47 @@ tests:
     parameters: {file_path: "/home/ada/.claude/settings.json"}
     expect: approval
     rules: [supervision]
+
+  - name: a run's command starts
+    run: true
+    operation: run.command
+    resource: tools
+    parameters: {argv: [claude]}
+    expect: allow
+
+  - name: a run asks about the push, not about its command
+    run: true
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "git push --force origin main"}
+    expect: allow
+
+  - name: a run pushes its own branch
+    run: true
+    operation: git.push
+    resource: tools
+    parameters: {own_branches: true}
+    expect: allow
+
+  - name: any other push of a run needs approval
+    run: true
+    operation: git.push
+    resource: tools
+    parameters: {own_branches: false}
+    expect: approval
+    rules: [run-push]
+
+  - name: local work in a run waits for nobody
+    run: true
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "git reset --hard && rm -rf /opt/cache && pip install idna"}
+    expect: allow
+
+  - name: publishing from a run needs approval
+    run: true
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "npm publish"}
+    expect: approval
+    rules: [publishing]

@@ -1,0 +1,162 @@
+package team
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Each rule that follows from the set-up file has this comment, and an ID with this prefix.
+const (
+	generatedHeader = "// creto setup writes this rule from its file, and overwrites edits.\n"
+	generatedPrefix = "setup-sandbox-"
+)
+
+// SandboxAccess says who can use a sandbox template, and what its sandboxes can reach.
+type SandboxAccess struct {
+	Template string
+	Teams    []nhi.ID
+	Reads    []Destination // other requests than reads need a second person
+	Writes   []Destination // only pushes do
+	Secrets  []string
+}
+
+// Destination is the Cedar condition that matches the requests to a host, port and path.
+type Destination string
+
+var destinationSyntax = regexp.MustCompile(`^(\*\.)?([^/:*]+)(?::([1-9]\d*))?((?:/[\w.~@%+-]+)*)/?$`)
+
+// ParseDestination parses HOST[:PORT][/PATH]. A HOST such as *.example.com means all subdomains.
+func ParseDestination(text string) (Destination, error) {
+	m := destinationSyntax.FindStringSubmatch(text)
+	if m == nil {
+		return "", errors.New("write HOST[:PORT][/PATH] without a scheme, such as pypi.org, *.example.com or git.example.com/acme")
+	}
+	wildcard, port, path := m[1], m[3], m[4]
+	host, err := target.Host(m[2])
+	if err != nil {
+		return "", err
+	}
+	if port == "" {
+		port = "80, 443"
+	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return "", errors.New("the port must be from 1 to 65535")
+	}
+	condition := fmt.Sprintf("context.host like %q && [%s].contains(context.port)", wildcard+host, port)
+	if path == "" {
+		return Destination(condition), nil
+	}
+	if normal, err := target.Path(path); err != nil || normal != path {
+		return "", errors.New("write the path without dot segments or needless escapes")
+	}
+	return Destination(fmt.Sprintf("%s && (context.path == %q || context.path like %q)", condition, path, path+"/*")), nil
+}
+
+// The generated rules, without their IDs.
+const (
+	teamsRule = `@reason("Your team may not use this template. An operator can add it to the team's sandboxes in the set-up file.")
+forbid (principal, action in [Action::"sandbox.create", Action::"egress", Action::"secret.use"], resource)
+when { context has template && context.template == %q }
+unless { principal in [%s] };`
+
+	unlistedRule = `@reason("Your team may use only the templates that the set-up file lists for it.")
+forbid (principal, action == Action::"sandbox.create", resource)
+when { principal in [%s] }
+unless { context has template && [%s].contains(context.template) };`
+
+	secretsRule = `permit (principal, action == Action::"secret.use", resource)
+when { context has template && context.template == %q && [%s].contains(resource) };`
+
+	egressRule = `permit (principal, action == Action::"egress.request", resource)
+when { context has template && context.template == %q }
+when {
+  %s
+};`
+
+	// A git fetch and the audit of "npm install" only read, although they use POST.
+	writesRule = `@oversight("` + Chain + `")
+@reason("The request can change something outside the sandbox.")
+forbid (principal, action == Action::"egress.request", resource)
+when { context has template && context.template == %q }
+unless { ["GET", "HEAD"].contains(context.method) && !context.websocket }
+unless {
+  context.method == "POST" && (context.path like "*/git-upload-pack" ||
+  context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick")
+}%s;`
+
+	// Only a run asks git.push, so any other sandbox could otherwise push without approval.
+	allowedWrites = `
+unless {
+  !(context.path like "*git-receive-pack*") && (%s)
+}`
+)
+
+func generatedRule(name, format string, args ...any) rule {
+	return parseRule(fmt.Sprintf("\n%s@id(%q)\n%s\n", generatedHeader, generatedPrefix+name, fmt.Sprintf(format, args...)))
+}
+
+func join[T any](format, separator string, list []T) string {
+	texts := make([]string, len(list))
+	for i, item := range list {
+		texts[i] = fmt.Sprintf(format, item)
+	}
+	return strings.Join(texts, separator)
+}
+
+// sandboxRules returns the hard and soft rules of some templates.
+func sandboxRules(templates []SandboxAccess) (hard, soft rules) {
+	const teamGroup, or = `Group::"team/%s"`, " ||\n  "
+	var names []string
+	var teams []nhi.ID
+	for _, a := range templates {
+		name := a.Template
+		names, teams = append(names, name), kind.Union(teams, a.Teams)
+		hard = append(hard, generatedRule("teams-"+name, teamsRule, name, join(teamGroup, ", ", a.Teams)))
+		if len(a.Secrets) > 0 {
+			hard = append(hard, generatedRule("secrets-"+name, secretsRule, name, join("Resource::%q", ", ", a.Secrets)))
+		}
+		if all := slices.Concat(a.Reads, a.Writes); len(all) > 0 {
+			hard = append(hard, generatedRule("egress-"+name, egressRule, name, join("%s", or, all)))
+		}
+		var exception string
+		if len(a.Writes) > 0 {
+			exception = fmt.Sprintf(allowedWrites, join("%s", or, a.Writes))
+		}
+		soft = append(soft, generatedRule("writes-"+name, writesRule, name, exception))
+	}
+	if len(teams) > 0 { // their scope allows any template, including those that were set by hand
+		hard = append(hard, generatedRule("unlisted", unlistedRule, join(teamGroup, ", ", teams), join("%q", ", ", names)))
+	}
+	return hard, soft
+}
+
+// replaceGenerated returns a policy file whose generated rules are exactly those in want.
+func (s *sharing) replaceGenerated(text string, want rules) string {
+	list := splitRules(text)
+	for i, r := range list {
+		j := want.index(r.id)
+		if !strings.HasPrefix(r.id, generatedPrefix) || j >= 0 && want[j].formatted == r.formatted {
+			continue
+		}
+		list[i] = rule{}
+		if comments, _, found := strings.Cut(r.text, generatedHeader); found && strings.TrimSpace(comments) != "" {
+			list[i].text = comments // the company's
+		}
+		if j < 0 {
+			s.dropped = append(s.dropped, r.id)
+		}
+	}
+	for _, r := range want {
+		if list.index(r.id) < 0 {
+			list, s.written = append(list, r), append(s.written, r.id)
+		}
+	}
+	return list.String()
+}
