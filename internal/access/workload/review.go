@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// githubIssuer signs the JWTs of every repository on github.com, for any audience that a job asks for.
-const githubIssuer = "https://token.actions.githubusercontent.com"
+// GitHubIssuer signs the JWTs of every repository on github.com, for any audience that a job asks for.
+const GitHubIssuer = "https://token.actions.githubusercontent.com"
 
 // Review returns an error if a selector is invalid, or if it is known to match other people's
 // workloads. Apply checks only the former, because issuers change.
@@ -18,7 +18,7 @@ func (s *Selector) Review() error {
 	namesOwner := func(c Claim) bool {
 		return slices.Contains([]string{"sub", "repository", "repository_id", "repository_owner", "repository_owner_id", "workflow_ref", "enterprise_id"}, c.Name)
 	}
-	if s.Issuer == githubIssuer && !slices.ContainsFunc(s.required(), namesOwner) {
+	if s.Issuer == GitHubIssuer && !slices.ContainsFunc(s.required(), namesOwner) {
 		return errors.New("any repository on GitHub could match these claims; add a subject, or the claim repository_id or repository_owner_id")
 	}
 	return nil
@@ -32,7 +32,7 @@ func (s *Selector) Warning() string {
 			c.Name == "ref" && strings.HasPrefix(c.Value, "refs/tags/") ||
 			c.Name == "sub" && strings.Contains(c.Value, ":ref:refs/tags/")
 	}
-	if s.Issuer != githubIssuer || slices.ContainsFunc(s.required(), excludes) {
+	if s.Issuer != GitHubIssuer || slices.ContainsFunc(s.required(), excludes) {
 		return ""
 	}
 	return "this binding can match pull_request_target runs, which anyone who opens a pull request can start; " +

@@ -8,12 +8,12 @@ func TestWarningAboutPullRequestTarget(t *testing.T) {
 		selector Selector
 		want     bool
 	}{
-		{Selector{Issuer: githubIssuer, Claims: []Claim{branch, repository}}, true},
-		{Selector{Issuer: githubIssuer, Subject: "repo:acme/app:environment:prod"}, true},
-		{Selector{Issuer: githubIssuer, Claims: []Claim{{"event_name", "pull_request_target"}, repository}}, true},
-		{Selector{Issuer: githubIssuer, Claims: []Claim{{"event_name", "push"}, branch, repository}}, false},
-		{Selector{Issuer: githubIssuer, Claims: []Claim{{"ref", "refs/tags/v1"}, repository}}, false},
-		{Selector{Issuer: githubIssuer, Subject: "repo:acme/app:ref:refs/tags/v1"}, false},
+		{Selector{Issuer: GitHubIssuer, Claims: []Claim{branch, repository}}, true},
+		{Selector{Issuer: GitHubIssuer, Subject: "repo:acme/app:environment:prod"}, true},
+		{Selector{Issuer: GitHubIssuer, Claims: []Claim{{"event_name", "pull_request_target"}, repository}}, true},
+		{Selector{Issuer: GitHubIssuer, Claims: []Claim{{"event_name", "push"}, branch, repository}}, false},
+		{Selector{Issuer: GitHubIssuer, Claims: []Claim{{"ref", "refs/tags/v1"}, repository}}, false},
+		{Selector{Issuer: GitHubIssuer, Subject: "repo:acme/app:ref:refs/tags/v1"}, false},
 		{Selector{Issuer: "https://gitlab.com", Claims: []Claim{branch}}, false},
 	} {
 		if got := c.selector.Warning(); (got != "") != c.want {

@@ -15,6 +15,9 @@ type outcome struct {
 	kept       int  // changes from the console or CLI that differ from the file
 	incomplete bool // a part of the file is not in effect yet
 
+	sandboxesWait bool     // a sandbox host has not started its new directory
+	sandboxesDown []string // sandbox hosts
+
 	restartsConfirmed bool            // as part of a rotation
 	printed           map[string]bool // about the tenant, which a run can apply twice
 }
@@ -135,6 +138,9 @@ func (s *Setup) changeMembers(ctx context.Context, probes []probe, m *membership
 
 // changeHosts updates the hosts, and takes the steps that need all of them updated.
 func (s *Setup) changeHosts(ctx context.Context, probes []probe, o *outcome) error {
+	if err := s.changeSandboxHosts(ctx, o); err != nil { // first, because a rotation waits for every sandbox node
+		return err
+	}
 	if s.SSH { // a gateway that is still starting needs no new files
 		if err := s.awaitGateways(ctx, probes, o); err != nil {
 			return err

@@ -42,6 +42,7 @@ type File struct {
 	MCPServers []mcpgateway.ServerConfig `yaml:"mcp_servers"`
 	Admission  string                    `yaml:"admission"` // Load sets the default
 	Teams      []Team                    `yaml:"teams"`
+	Sandboxes  Sandboxes                 `yaml:"sandboxes"`
 	Roles      map[string][]string       `yaml:"roles"`     // the groups of each reading role
 	Retention  map[string]string         `yaml:"retention"` // the period of each class
 	Archive    string                    `yaml:"archive"`
@@ -89,11 +90,12 @@ func Load(path string) (*File, error) {
 	}
 	f := &File{Path: path, text: text}
 	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
-	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance", "input", "output")); err != nil {
+	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance", "input", "output")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
+		f.validateTeams(), f.validateSandboxes(), f.validateWorkloads(),
+		f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -264,6 +266,13 @@ func (f *File) validateFiles() error {
 		if s.OAuth != nil {
 			file(key+"oauth.client_secret_file", &s.OAuth.SecretFile, false)
 		}
+	}
+	for i := range f.Sandboxes.Egress.CAFiles {
+		file(fmt.Sprintf("sandboxes.egress.ca_files[%d]", i), &f.Sandboxes.Egress.CAFiles[i], true)
+	}
+	for name, secret := range f.Sandboxes.Secrets {
+		file("sandboxes.secrets."+name+".file", &secret.File, false)
+		f.Sandboxes.Secrets[name] = secret
 	}
 	return errors.Join(errs...)
 }

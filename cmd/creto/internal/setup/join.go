@@ -36,17 +36,24 @@ func (s *Setup) add(ctx context.Context, i int) error {
 	})
 }
 
+// joinToken returns a new token with which one node can join.
+func (l *leaderConn) joinToken(ctx context.Context, role registry.Role) (string, error) {
+	token, digest, err1 := node.NewJoinToken(rand.Reader)
+	body, err2 := (&ledger.JoinTokenBody{Token: digest, Role: role, Expires: time.Now().Add(time.Hour).UnixNano()}).Encode()
+	if err := errors.Join(err1, err2); err != nil {
+		return "", err
+	}
+	_, err := l.admin.Do(ctx, ledger.KindJoinTokenAdd, body)
+	return token, err
+}
+
 // join registers a node for host i and writes its directory, unless an interrupted run has.
 func (s *Setup) join(ctx context.Context, l *leaderConn, i int) error {
 	if exists(s.nodeDir(i)) {
 		return nil
 	}
-	token, digest, err1 := node.NewJoinToken(rand.Reader)
-	body, err2 := (&ledger.JoinTokenBody{Token: digest, Role: registry.RoleVoter, Expires: time.Now().Add(time.Hour).UnixNano()}).Encode()
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	if _, err := l.admin.Do(ctx, ledger.KindJoinTokenAdd, body); err != nil {
+	token, err := l.joinToken(ctx, registry.RoleVoter)
+	if err != nil {
 		return err
 	}
 	n, dir := s.File.nodes()[i], s.nodeDir(i)+".new"

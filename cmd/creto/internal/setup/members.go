@@ -127,6 +127,8 @@ func (m *membership) planWiped(probes []probe, byHost []*cretov1.Member) error {
 	}
 	i := slices.Index(m.File.Hosts, m.Replace)
 	switch {
+	case i < 0 && slices.Contains(m.File.Sandboxes.Hosts, m.Replace):
+		return nil
 	case i < 0:
 		return m.File.ErrorAt("hosts", "--replace names %s, which is not in this list; to replace a host with another, edit the list and omit the flag", m.Replace)
 	case probes[i].answered():

@@ -38,7 +38,8 @@ func (s *Setup) report(ctx context.Context, probes []probe, m *membership, o *ou
 		return err
 	}
 	var silent []int
-	var down, copies []string
+	var copies []string
+	down := o.sandboxesDown
 	for i, p := range probes {
 		host := s.File.Hosts[i]
 		if p.silent() {
@@ -73,7 +74,7 @@ func (s *Setup) report(ctx context.Context, probes []probe, m *membership, o *ou
 	if len(silent) > len(m.added) {
 		s.Print("If a host is lost, write another in its place in `hosts`. If only its disk is, run setup with --replace HOST.")
 	}
-	if o.changes == 0 && !o.incomplete && !stale && len(down) == 0 && len(m.leaving) == 0 {
+	if o.changes == 0 && !o.incomplete && !o.sandboxesWait && !stale && len(down) == 0 && len(m.leaving) == 0 {
 		s.explainMatch(o.kept)
 	}
 	s.printURLs()

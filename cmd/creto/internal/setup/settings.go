@@ -154,6 +154,13 @@ func nodeConfig(f *File, r *Recovery, i int, include func(name, source string) s
 	}
 	// The file's author cannot know the tenant's ID before the first run.
 	c.WorkloadIssuers, c.Stripe = slices.Clone(c.WorkloadIssuers), slices.Clone(c.Stripe)
+	for _, team := range f.Teams {
+		for _, w := range team.Workloads {
+			if !slices.ContainsFunc(c.WorkloadIssuers, func(have datadir.WorkloadIssuerConfig) bool { return have.Issuer == w.Issuer }) {
+				c.WorkloadIssuers = append(c.WorkloadIssuers, datadir.WorkloadIssuerConfig{Issuer: w.Issuer})
+			}
+		}
+	}
 	for j := range c.WorkloadIssuers {
 		c.WorkloadIssuers[j].Tenant = cmp.Or(c.WorkloadIssuers[j].Tenant, r.Tenant)
 	}

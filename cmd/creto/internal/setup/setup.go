@@ -144,6 +144,9 @@ func (s *Setup) withHosts(ctx context.Context, step func() error) error {
 }
 
 func (s *Setup) run(ctx context.Context) error {
+	if s.release.name != "" && len(s.File.Sandboxes.Hosts) > 0 {
+		return s.File.ErrorAt("sandboxes.hosts", "these hosts cannot reach the servers' pods; remove this key, and run the nodes with the chart's sandbox values")
+	}
 	if err := s.loadPrices(ctx); err != nil {
 		return err
 	}

@@ -7,9 +7,11 @@ import (
 	"slices"
 
 	accesskind "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/oversight/kind"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // maxTeams follows from the sign-in rules, of which each team needs one.
@@ -24,6 +26,8 @@ type Team struct {
 	Supervision  string     `yaml:"supervision"` // Load sets the default
 	Approvers    *Approvers `yaml:"approvers"`   // nil means the team's own group
 	Managers     []string   `yaml:"managers"`    // names or IDs
+	Sandboxes    []string   `yaml:"sandboxes"`   // templates
+	Workloads    []Workload `yaml:"workloads"`
 }
 
 // Approvers are those who decide the requests of a team's agents.
@@ -41,6 +45,15 @@ const (
 
 // ownGroup returns the group that approves by default. Without sign-in, admins assign it by name.
 func (t *Team) ownGroup() string { return cmp.Or(t.Group, t.Name) }
+
+// withSandboxes adds what the team's sandboxes need to a scope. An empty scope means model calls.
+func (t *Team) withSandboxes(scope []string) []string {
+	if len(t.Sandboxes) == 0 {
+		return scope
+	}
+	all := append([]string{agents.InferenceActions, sandbox.Create, sandbox.Extend, sandbox.Kill}, scope...)
+	return slices.Compact(slices.Sorted(slices.Values(all)))
+}
 
 func (f *File) validateTeams() error {
 	if len(f.Teams) > maxTeams {

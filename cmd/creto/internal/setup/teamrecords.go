@@ -44,7 +44,11 @@ func (t *tenantRun) planRecords(ctx context.Context) (items []*tenantItem, _ err
 	if t.info.GetActiveLevel() < level.Teams {
 		return items, nil
 	}
-	plan, err := teams.PlanPolicy(ctx)
+	templates, err := t.File.sandboxAccess(t.id)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := teams.PlanSetupPolicy(ctx, templates)
 	if err != nil {
 		return nil, err
 	}

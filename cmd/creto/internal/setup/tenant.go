@@ -58,7 +58,7 @@ type tenantRun struct {
 // safe to repeat after an interruption.
 func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	t := &tenantRun{TenantConfig: cfg, id: cfg.Recovery.Tenant}
-	if err := t.loadState(); err != nil {
+	if err := t.state.load(t.File, t.id); err != nil {
 		return err
 	}
 	admin, err := creto.Dial(ctx, cfg.Cluster)
@@ -96,7 +96,8 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 
 	var items []*tenantItem
 	for _, plan := range []func(context.Context) ([]*tenantItem, error){
-		t.planSettings, t.planRetention, t.planGateway, t.planPrices, t.planMail, t.planTeams, t.planRoles, t.planAdmins,
+		t.planSettings, t.planRetention, t.planGateway, t.planPrices, t.planMail,
+		t.planRemovedTemplates, t.planTeams, t.planTemplates, t.planRoles, t.planAdmins, t.planWorkloads,
 	} {
 		more, err := plan(ctx)
 		if err != nil {
@@ -116,7 +117,7 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 	}
 	if restore != t.state.Restore {
 		t.state.Restore = restore
-		if err := t.writeState(); err != nil {
+		if err := t.state.write(t.File); err != nil {
 			return err
 		}
 	}

@@ -139,6 +139,9 @@ func (t *tenantRun) planRules(ctx context.Context, spec *manifest.SignIn) (*tena
 			if slices.Contains(spec.Rules[i].Scope, "mcp.*") {
 				tools = ", MCP tools"
 			}
+			if len(team.Sandboxes) > 0 {
+				tools += ", sandboxes"
+			}
 			step("%s sign-in rule %s: team %s, member budget %s, supervision %s%s", action, team.Group, team.Name, cmp.Or(team.MemberBudget, "none"), team.Supervision, tools)
 		}
 		own := signinrule.OfAccount(source, id)

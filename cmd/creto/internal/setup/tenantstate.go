@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/durable"
@@ -24,6 +25,8 @@ type tenantState struct {
 	Tenant  nhi.ID                 `json:"tenant"`
 	Applied map[string]lastApplied `json:"applied"`           // by tenantItem.name
 	Restore string                 `json:"restore,omitempty"` // the last restore after which the file was applied
+
+	Sandboxes []sandboxNode `json:"sandbox_nodes,omitempty"` // oldest first
 }
 
 // lastApplied is an item as it was when the file and the cluster last agreed.
@@ -62,17 +65,17 @@ func (i *tenantItem) refresh(ctx context.Context) (err error) {
 	return err
 }
 
-func (t *tenantRun) loadState() error {
-	path := TenantStatePath(t.File.Path)
+func (s *tenantState) load(f *File, tenant nhi.ID) error {
+	path := TenantStatePath(f.Path)
 	text, err := textfile.Read(path, 1<<20)
 	if err == nil {
-		err = json.Unmarshal(text, &t.state)
+		err = json.Unmarshal(text, s)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read %s: %w; restore the file, or delete it", path, err)
 	}
-	if t.state.Tenant != t.id || t.state.Applied == nil {
-		t.state = tenantState{Tenant: t.id, Applied: map[string]lastApplied{}}
+	if s.Tenant != tenant || s.Applied == nil {
+		*s = tenantState{Tenant: tenant, Applied: map[string]lastApplied{}}
 	}
 	return nil
 }
@@ -82,15 +85,26 @@ func (t *tenantRun) saveState(name string, a lastApplied) error {
 		return nil
 	}
 	t.state.Applied[name] = a
-	return t.writeState()
+	return t.state.write(t.File)
 }
 
-func (t *tenantRun) writeState() error {
-	text, err := json.MarshalIndent(t.state, "", "  ")
+func (s *tenantState) write(f *File) error {
+	text, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return err
 	}
-	return durable.Replace(TenantStatePath(t.File.Path), append(text, '\n'), 0o644)
+	return durable.Replace(TenantStatePath(f.Path), append(text, '\n'), 0o644)
+}
+
+// removedItems returns the names of the items with a prefix that the file had, and no longer lists.
+func (t *tenantRun) removedItems(prefix string, listed []string) (names []string) {
+	for _, item := range sortedKeys(t.state.Applied) {
+		name, ok := strings.CutPrefix(item, prefix)
+		if ok && !slices.Contains(listed, name) && (t.state.Applied[item] != lastApplied{} || t.restored) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // reconcile drops the items that only the cluster has changed, and fails for those that both the

@@ -44,6 +44,7 @@ func teamManifest(f *File, tenant nhi.ID, active uint32) (*manifest.Manifest, er
 		if len(f.MCPServers) > 0 || f.Node.MCP.Enabled() {
 			rule.Scope = signinrule.MCPScope(active)
 		}
+		rule.Scope = team.withSandboxes(rule.Scope)
 		if f.SignIn != nil {
 			spec.SignIn.Rules = append(spec.SignIn.Rules, rule)
 		}
