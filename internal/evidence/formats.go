@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -40,6 +41,10 @@ var formats = []struct {
 	}},
 	{sandbox.Magic, func(ctx context.Context, p *pass) (err error) {
 		p.result.Report, p.result.Sandbox, err = sandbox.Verify(ctx, p.input, p.trust, p.options.Options)
+		return err
+	}},
+	{run.Magic, func(ctx context.Context, p *pass) (err error) {
+		p.result.Report, p.result.Run, err = run.Verify(ctx, p.input, p.trust, p.options.Options)
 		return err
 	}},
 	{message.Magic, func(_ context.Context, p *pass) (err error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -58,6 +59,7 @@ type Verified struct {
 	Call     *modelcall.Summary `json:"call,omitempty"`
 	Approval *approval.Summary  `json:"approval,omitempty"`
 	Sandbox  *sandbox.Summary   `json:"sandbox,omitempty"`
+	Run      *run.Summary       `json:"run,omitempty"`
 	Message  *message.Summary   `json:"message,omitempty"`
 	Event    *approval.Event    `json:"approval_event,omitempty"`
 	Audit    *AuditSummary      `json:"audit,omitempty"`
@@ -78,7 +80,7 @@ func NewReport(program string, t *Trust, caution string, o verify.Options) *Repo
 // Add records the result for one file. The report fails if any of its files does.
 func (r *Report) Add(file string, res Result) {
 	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message, Event: res.Event, Audit: res.Audit}
-	v.Cost, v.Restores = res.Cost, res.Restores
+	v.Run, v.Cost, v.Restores = res.Run, res.Cost, res.Restores
 	for _, earlier := range r.Files {
 		if v.Event != nil && earlier.Event != nil {
 			v.Event.Complete(earlier.Event)

@@ -20,6 +20,21 @@ func (v Verified) Text() string {
 	if v.Caution != "" {
 		fmt.Fprintf(&b, "  %s\n", v.Caution)
 	}
+	section := func(title string, lines []string) {
+		if len(lines) == 0 {
+			return
+		}
+		fmt.Fprintf(&b, "%s\n", title)
+		for _, l := range lines {
+			fmt.Fprintf(&b, "  %s\n", l)
+		}
+	}
+	subject, lines := v.Summary()
+	if v.Run != nil { // a run has no headline, so its summary comes first
+		section(fmt.Sprintf("run %d:", v.Run.ID), lines)
+		b.WriteString("checks:\n")
+		lines = nil
+	}
 	for _, s := range r.Steps {
 		mark := "ok  "
 		switch {
@@ -30,17 +45,7 @@ func (v Verified) Text() string {
 		}
 		fmt.Fprintf(&b, "  %s %-13s %s\n", mark, s.Name, s.Detail)
 	}
-	section := func(title string, lines []string) {
-		if len(lines) == 0 {
-			return
-		}
-		fmt.Fprintf(&b, "%s\n", title)
-		for _, l := range lines {
-			fmt.Fprintf(&b, "  %s\n", l)
-		}
-	}
 	if r.OK {
-		subject, lines := v.Summary()
 		section(subject+":", lines)
 		section("proved:", r.Statement)
 		if p := r.Period; p != nil {
@@ -89,7 +94,7 @@ func (v Verified) Headlines() (lines []string) {
 	return lines
 }
 
-// Summary describes the call, approval, sandbox or message of a valid file. Other files have no lines.
+// Summary describes the call, approval, sandbox, run or message of a valid file. Other files have no lines.
 func (v Verified) Summary() (subject string, lines []string) {
 	switch {
 	case !v.OK:
@@ -99,6 +104,8 @@ func (v Verified) Summary() (subject string, lines []string) {
 		return "approval", v.Approval.Lines()
 	case v.Sandbox != nil:
 		return "sandbox", v.Sandbox.Lines()
+	case v.Run != nil:
+		return "run", v.Run.Lines()
 	case v.Message != nil:
 		return "message", v.Message.Lines()
 	case v.Event != nil:

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -44,6 +45,7 @@ type Result struct {
 	Call     *modelcall.Summary // set for the valid evidence of a model call
 	Approval *approval.Summary  // set for the valid evidence of an approval
 	Sandbox  *sandbox.Summary   // set for the valid evidence of a sandbox
+	Run      *run.Summary       // set for the valid evidence of a run
 	Message  *message.Summary   // set for a valid message disclosure
 	Event    *approval.Event    // set for the valid proof of a request, vote, claim or report
 	Audit    *AuditSummary      // set for a valid audit directory

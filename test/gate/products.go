@@ -69,7 +69,7 @@ var products = map[string]product{
 	},
 	"sandbox": {
 		code: []string{
-			"sandbox", "internal/{sandbox,sandboxd}", "internal/lib/{cgroups,tartree}", "internal/evidence/sandbox", cli + "sandbox",
+			"sandbox", "internal/{sandbox,sandboxd}", "internal/lib/{cgroups,tartree}", "internal/evidence/{run,sandbox}", cli + "sandbox",
 			"cmd/{creto-sandbox-init,creto/sandboxnode}",
 		},
 		tests: []string{

@@ -69,11 +69,11 @@ func (s *Summary) decisionText() string {
 	case kind.StatePending.String():
 		return "The request for " + action + " is pending in this file."
 	case kind.StateDenied.String():
-		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + "."
+		return s.Voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + "."
 	case "edited":
-		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + ", with a suggested change."
+		return s.Voters(kind.Deny, kind.Edit, kind.Respond) + " denied " + action + ", with a suggested change."
 	case "responded":
-		return s.voters(kind.Deny, kind.Edit, kind.Respond) + " responded to " + action + " without approving it."
+		return s.Voters(kind.Deny, kind.Edit, kind.Respond) + " responded to " + action + " without approving it."
 	case kind.StateExpired.String():
 		return "The request for " + action + " expired without a decision."
 	case kind.StateCancelled.String():
@@ -82,13 +82,13 @@ func (s *Summary) decisionText() string {
 		return "The approval of " + action + " was withdrawn before it was used."
 	}
 	if s.BreakGlass {
-		return s.voters(kind.BreakGlass) + " approved " + action + " by break-glass. " + s.executionText()
+		return s.Voters(kind.BreakGlass) + " approved " + action + " by break-glass. " + s.executionText()
 	}
-	return s.voters(kind.Approve) + " approved " + action + ". " + s.executionText()
+	return s.Voters(kind.Approve) + " approved " + action + ". " + s.executionText()
 }
 
-// voters names the people whose counted vote is one of some choices.
-func (s *Summary) voters(choices ...kind.Choice) string {
+// Voters names the people whose counted vote is one of some choices.
+func (s *Summary) Voters(choices ...kind.Choice) string {
 	var names []string
 	for _, v := range s.Votes {
 		if choice, _ := kind.ParseChoice(v.Decision); !v.Counted || !slices.Contains(choices, choice) {

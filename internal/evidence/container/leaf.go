@@ -22,14 +22,20 @@ func DecodeProof(file []byte) (*verify.EventProof, *verify.Leaf, error) {
 // the body of a system leaf, and the outcome's detail. It returns the signed event, or nil for a
 // system leaf.
 func CheckEntry(proof *verify.EventProof, leaf *verify.Leaf, body, detail []byte) (*nhi.Event, error) {
+	if !leaf.Outcome.Code.Accepted() {
+		return nil, fmt.Errorf("leaf %d (%s) was refused (%s)", leaf.Index, leaf.Kind, leaf.Outcome.Code)
+	}
+	return CheckContent(proof, leaf, body, detail)
+}
+
+// CheckContent is CheckEntry for a leaf that may have been refused.
+func CheckContent(proof *verify.EventProof, leaf *verify.Leaf, body, detail []byte) (*nhi.Event, error) {
 	name := fmt.Sprintf("leaf %d (%s)", leaf.Index, leaf.Kind)
 	var detailDigest nhi.Digest
 	if len(detail) > 0 {
 		detailDigest = sha256.Sum256(detail)
 	}
 	switch system := leaf.Assurance == verify.AssuranceSystem; {
-	case !leaf.Outcome.Code.Accepted():
-		return nil, fmt.Errorf("%s was refused (%s)", name, leaf.Outcome.Code)
 	case detailDigest != leaf.Outcome.Detail:
 		return nil, fmt.Errorf("the result of %s does not match its digest", name)
 	case system && nhi.PayloadDigest(body) != leaf.Payload, !system && body != nil:

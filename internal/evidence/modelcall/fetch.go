@@ -52,7 +52,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id
 	if err != nil {
 		return nil, "", fmt.Errorf("read call %d: %w", id, err)
 	}
-	book, err := fetchBook(ctx, conn, tenant, id, reserved.Book)
+	book, err := FetchBook(ctx, conn, tenant, id, reserved.Book)
 	if err != nil {
 		return nil, "", err
 	}
@@ -81,7 +81,8 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id
 	return e, statusOf(end.leaf, end.body), err
 }
 
-func fetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, call uint64, hash nhi.Digest) (*price.Book, error) {
+// FetchBook returns the price book that a call names.
+func FetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, call uint64, hash nhi.Digest) (*price.Book, error) {
 	r, err := cretov1.NewInvoiceServiceClient(conn).GetBookText(ctx, &cretov1.GetBookTextRequest{Tenant: tenant[:], Sha256: hash[:], Call: call})
 	if err != nil {
 		return nil, fmt.Errorf("read price book %x: %w", hash, err)

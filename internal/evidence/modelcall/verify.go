@@ -51,7 +51,16 @@ func Digest(salt [SaltSize]byte, body io.Reader) (nhi.Digest, error) {
 // Verify verifies an evidence file offline and recomputes the call's cost. The report is never
 // nil. The error is a *verify.Failure, and the summary is then nil.
 func Verify(r io.Reader, t *verify.Trust, o verify.Options, bodies Bodies) (*verify.Report, *Summary, error) {
-	v := &verifier{input: r, trust: t, options: o, bodies: bodies, report: container.NewReport(Kind)}
+	return Books{}.Verify(r, t, o, bodies)
+}
+
+// Books caches verified price books by their hash, because parsing one takes longer than the rest of
+// a verification.
+type Books map[nhi.Digest]*price.Book
+
+// Verify is like the function Verify. It ignores the file's price book if the cache has that book.
+func (b Books) Verify(r io.Reader, t *verify.Trust, o verify.Options, bodies Bodies) (*verify.Report, *Summary, error) {
+	v := &verifier{books: b, input: r, trust: t, options: o, bodies: bodies, report: container.NewReport(Kind)}
 	steps := []container.Step{
 		{Name: verify.StepFile, Check: v.readFile},
 		{Name: StepReservation, Check: v.checkReservation},
@@ -82,6 +91,7 @@ type verifier struct {
 	trust   *verify.Trust
 	options verify.Options
 	bodies  Bodies
+	books   Books
 	report  *verify.Report
 
 	file          *Evidence
@@ -159,13 +169,18 @@ func (v *verifier) checkReservation() (string, error) {
 }
 
 func (v *verifier) checkBook() (string, error) {
-	var err error
-	switch v.book, err = pricebook.UnpackBook(v.file.Book); {
-	case err != nil:
-		return "", format.Malformed(container.Uninterpreted(fmt.Errorf("the price book is damaged: %w", err)))
-	case v.book.Hash() != v.reserved.Book:
-		return "", fmt.Errorf("the price book has SHA-256 %x, but the reservation names %x", v.book.Hash(), v.reserved.Book)
-	case v.book.Currency != v.reserved.Currency:
+	if v.books[v.reserved.Book] == nil {
+		book, err := pricebook.UnpackBook(v.file.Book)
+		if err != nil {
+			return "", format.Malformed(container.Uninterpreted(fmt.Errorf("the price book is damaged: %w", err)))
+		}
+		if book.Hash() != v.reserved.Book {
+			return "", fmt.Errorf("the price book has SHA-256 %x, but the reservation names %x", book.Hash(), v.reserved.Book)
+		}
+		v.books[v.reserved.Book] = book
+	}
+	v.book = v.books[v.reserved.Book]
+	if v.book.Currency != v.reserved.Currency {
 		return "", fmt.Errorf("the price book is in %s, but the reservation is in %s", v.book.Currency, v.reserved.Currency)
 	}
 	return fmt.Sprintf("price book %q has the hash that the reservation names", v.book.ID), nil

@@ -23,16 +23,24 @@ func TestADayOfSamplesDecodes(t *testing.T) {
 	}
 }
 
-func TestLinesStayShort(t *testing.T) {
+func TestLinesShowEveryDenialFirst(t *testing.T) {
 	var sum totals
 	for port := range uint16(maxShownFlows + 3) {
-		flows := []kind.Flow{{Action: kind.ActionConnect, Host: "a.test", Port: port, Outcome: kind.FlowDenied, Count: 1}}
+		flows := []kind.Flow{
+			{Action: kind.ActionConnect, Host: "b.test", Port: port, Outcome: kind.FlowAllowed, Count: 1},
+			{Action: kind.ActionConnect, Host: "a.test", Port: port, Outcome: kind.FlowDenied, Count: 1},
+		}
 		sum.add(&kind.SampleBody{Flows: flows, Omitted: 2}, meterkind.UsageDetail{})
 	}
 	s := &Summary{Chain: []string{"bot"}, Receipt: &kind.Receipt{Runtime: kind.Runtime{Name: "two\nlines"}}}
 	sum.fill(s)
 	text := strings.Join(s.Lines(), "\n")
-	for _, want := range []string{"3 more; see -o json", "30 more denials", `"two\nlines"`} {
+	for _, line := range s.Lines()[:maxShownFlows+3] {
+		if !strings.Contains(line, "1 denied") {
+			t.Errorf("got %q, want a denial", line)
+		}
+	}
+	for _, want := range []string{"3 more allowed; see -o json", "transfers not recorded", "30 more denials", `"two\nlines"`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("got %s, want %s", text, want)
 		}

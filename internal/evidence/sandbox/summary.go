@@ -51,8 +51,17 @@ type Summary struct {
 	Commands       []string          `json:"command_digests"`
 	Egress         []Flow            `json:"egress"`
 	OmittedDenials uint64            `json:"omitted_denials,string"` // that did not fit in their samples
+	// Transfers is nil if no sample has any. Older nodes do not count them.
+	Transfers *Transfers `json:"transfers,omitempty"`
 
 	used kind.Counters
+}
+
+// Transfers is the total of the samples' kind.Transfers.
+type Transfers struct {
+	Uploaded   uint64 `json:"uploaded_bytes,string"`
+	Downloaded uint64 `json:"downloaded_bytes,string"`
+	Output     uint64 `json:"output_bytes,string"`
 }
 
 // Gap is the time for which a sandbox may have run without being measured.
@@ -89,11 +98,15 @@ type totals struct {
 	flows    []Flow           // in order of appearance
 	position map[Decision]int // in flows
 	omitted  uint64
+	moved    Transfers
 }
 
 func (t *totals) add(b *kind.SampleBody, detail meterkind.UsageDetail) {
 	t.used, t.omitted = t.used.Add(b.Used), t.omitted+b.Omitted
 	t.drawn, t.unpriced = append(t.drawn, detail.Draws...), append(t.unpriced, detail.Unpriced...)
+	t.moved.Uploaded += b.Transfers.Uploaded
+	t.moved.Downloaded += b.Transfers.Downloaded
+	t.moved.Output += b.Transfers.Output
 	for _, digest := range b.Commands {
 		t.commands = append(t.commands, fmt.Sprintf("%x", digest))
 	}
@@ -121,6 +134,9 @@ func (t *totals) fill(s *Summary) {
 		drawn[currency] = drawn[currency].Add(money.Amount(d.Amount))
 		s.Cost[currency] = drawn[currency].String()
 	}
+	if t.moved != (Transfers{}) {
+		s.Transfers = &t.moved
+	}
 	slices.Sort(t.unpriced)
 	s.Unpriced, s.OmittedDenials = slices.Compact(t.unpriced), t.omitted
 	s.Commands, s.Egress, s.used = append([]string{}, t.commands...), append([]Flow{}, t.flows...), t.used
@@ -143,11 +159,27 @@ func (s *Summary) stateText() string {
 	return fmt.Sprintf("ended at index %d (%s)", s.LastIndex, s.End)
 }
 
-// maxShownFlows keeps the text short. The JSON form has all flows.
+// maxShownFlows limits the allowed flows in the text. The JSON form has all flows.
 const maxShownFlows = 12
 
 // Lines returns the summary as aligned lines of text.
-func (s *Summary) Lines() (lines []string) {
+func (s *Summary) Lines() []string { return append(s.DenialLines(), s.DetailLines()...) }
+
+// DenialLines lists every flow that was not allowed.
+func (s *Summary) DenialLines() (lines []string) {
+	for _, f := range s.Egress {
+		if f.Outcome != kind.FlowAllowed {
+			lines = append(lines, "egress    "+f.String())
+		}
+	}
+	if s.OmittedDenials > 0 {
+		lines = append(lines, fmt.Sprintf("egress    %d more denials, which the node only counted", s.OmittedDenials))
+	}
+	return lines
+}
+
+// DetailLines is the rest of Lines.
+func (s *Summary) DetailLines() (lines []string) {
 	add := func(label, format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); text != "" {
 			lines = append(lines, fmt.Sprintf("%-9s %s", label, text))
@@ -173,20 +205,23 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	add("commands", "%d", len(s.Commands))
 	u := s.used
-	add("usage", "%s run time, %s CPU, %d.%03d GiB-seconds, %d bytes sent", time.Duration(u.Wall).Round(time.Millisecond),
+	add("usage", "%s run time, %s CPU, %d.%03d GiB-seconds, %d bytes sent to the network", time.Duration(u.Wall).Round(time.Millisecond),
 		time.Duration(u.CPU).Round(time.Millisecond), u.MemoryTime/1000, u.MemoryTime%1000, u.Egress)
 	for _, currency := range slices.Sorted(maps.Keys(s.Cost)) {
 		add("cost", "%s %s drawn from budgets", s.Cost[currency], currency)
 	}
 	add("unpriced", "%s", strings.Join(s.Unpriced, ", "))
-	for _, f := range s.Egress[:min(len(s.Egress), maxShownFlows)] {
+	if t := s.Transfers; t != nil {
+		add("transfers", "%d bytes uploaded, %d downloaded, %d of output", t.Uploaded, t.Downloaded, t.Output)
+	} else {
+		add("transfers", "not recorded: there were none, or the node did not count them")
+	}
+	allowed := slices.DeleteFunc(slices.Clone(s.Egress), func(f Flow) bool { return f.Outcome != kind.FlowAllowed })
+	for _, f := range allowed[:min(len(allowed), maxShownFlows)] {
 		add("egress", "%s", f)
 	}
-	if more := len(s.Egress) - maxShownFlows; more > 0 {
-		add("egress", "%d more; see -o json", more)
-	}
-	if s.OmittedDenials > 0 {
-		add("egress", "%d more denials, which the node only counted", s.OmittedDenials)
+	if more := len(allowed) - maxShownFlows; more > 0 {
+		add("egress", "%d more allowed; see -o json", more)
 	}
 	return lines
 }

@@ -32,7 +32,7 @@ from .trust import Trust
 
 _FORMAT_LINE = re.compile(rb"(creto-[a-z-]{1,40}/v[0-9]{1,4}|c2sp\.org/tlog-proof@v[0-9]{1,4})\n")
 _CONTAINER = re.compile(rb"[\xa4-\xb7]\x01[\x01-\x17]\x02")  # a map that starts with a version and a type
-_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("backup", "cost", "invoice", "message-disclosure", "sandbox")}
+_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("backup", "cost", "invoice", "message-disclosure", "run", "sandbox")}
 _NEWER = (
     "this file needs a newer version of Creto; upgrade and verify it again. "
     "If the latest version also rejects it, the file is damaged or invalid"

@@ -42,7 +42,7 @@ class Files(unittest.TestCase):
                     self.assertEqual(report.exit_code, 0)
 
     def test_evidence_needs_creto_verify(self):
-        for magic in (b"creto-sandbox/v1\n", b"creto-cost/v1\n"):
+        for magic in (b"creto-sandbox/v1\n", b"creto-run/v1\n", b"creto-cost/v1\n"):
             with tempfile.TemporaryDirectory() as folder:
                 file = Path(folder) / "evidence"
                 file.write_bytes(magic + bytes(40))

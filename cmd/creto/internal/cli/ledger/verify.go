@@ -56,9 +56,9 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 		Use:   "verify FILE…",
 		Short: "Verify proofs offline against a trust file",
 		Long: `Verify event proofs, receipts, checkpoints, tlog-proofs, consistency proofs, completeness files,
-cost proofs, the evidence of model calls, approvals and sandboxes, message disclosures, fork evidence,
-audit statements and backups. The file type is detected automatically, and no network is used. For
-invoices, use creto invoice verify.
+cost proofs, the evidence of model calls, approvals, sandboxes and runs, message disclosures, fork
+evidence, audit statements and backups. The file type is detected automatically, and no network is
+used. For invoices, use creto invoice verify.
 
 For a directory written by creto audit, the command recomputes every CSV file and page from the log
 and verifies each sampled item. A changed, missing or added file fails. For the pack of creto
@@ -67,6 +67,9 @@ object and names those that are missing or changed.
 
 For a sandbox (creto sandbox evidence), the command checks the receipt against the template and the
 request, and adds up the usage, egress decisions and cost of all samples.
+
+For a run (creto run --sandbox), it also shows the commands, pushes, denials, model calls and tool
+calls. It fails unless the file has every model call and action that the ledger counted.
 
 For an approval (creto approval evidence), the command verifies passkeys, recomputes the quorum and
 shows who decided what. The plain proof of a vote or claim cites its action by digest; pass the

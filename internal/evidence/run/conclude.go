@@ -1,0 +1,65 @@
+package run
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
+)
+
+// conclude states what the evidence does and does not prove.
+func (v *verifier) conclude() {
+	r := v.report
+	r.Statement = append([]string{
+		"the run has ended, and the file has every model call, request and claim that the ledger accepted with its tokens",
+		"if the sandbox node is honest, no accepted model call, command from the client, push or reported tool call is missing",
+	}, aboutSandbox(v.sandbox.Statement)...)
+	r.NotProved = []string{
+		"that the program reported every tool call, or ran it as reported: the hook's client is inside the sandbox",
+		"that every denial and refusal is listed: the closing leaf does not count them",
+		"what other egress carried, including changes to a repository through an API",
+		"that providers counted these tokens, or the content of prompts and replies: usage is the gateway's statement",
+		"which rules allowed an action: the signers of the checkpoints vouch for each decision",
+	}
+	doesNotProve := func(n int, text string) {
+		if n > 0 {
+			r.NotProved = append(r.NotProved, fmt.Sprintf(text, n))
+		}
+	}
+	doesNotProve(v.countCalls(modelcall.Open, modelcall.Unresolved),
+		"the cost of open calls (%d): each costs at most its hold, unless that was an estimate or the provider exceeded it")
+	doesNotProve(v.countCalls(modelcall.Resolved), "the usage of resolved calls (%d): an administrator stated it")
+	doesNotProve(v.countActions(func(a *Action) bool { return a.Outcome == Unknown }),
+		"the outcome of actions without a report (%d): they may have happened")
+	doesNotProve(v.countActions(func(a *Action) bool { return a.Arguments == nil }),
+		"what actions with absent arguments (%d) did, or whether the arguments were erased or left out")
+	doesNotProve(v.countActions(func(a *Action) bool { return a.Decision != Allowed && a.Approval == nil }),
+		"who decided the requests without votes (%d): a download with the owner's login or by an auditor has them")
+	doesNotProve(len(v.withVotes), "more about the requests with votes (%d) than their own evidence proves: see `creto approval evidence`")
+	r.NotProved = append(r.NotProved, aboutSandbox(v.sandbox.NotProved)...)
+}
+
+func aboutSandbox(statements []string) (labeled []string) {
+	for _, s := range statements {
+		labeled = append(labeled, "by the sandbox's record: "+s)
+	}
+	return labeled
+}
+
+func (v *verifier) countActions(match func(*Action) bool) (n int) {
+	for _, a := range v.record.actions {
+		if match(a) {
+			n++
+		}
+	}
+	return n
+}
+
+func (v *verifier) countCalls(statuses ...modelcall.Status) (n int) {
+	for _, c := range v.summary.ModelCalls {
+		if slices.Contains(statuses, c.Status) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,152 @@
+package run
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
+)
+
+// Lines returns the summary as aligned lines of text.
+func (s *Summary) Lines() (lines []string) {
+	add := func(label, format string, args ...any) {
+		lines = append(lines, fmt.Sprintf("%-9s %s", label, escape(fmt.Sprintf(format, args...))))
+	}
+	addAction := func(label string, a *Action, subject string) {
+		add(label, "%s", subject)
+		add("", "request %d: %s; %s", a.ID, a.DecisionText(), a.OutcomeText())
+	}
+	box := s.Sandbox
+	add("agent", "%s", s.identity(box.Agent))
+	add("for", "%s", s.identity(box.Chain[0]))
+	for _, a := range s.Commands {
+		addAction("command", a, a.Subject())
+	}
+	add("image", "sha256:%s (template %s)", box.Receipt.Image, box.Receipt.Template)
+	for _, a := range s.Pushes {
+		addAction("push", a, a.Subject())
+	}
+	if len(s.Pushes) == 0 {
+		add("push", "none")
+	}
+	for _, d := range s.Denials {
+		add("denied", "%s %s", d.Operation, d.Subject)
+		add("", "leaf %d: %s", d.ID, d.Reason)
+	}
+	if s.OmittedRefusals > 0 {
+		add("denied", "%d more refusals, which the download only counted", s.OmittedRefusals)
+	}
+	lines = append(lines, box.DenialLines()...)
+
+	add("calls", "%d%s", len(s.ModelCalls), breakdown(s.Models))
+	tools, outcomes := map[string]int{}, map[string]int{}
+	for _, a := range s.ToolCalls {
+		tools[a.Operation]++
+		outcomes[a.Outcome]++
+	}
+	add("tools", "%d reported%s", len(s.ToolCalls), breakdown(tools))
+	if len(outcomes) > 0 {
+		add("", "outcomes%s; -o json lists them", breakdown(outcomes))
+	}
+	routine := func(a *Action) bool { return a.Decision == Allowed || a.Decision == Denied }
+	for _, a := range append(slices.DeleteFunc(slices.Clone(s.ToolCalls), routine), s.OtherActions...) {
+		addAction("action", a, a.Operation+" "+a.Subject())
+	}
+	for _, currency := range slices.Sorted(maps.Keys(s.Cost)) {
+		c := s.Cost[currency]
+		add("cost", "%s %s for settled model calls", c.Settled, currency)
+		if c.OpenCalls > 0 {
+			add("", "plus %s %s held for open calls (%d), whose cost is unknown", c.Held, currency, c.OpenCalls)
+		}
+	}
+	lines = append(lines, box.Headline())
+	for _, line := range box.DetailLines() {
+		lines = append(lines, "  "+line)
+	}
+	return lines
+}
+
+func (s *Summary) identity(id string) string {
+	if name, ok := s.Names[id]; ok {
+		return fmt.Sprintf("%s (%q, name unverified)", id, excerpt(name))
+	}
+	return id
+}
+
+// DecisionText says who decided about the action.
+func (a *Action) DecisionText() string {
+	var voters string
+	switch {
+	case a.Decision == Allowed:
+		return "allowed by policy"
+	case a.Decision == Prompted:
+		return "left to the client's prompt"
+	case a.Approval == nil:
+	case a.Decision == Denied:
+		voters = a.Approval.Voters(approvalkind.Deny, approvalkind.Edit, approvalkind.Respond)
+	case a.Decision == Approved && a.Approval.BreakGlass:
+		voters = a.Approval.Voters(approvalkind.BreakGlass) + " (break-glass)"
+	case a.Decision == Approved && a.Approval.Claim != nil: // an earlier download may lack votes
+		voters = a.Approval.Voters(approvalkind.Approve)
+	}
+	if voters != "" {
+		return a.Decision + " by " + voters
+	}
+	return strings.ReplaceAll(a.Decision, "_", " ")
+}
+
+// OutcomeText says how the action ended.
+func (a *Action) OutcomeText() string {
+	if a.Outcome == Unknown {
+		return "no report, so it may have happened"
+	}
+	return strings.ReplaceAll(a.Outcome, "_", " ")
+}
+
+// breakdown returns counts in the form ": 2 a, 1 b", or "" if there are none.
+func breakdown(counts map[string]int) string {
+	var b strings.Builder
+	separator := ":"
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(&b, "%s %d %s", separator, counts[name], quote(name))
+		separator = ","
+	}
+	return b.String()
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:@=+-]+$`)
+
+// quote joins words, and quotes those that could pass for the text around them.
+func quote(words ...string) string {
+	words = slices.Clone(words)
+	for i, w := range words {
+		if !plainWord.MatchString(w) {
+			words[i] = strconv.Quote(w)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// escape makes line breaks, terminal controls and invisible characters visible.
+func escape(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if strconv.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return b.String()
+}
+
+func excerpt(text string) string {
+	if short := fmt.Sprintf("%.*s", maxExcerpt, text); short != text {
+		return fmt.Sprintf("%s… (%d bytes)", short, len(text))
+	}
+	return text
+}
