@@ -54,7 +54,8 @@ reports on disk while the connection is lost.`,
   creto cluster token --role sandbox -q > join-token
   creto cluster join --role sandbox --addr "${CRETO_ADDR%%,*}" --join-token-file join-token --dir sandbox-node
   creto sandbox-node --dir sandbox-node`,
-		Args: cmdenv.NoArgs,
+		Args:        cmdenv.NoArgs,
+		Annotations: map[string]string{cmdenv.NoSession: "1"},
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			if len(o.templates) > 0 {
 				env.Settings.ConfigFile = o.config // the global flag, which this command's hides
