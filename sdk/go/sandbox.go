@@ -65,6 +65,9 @@ type SandboxOptions struct {
 
 	Network string   // policy (default), inference or none
 	Secrets []string // names of the node's secrets that the sandbox may use
+	// HookClient is the coding agent whose hook the caller will install: claude, or empty. It applies
+	// to a sandbox with the secret creto.run, where a supervised agent must name one.
+	HookClient string
 
 	// Env is added to the environment of every command. It is not recorded in the log.
 	Env map[string]string
@@ -91,7 +94,7 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 	resp, err := s.sessions.CreateSandbox(ctx, &cretov1.CreateSandboxRequest{
 		Tenant: s.tenant[:], Template: o.Template, IdempotencyKey: cmp.Or(o.Key, rand.Text()), Isolation: o.Isolation,
 		Resources: o.Resources, TimeoutSeconds: timeout, IdleTimeoutSeconds: idle, WaitSeconds: wait, Network: o.Network,
-		Secrets: o.Secrets,
+		Secrets: o.Secrets, HookClient: o.HookClient,
 	})
 	if err != nil {
 		return nil, sandboxError(err)

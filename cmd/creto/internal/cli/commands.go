@@ -39,7 +39,8 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 	add("Getting started", demo.NewDemoCmd(), server.NewDevCmd(env, Run), newEnvCmd(env))
 	add("Agents and access",
 		login.NewLoginCmd(env), login.NewLogoutCmd(env), login.NewAuthCmd(env),
-		agent.NewAgentCmd(env), cmdenv.AsAgent(agent.NewRunCmd(env)), message.NewMessageCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env),
+		agent.NewAgentCmd(env), cmdenv.AsAgent(sandbox.WithRuns(env, agent.NewRunCmd(env))),
+		message.NewMessageCmd(env), identity.NewTenantCmd(env), identity.NewIdentityCmd(env),
 		identity.NewDelegationCmd(env), identity.NewTokenCmd(env), identity.NewRoleCmd(env),
 		workload.NewWorkloadCmd(env), suite.NewKeyCmd(env), suite.NewSuiteCmd(env))
 	add("Usage and quotas",

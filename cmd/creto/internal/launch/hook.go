@@ -21,13 +21,16 @@ type Hook struct {
 	Wait    *time.Duration // nil means the client's default
 }
 
-// handler is a command hook in the format of both clients.
+// handler is a command hook in the format of both clients, or an HTTP hook of Claude Code.
 type handler struct {
 	Type      string `json:"type"`
-	Command   string `json:"command"`
+	Command   string `json:"command,omitempty"`
+	URL       string `json:"url,omitempty"`
 	Timeout   int64  `json:"timeout"` // seconds
 	OnFailure string `json:"onFailure"`
 }
+
+func (h handler) target() string { return cmp.Or(h.Command, h.URL) }
 
 func (h Hook) handler(client hook.Client) handler {
 	wait := client.DefaultWait()

@@ -54,13 +54,8 @@ func claudeManagedDir() string {
 }
 
 func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, projectDir string) error {
-	if err := c.refuseFlags("claude", claudeRefusedFlags); err != nil {
+	if err := c.refuseHooklessClaude(); err != nil {
 		return err
-	}
-	for _, name := range claudeHooklessModes {
-		if isOn(c.Env[name]) {
-			return fmt.Errorf("the variable %s %s", name, turnsHooksOff)
-		}
 	}
 	managed, err := c.managedClaudeSettings(ctx, managedDir)
 	if err != nil {
@@ -96,12 +91,26 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 	if err != nil {
 		return err
 	}
+	c.addClaudeSettings(arg)
+	return nil
+}
+
+// refuseHooklessClaude returns an error if a flag or a variable makes Claude Code skip hooks.
+func (c *Command) refuseHooklessClaude() error {
+	for _, name := range claudeHooklessModes {
+		if isOn(c.Env[name]) {
+			return fmt.Errorf("the variable %s %s", name, turnsHooksOff)
+		}
+	}
+	return c.refuseFlags("claude", claudeRefusedFlags)
+}
+
+func (c *Command) addClaudeSettings(arg string) {
 	at := 1 // before a subcommand
 	if detect(c.Args[0]) != "claude" {
 		_, at = c.options("claude")
 	}
 	c.Args = slices.Insert(c.Args, at, settingsFlag, arg, noUserMods)
-	return nil
 }
 
 // claudeHookSettings returns the settings that install the hook. As --settings they outrank the
@@ -170,7 +179,7 @@ func (s claudeSettings) runsHook() bool { return s.runsForAllTools("PreToolUse",
 
 func (s claudeSettings) runsForAllTools(event string, matches func(command string) bool) bool {
 	return slices.ContainsFunc(s.Hooks[event], func(g hookGroup) bool {
-		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return matches(h.Command) })
+		return matchesAllTools(g.Matcher) && slices.ContainsFunc(g.Hooks, func(h handler) bool { return matches(h.target()) })
 	})
 }
 

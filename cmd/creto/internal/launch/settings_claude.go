@@ -197,16 +197,22 @@ type loadedSettings struct {
 
 // loadClaudeSettings asks Claude Code for its managed settings, merged with those of the flags.
 func (c *Command) loadClaudeSettings(ctx context.Context, flags ...string) (loaded *loadedSettings, err error) {
-	// With these flags, Claude Code runs no hook or MCP server, calls no model and saves no session.
-	start, _ := c.options("claude")
-	args := append(slices.Clone(c.Args[:start]), "--bare", "--print", "--verbose", "--input-format", "stream-json",
-		"--output-format", "stream-json", "--no-session-persistence", "--strict-mcp-config", "--setting-sources", "")
-	const request = `{"type":"control_request","request_id":"1","request":{"subtype":"get_settings"}}` + "\n"
-	err = c.query(ctx, append(args, flags...), request, func(r io.Reader) (err error) {
+	err = c.query(ctx, c.settingsQuery(flags...), settingsRequest, func(r io.Reader) (err error) {
 		loaded, err = readLoadedSettings(r)
 		return err
 	})
 	return loaded, err
+}
+
+const settingsRequest = `{"type":"control_request","request_id":"1","request":{"subtype":"get_settings"}}` + "\n"
+
+// settingsQuery returns the command line that answers settingsRequest.
+func (c *Command) settingsQuery(flags ...string) []string {
+	// With these flags, Claude Code runs no hook or MCP server, calls no model and saves no session.
+	start, _ := c.options("claude")
+	args := append(slices.Clone(c.Args[:start]), "--bare", "--print", "--verbose", "--input-format", "stream-json",
+		"--output-format", "stream-json", "--no-session-persistence", "--strict-mcp-config", "--setting-sources", "")
+	return append(args, flags...)
 }
 
 const errNoSettings = noResponse("it did not report its settings; update it")
@@ -236,7 +242,7 @@ func readLoadedSettings(r io.Reader) (*loadedSettings, error) {
 // confirmHook returns an error unless the settings run the hook. source names the user's settings.
 func (s *loadedSettings) confirmHook(h handler, source string) error {
 	switch {
-	case s.Effective.runsForAllTools("PreToolUse", func(command string) bool { return command == h.Command }):
+	case s.Effective.runsForAllTools("PreToolUse", func(command string) bool { return command == h.target() }):
 		return nil
 	case len(s.Errors) > 0:
 		return fmt.Errorf("it rejects %.200s in %s: %.500s", s.Errors[0].Path, source, s.Errors[0].Message)

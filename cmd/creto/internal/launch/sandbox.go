@@ -1,0 +1,69 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// A Guest describes the inside of a run's sandbox.
+type Guest struct {
+	Home, Dir     string // absolute
+	InferenceHost string
+}
+
+// A Sandboxed is a program that is configured for a run's sandbox.
+type Sandboxed struct {
+	// HookClient names the client if it checks its tool calls with the node's hook.
+	HookClient string
+
+	command      Command
+	guest        Guest
+	files        map[string]string // by path below the home directory
+	userSettings string            // names the user's --settings, if any
+}
+
+// PrepareSandboxed changes the arguments and variables of c for a run. It adds nothing from the local
+// environment. client is as in [Prepare].
+func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, error) {
+	p := &Sandboxed{guest: g, command: Command{Args: slices.Clone(c.Args), Env: map[string]string{}}}
+	maps.Copy(p.command.Env, c.Env)
+	var err error
+	switch client = cmp.Or(client, detect(c.Args[0])); {
+	case client == "claude":
+		p.HookClient, err = client, p.configureClaude()
+	case client == gemini:
+		err = errors.New("a sandbox cannot reach the gateway's Gemini routes; use another coding agent, or remove --sandbox")
+	case clients[client] == nil:
+		err = fmt.Errorf("unknown client %q; use one of %s", client, strings.Join(Clients(), ", "))
+	default:
+		err = clients[client](&p.command, Gateway{URL: BaseURL("http://" + g.InferenceHost)})
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.Args, c.Env = p.command.Args, p.command.Env
+	return p, nil
+}
+
+// Install writes the program's configuration files to the sandbox.
+func (p *Sandboxed) Install(ctx context.Context, s *creto.Sandbox) error {
+	for name, text := range p.files {
+		if err := s.Upload(ctx, p.guest.Home+name, strings.NewReader(text), 0o600); err != nil {
+			return fmt.Errorf("configure %s: %w", p.HookClient, err)
+		}
+	}
+	if p.userSettings == "" {
+		return nil
+	}
+	if err := p.confirmClaudeHook(ctx, s); err != nil {
+		return fmt.Errorf("cannot confirm that Claude Code will run the hook together with --settings: %w", err)
+	}
+	return nil
+}
