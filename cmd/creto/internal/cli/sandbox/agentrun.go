@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
+	runevidence "github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -141,7 +142,7 @@ func (r *agentRun) writeEvidence(ctx context.Context, a *agentClient, id uint64)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), evidenceTime)
 	defer cancel()
 	const failed = "no evidence was written: %w; the agent or an auditor can fetch it with `creto sandbox evidence --run %d`"
-	file, err := []byte(nil), errors.Join(errors.ErrUnsupported, ctx.Err()) //WIRE
+	file, err := runevidence.Download(ctx, a.conn, a.Tenant(), id, runevidence.FetchOptions{})
 	if err != nil {
 		return fmt.Errorf(failed, err, id)
 	}
