@@ -23,6 +23,9 @@ func TestLint(t *testing.T) {
 		egress + `) when { context.host == "A.test" }`:           `use context.host == "a.test"`,
 		egress + `) when { context has hots && context.hots>0 }`: `no context key "hots"; did you mean context.host?`,
 
+		`action == Action::"git.push", resource) when { context.own_branch }`:   `did you mean context.own_branches?`,
+		`action == Action::"git.push", resource) when { context.own_branches }`: "",
+
 		`action == Action::"egress.connect", resource) when { context.method == "GET" }`: `use action in Action::"egress"`,
 		`action == Action::"secret.use", resource) when { context.host == "a.test" }`:    `use one of chain_depth, delivery,`,
 

@@ -12,7 +12,14 @@ import (
 	"github.com/creto-systems/creto/oversight"
 )
 
-// lintArguments returns the likely mistakes in how a rule reads decimals and context.parsed.
+// runKeys are the arguments of a run's actions. Only misspellings are reported, because any agent
+// can request an operation of the same name with other arguments.
+var runKeys = map[string][]string{
+	"git.push":    {"sandbox", "template", "host", "port", "repository", "updates", "options", "refs", "own_branches"},
+	"run.command": {"sandbox", "template", "argv"},
+}
+
+// lintArguments returns the likely mistakes in how a rule reads decimals, runKeys and context.parsed.
 func lintArguments(p *ast.Policy) (problems []string) {
 	var paths []string
 	for _, c := range p.Conditions {
@@ -39,6 +46,11 @@ func lintArguments(p *ast.Policy) (problems []string) {
 	forTools := false
 	for _, action := range scopeEntities(p.Action) {
 		forTools = forTools || action.ID == "tool" || strings.HasPrefix(string(action.ID), "tool.")
+		for _, path := range paths {
+			if meant := nearest(path, runKeys[string(action.ID)]); meant != "" && meant != path {
+				problems = append(problems, fmt.Sprintf("a run's %s has no context key %q; did you mean context.%s?", string(action.ID), path, meant))
+			}
+		}
 	}
 	members := append(toolinput.SetNames(), "effects", "understood")
 	for _, path := range paths {
