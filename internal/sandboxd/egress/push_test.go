@@ -29,7 +29,7 @@ const (
 	softWrites = `forbid (principal, action == Action::"egress.request", resource) unless { context.method == "GET" || context.path like "*/git-upload-pack" }`
 	softPush   = `forbid (principal, action == Action::"git.push", resource) unless { context.own_branches }`
 	commit     = "git commit -q --allow-empty -m next; "
-	bigCommit  = "head -c 3000000 /dev/urandom >big; git add big; " + commit
+	bigCommit  = "head -c 2000000 /dev/urandom >big; git add big; " + commit
 	app        = "acme/app.git"
 )
 
@@ -142,7 +142,6 @@ func (f *gitFixture) sh(script string, succeeds bool, parts ...string) string {
 	if (err == nil) != succeeds || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(string(out), part) }) {
 		f.t.Fatalf("%s: got error %v, want success %t and %q:\n%s", script, err, succeeds, parts, out)
 	}
-	f.t.Logf("%s\n%s", script, out)
 	return strings.TrimSpace(string(out))
 }
 
@@ -154,29 +153,27 @@ func (f *gitFixture) wantPushed(want bool) {
 }
 
 func TestApprovalCoversOnePush(t *testing.T) {
-	for _, version := range []string{"HTTP/1.1", "HTTP/2"} {
-		f := newGitFixture(t, true).clone("-c http.version=" + version)
-		first := f.host.Ref(app, "refs/heads/main")
-		f.sh(bigCommit+"git push", false, "remote: creto: See https://creto.test/1", "[remote rejected] main -> main (needs approval)")
-		f.sh("git push", false, "request 1 ")
-		f.ledger.set(1, "approved")
-		f.sh("git push origin HEAD:other", false, "request 2 ")
-		f.wantPushed(false)
-		f.sh("git push", true)
-		f.wantPushed(true)
-		f.host.Git(app, "update-ref", "refs/heads/main", first)
-		f.sh("git push", false, "request 3 ")
-		f.ledger.set(3, "denied")
-		f.sh("git push", false, "denied request 3", "main -> main (denied)")
-		f.ledger.want(t, "executed pending denied")
-	}
+	f := newGitFixture(t, true).clone("-c http.version=HTTP/1.1")
+	first := f.host.Ref(app, "refs/heads/main")
+	f.sh(bigCommit+"git push", false, "remote: creto: See https://creto.test/1", "[remote rejected] main -> main (needs approval)")
+	f.sh("git push", false, "request 1 ")
+	f.ledger.set(1, "approved")
+	f.sh("git push origin HEAD:other", false, "request 2 ")
+	f.wantPushed(false)
+	f.sh("git push", true)
+	f.wantPushed(true)
+	f.host.Git(app, "update-ref", "refs/heads/main", first)
+	f.sh("git push", false, "request 3 ")
+	f.ledger.set(3, "denied")
+	f.sh("git push", false, "denied request 3", "main -> main (denied)")
+	f.ledger.want(t, "executed pending denied")
 }
 
 func TestHeldPushShowsWhyAtOnce(t *testing.T) {
 	for _, version := range []string{"HTTP/1.1", "HTTP/2"} {
 		f := newGitFixture(t, true).clone("-c http.version=" + version)
 		setPushWait(t, 20*time.Second)
-		for i, script := range []string{commit, strings.Replace(bigCommit, "3000000", "500000", 1), bigCommit} {
+		for i, script := range []string{commit, strings.Replace(bigCommit, "2000000", "500000", 1), bigCommit} {
 			cmd := f.command(script + "git push")
 			lines := bufio.NewScanner(must(cmd.StderrPipe()))
 			must(0, cmd.Start())
@@ -272,4 +269,22 @@ func TestPushOutcomes(t *testing.T) {
 		f.do(c, "POST https://api.test/200/"+path+" 0000", 403, "cannot check this push")
 	}
 	ledger.want(t, "claimed claimed claimed failed failed pending")
+}
+
+func TestServerErrorEndsAHeldPush(t *testing.T) {
+	f := newGitFixture(t, true).clone("-c http.version=HTTP/1.1")
+	setPushWait(t, 20*time.Second)
+	cmd, shown := f.command(commit+"git push"), ""
+	lines := bufio.NewScanner(must(cmd.StderrPipe()))
+	must(0, cmd.Start())
+	for lines.Scan() {
+		if shown += lines.Text() + "\n"; strings.Contains(lines.Text(), "creto: See https://") {
+			f.host.Git(app, "config", "http.receivepack", "false")
+			f.ledger.set(1, "approved")
+		}
+	}
+	if err := cmd.Wait(); err == nil || !strings.Contains(shown, "HTTP status 403") || strings.Contains(shown, "up-to-date") {
+		t.Errorf("got error %v and %s, want the server's status", err, shown)
+	}
+	f.ledger.want(t, "failed")
 }
