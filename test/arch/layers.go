@@ -48,6 +48,7 @@ var productImports = [][2]string{
 	{"internal/sandboxd", "internal/sandbox/runspec"},
 	{"internal/sandboxd/egress", "internal/oversight/toolcheck"},
 	{"internal/sandboxd/egress", "internal/sandbox/runspec"},
+	{"internal/sandboxd/egress/gitwire", "internal/sandbox/runspec"},
 	// Policies name hosts in the form that the egress proxy matches.
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.

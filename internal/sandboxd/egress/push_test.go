@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/fakes/githost"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const (
@@ -153,6 +154,7 @@ func (f *gitFixture) wantPushed(want bool) {
 }
 
 func TestApprovalCoversOnePush(t *testing.T) {
+	lane.Integration(t)
 	f := newGitFixture(t, true).clone("-c http.version=HTTP/1.1")
 	first := f.host.Ref(app, "refs/heads/main")
 	f.sh(bigCommit+"git push", false, "remote: creto: See https://creto.test/1", "[remote rejected] main -> main (needs approval)")
@@ -170,6 +172,7 @@ func TestApprovalCoversOnePush(t *testing.T) {
 }
 
 func TestHeldPushShowsWhyAtOnce(t *testing.T) {
+	lane.Integration(t)
 	for _, version := range []string{"HTTP/1.1", "HTTP/2"} {
 		f := newGitFixture(t, true).clone("-c http.version=" + version)
 		setPushWait(t, 20*time.Second)
@@ -193,6 +196,7 @@ func TestHeldPushShowsWhyAtOnce(t *testing.T) {
 }
 
 func TestOwnBranches(t *testing.T) {
+	lane.Integration(t)
 	f := newGitFixture(t, false, "--object-format=sha256").clone("--depth=1")
 	f.host.Git(app, "config", "receive.advertisePushOptions", "true")
 	f.host.Git(app, "branch", "agent/taken/x")
@@ -214,6 +218,7 @@ func TestOwnBranches(t *testing.T) {
 }
 
 func TestPushWithAnotherCredentialIsDecided(t *testing.T) {
+	lane.Integration(t)
 	for password, names := range map[string][]string{githost.Token: nil, "$KEY": {"key"}} {
 		f := newGitFixture(t, false)
 		f.url, f.assignment.Secrets, f.soft = strings.Replace(f.url, "//", "//bot:"+password+"@", 1), names, nil
@@ -224,6 +229,7 @@ func TestPushWithAnotherCredentialIsDecided(t *testing.T) {
 }
 
 func TestPushOutsideARun(t *testing.T) {
+	lane.Integration(t)
 	f := newGitFixture(t, false)
 	f.url = strings.Replace(f.url, "//", "//bot:$KEY@", 1)
 	asked := make(chan string, 10)
@@ -272,6 +278,7 @@ func TestPushOutcomes(t *testing.T) {
 }
 
 func TestServerErrorEndsAHeldPush(t *testing.T) {
+	lane.Integration(t)
 	f := newGitFixture(t, true).clone("-c http.version=HTTP/1.1")
 	setPushWait(t, 20*time.Second)
 	cmd, shown := f.command(commit+"git push"), ""
