@@ -33,10 +33,23 @@ POLL_SECONDS = 0.1
 INTERRUPT_SECONDS = 3  # between interrupts, because code can miss or catch one
 START_SECONDS = 300
 # With "python -m", older versions of ipykernel let a file such as ./json.py replace their imports.
-LAUNCH = (
-    "import sys; sys.path[:] = filter(None, sys.path); "
-    "from ipykernel.kernelapp import launch_new_instance; launch_new_instance()"
-)
+# IPython runs "!command" with pexpect, which reports the end of the output without reading it if
+# the command exits just after a poll has timed out. A second read finds that output.
+LAUNCH = """
+import sys
+sys.path[:] = filter(None, sys.path)
+import pexpect
+from ipykernel.kernelapp import launch_new_instance
+
+def read_to_end(child, size=1, timeout=-1, read=pexpect.spawn.read_nonblocking, end=pexpect.EOF):
+    try:
+        return read(child, size, timeout)
+    except end:
+        return read(child, size, timeout)
+
+pexpect.spawn.read_nonblocking = read_to_end
+launch_new_instance()
+"""
 
 
 class KernelError(Exception):

@@ -37,8 +37,28 @@ def test_output_and_results(notebook):
     assert seen == execution.results
     assert "number of items" in notebook.run_code("len?").results[0].text
     assert notebook.run_code("").results == []
-    assert notebook.run_code("!echo shell").stdout.strip() == "shell"
+    shell = notebook.run_code("!echo shell")
+    assert shell.stdout.strip() == "shell", shell
     assert notebook.run_code(f"print('{'x' * 300_000}')").stdout == "x" * 300_000 + "\n"
+
+
+# Each poll times out, and the command exits before pexpect looks at it again.
+LATE_POLL = """
+import pexpect.pty_spawn, unittest.mock
+def poll(read, write, errors, timeout, real=pexpect.pty_spawn.select_ignore_interrupts):
+    if not timeout:
+        return real(read, write, errors, timeout)
+    open("polled", "w").close()
+    os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+    return [], [], []
+with unittest.mock.patch("pexpect.pty_spawn.select_ignore_interrupts", poll):
+    !until test -e polled; do sleep 0.01; done; echo late
+"""
+
+
+def test_shell_output_survives_a_late_poll(notebook):
+    execution = notebook.run_code(LATE_POLL)
+    assert (execution.error, execution.stdout.strip()) == (None, "late")
 
 
 @pytest.mark.parametrize(
