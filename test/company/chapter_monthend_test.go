@@ -97,13 +97,14 @@ func monthEnd(t *testing.T, c *company) {
 	c.people["ada"].runClaude(t).claude(t, "Hello.", object{"model": provider.NewClaude}).wantAnswer(t)
 	checkBills(t, c, fault{})
 	exported = finance.try(t, "usage", "statement", "--from", from, "--to", to)
-	wantText(t, exported.stderr, "rows marked estimated_price")
+	wantText(t, exported.stderr, "some rows have an estimated price")
+	find(t, exported.stdout, `(,agent_id)\r?\n`) // the released columns
+	exported = finance.try(t, "usage", "statement", "--from", from, "--to", to, "--mark-estimates")
 	estimated := sumCost(t, exported.stdout, "estimated_price")["true"]
 	if estimated == 0 || estimated != sumCost(t, exported.stdout, "model")[provider.NewClaude] {
 		t.Fatalf("want only the new model's price marked as estimated:\n%s", exported)
 	}
-	wantText(t, finance.browser.Get(t, c.console("/spend?"+query.Encode())).Body, ",agent_id,estimated_price")
-	find(t, statement, `(,agent_id)\r?\n`) // the earlier statement had no estimates
+	wantText(t, finance.browser.Get(t, c.console("/spend?estimates=1&"+query.Encode())).Body, ",agent_id,estimated_price")
 
 	t.Run("the pack names who approved the force-push", func(t *testing.T) {
 		ben := c.people["ben"].id

@@ -41,8 +41,8 @@ type File struct {
 }
 
 // Fetch returns the statement of a period. The request has the tenant, and can have filters and a
-// book's ID. progress may be nil.
-func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.QueryCostRequest, p Period, progress func(done, total uint64)) (*File, error) {
+// book's ID. mark adds the column estimated_price. progress may be nil.
+func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.QueryCostRequest, p Period, mark bool, progress func(done, total uint64)) (*File, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req = proto.CloneOf(req)
@@ -51,8 +51,10 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{conn: conn, tenant: names.ToID(req.GetTenant()), names: make(map[object]string)}
-	var pages [][]*cretov1.StatementRow
+	w := &writer{conn: conn, tenant: names.ToID(req.GetTenant()), names: make(map[object]string), mark: mark}
+	if err := w.writeHeader(); err != nil {
+		return nil, err
+	}
 	for {
 		res, err := stream.Recv()
 		if err != nil {
@@ -67,13 +69,10 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 		if res.GetStatement() == nil {
 			return nil, ErrUnsupported
 		}
-		rows := res.GetStatement().GetRows()
-		pages = append(pages, rows)
-		w.estimated = w.estimated || slices.ContainsFunc(rows, (*cretov1.StatementRow).GetEstimatedPrice)
+		if err := w.write(ctx, res.GetStatement().GetRows()); err != nil {
+			return nil, err
+		}
 		if read := res.GetRead(); read != nil {
-			if err := w.writeAll(ctx, pages); err != nil {
-				return nil, err
-			}
 			open := read.GetTimeNs() < req.GetToTimeNs()
 			return &File{CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Estimated: w.estimated, Incomplete: res.GetWhy()}, nil
 		}
@@ -86,30 +85,23 @@ type object struct {
 }
 
 type writer struct {
-	conn     grpc.ClientConnInterface
-	tenant   nhi.ID
-	names    map[object]string
-	csv      bytes.Buffer
-	unpriced bool
-
-	// estimated adds a last column. Other statements lack it, so that they equal their saved copies.
+	conn      grpc.ClientConnInterface
+	tenant    nhi.ID
+	names     map[object]string
+	csv       bytes.Buffer
+	unpriced  bool
 	estimated bool
+
+	// mark adds a last column. It is optional, so that a statement equals its saved copies.
+	mark bool
 }
 
-func (w *writer) writeAll(ctx context.Context, pages [][]*cretov1.StatementRow) error {
+func (w *writer) writeHeader() error {
 	columns := slices.Clone(header)
-	if w.estimated {
+	if w.mark {
 		columns = append(columns, "estimated_price")
 	}
-	if err := table.WriteCSV(&w.csv, columns, nil); err != nil {
-		return err
-	}
-	for _, rows := range pages {
-		if err := w.write(ctx, rows); err != nil {
-			return err
-		}
-	}
-	return nil
+	return table.WriteCSV(&w.csv, columns, nil)
 }
 
 func (w *writer) write(ctx context.Context, rows []*cretov1.StatementRow) error {
@@ -132,10 +124,11 @@ func (w *writer) write(ctx context.Context, rows []*cretov1.StatementRow) error 
 			r.GetInputTokens(), r.GetOutputTokens(), r.GetCachedTokens(), r.GetCacheWriteTokens(), r.GetAmount(), r.GetCurrency(),
 			r.GetCorrection(), r.GetCorrectedDay(), r.GetProduct(), strconv.FormatBool(r.GetUnpriced()), idText(team), idText(r.GetPerson()), idText(r.GetAgent()),
 		}
-		if w.estimated {
+		if w.mark {
 			records[i] = append(records[i], strconv.FormatBool(r.GetEstimatedPrice()))
 		}
 		w.unpriced = w.unpriced || r.GetUnpriced()
+		w.estimated = w.estimated || r.GetEstimatedPrice()
 	}
 	return table.WriteCSV(&w.csv, records[0], records[1:])
 }

@@ -89,7 +89,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, err
 	}
 	if s.export && q.Get("table") == statementTable {
-		return s, r.statement(ctx, s, req)
+		return s, r.statement(ctx, s, req, q.Get("estimates") == "1")
 	}
 	if s.Reconciliation, err = r.lastReconciliation(ctx); status.Code(err) == codes.Unavailable { // it can be in the archive
 		s.Notes = append(s.Notes, "The last reconciliation cannot be read now.")

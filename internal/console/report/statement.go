@@ -26,14 +26,14 @@ func (s *Spend) HasStatement() bool {
 func (s *Spend) fileName(name string) string { return name + "-" + statement.Period(s.Range).String() }
 
 // statement reads the statement of the report's period, with its filters.
-func (r *Reader) statement(ctx context.Context, s *Spend, req *cretov1.QueryCostRequest) error {
+func (r *Reader) statement(ctx context.Context, s *Spend, req *cretov1.QueryCostRequest, markEstimates bool) error {
 	if !s.HasStatement() {
 		return InputError("A statement covers whole days and all models. Choose other dates, or remove the model filter.")
 	}
 	if req.GroupBy = nil; len(s.Books) > 1 {
 		req.BookId = s.Book
 	}
-	file, err := statement.Fetch(ctx, r.conn, req, statement.Period(s.Range), nil)
+	file, err := statement.Fetch(ctx, r.conn, req, statement.Period(s.Range), markEstimates, nil)
 	switch {
 	case status.Code(err) == codes.DeadlineExceeded:
 		return InputError("This statement takes too long for the console. Reload to continue it, or run creto usage statement.")

@@ -15,6 +15,7 @@ import (
 
 func newUsageStatementCmd(env *cmdenv.Env) *cobra.Command {
 	var from, to, book string
+	var mark bool
 	c := &cobra.Command{
 		Use: "statement [MONTH]", Short: "Write a period's costs as a CSV file that never changes",
 		Long: `Write one CSV row for each day, team, person, agent, provider and model, with tokens and exact
@@ -27,7 +28,6 @@ corrects_day names the day that it belongs to:
   late_call    a model call of an earlier day was settled or resolved
   adjustment   a reversal or a backdated price book changed the cost of an earlier period
 
-If a row has a fallback price, the file has a last column, estimated_price, that marks it.
 A name that was erased, or that you may not read, appears as its ID.`,
 		Annotations: map[string]string{cmdenv.WritesCSV: "true"},
 		Example:     "  creto usage statement 2026-12 >statement-2026-12.csv\n  creto usage statement --from 2026-10 --to 2027-01 --account engineering",
@@ -47,7 +47,7 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			var file *statement.File
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
-				file, err = statement.Fetch(ctx, cl, req, period, progress)
+				file, err = statement.Fetch(ctx, cl, req, period, mark, progress)
 				return err
 			})
 			if errors.Is(err, statement.ErrUnsupported) {
@@ -68,7 +68,7 @@ A name that was erased, or that you may not read, appears as its ID.`,
 				env.Infof("warning: %s", file.Incomplete)
 			}
 			if file.Estimated {
-				env.Infof("warning: rows marked estimated_price have a fallback price, because the price book does not list their model; %s", cmdenv.AddPriceHint)
+				env.Infof("warning: some rows have an estimated price, because the price book does not list their model (--mark-estimates shows which); %s", cmdenv.AddPriceHint)
 			}
 			_, err = env.Stdout().Write(file.CSV)
 			return err
@@ -77,5 +77,6 @@ A name that was erased, or that you may not read, appears as its ID.`,
 	c.Flags().StringVar(&from, "from", "", "first day or month, instead of MONTH")
 	c.Flags().StringVar(&to, "to", "", "day or month after the period (exclusive)")
 	c.Flags().StringVar(&book, "book", "", "ID of the price book, if several are in force")
+	c.Flags().BoolVar(&mark, "mark-estimates", false, "add the column estimated_price, which marks the rows with a fallback price")
 	return c
 }
