@@ -126,6 +126,8 @@ func (b *book) ownership(t target) ownership {
 		return unknownModel
 	case !t.atMaker && strings.HasPrefix(t.model, t.provider+"/"): // a proxy's spelling
 		return unknownModel
+	case maker == "anthropic" && !t.atMaker && !t.OwnModelsOnly && strings.Contains(t.URL+"/", "/anthropic/"):
+		return unknownModel // such an endpoint answers Claude's names with a model of its own
 	case maker != "", t.atMaker && t.provider == "anthropic", b.listsElsewhere(t.model):
 		return foreignModel
 	}

@@ -85,6 +85,7 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 		{"anthropic proxy", "llama", "proxy", "proxy"},
 		{"labelled", "claude-a", "labelled", ""},
 		{"deepseek", "claude-a", "deepseek", ""},
+		{"anthropic deepseek", "claude-a", "anthropic deepseek", "anthropic"},
 	} {
 		for strict, want := range map[bool]string{false: c.want, true: c.wantStrict} {
 			config := vendorConfig(t, c.deployments, strict)

@@ -59,7 +59,7 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 		c.warn(fixError, "the last attempt failed: %s", st.GetError())
 	case lag > maxArchiveLag:
 		c.warn("wait if the lag is falling; otherwise check the leader's load and its connection to the bucket", "the oldest event that is not archived is %s old", span(lag))
-	case len(addrs) == 1 && complete && readable:
+	case len(addrs) == 1 && complete && readable && st.GetCheckError() == "":
 		c.ok("up to date: %s; every object existed on %s", archiveSettings(st), date(time.Unix(0, st.GetCheckedNs())))
 	}
 }
