@@ -200,8 +200,8 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	}
 	if g.featureLevel.Load() >= level.HostedTools {
 		body.HostedTools = x.request.HostedTools()
-		if x.caller.inRun.Load() && x.request.HasRemoteContent() {
-			body.HostedTools = append(body.HostedTools, "url_source")
+		if x.caller.inRun.Load() {
+			body.HostedTools = x.request.HostedInRun()
 		}
 	}
 	r, err := g.accounting.Reserve(ctx, x.caller.Caller, body)

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"bytes"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
@@ -106,6 +109,9 @@ func TestSupervisedSandboxGetsNoModelSecret(t *testing.T) {
 	if err := create(supervised.token, kind.InferenceSecret); !refused(err) || status.Code(err) != codes.PermissionDenied {
 		t.Errorf("a supervised agent with the secret: got %v, want the refusal", err)
 	}
+	if err := create(supervised.token, kind.InferenceSecret, kind.RunSecret); !refused(err) {
+		t.Errorf("a supervised run without a hook: got %v, want the refusal", err)
+	}
 	if refused(create(supervised.token)) || refused(create(plain.token, kind.InferenceSecret)) {
 		t.Error("a sandbox without the secret, or of an agent without supervision, was refused too")
 	}
@@ -197,6 +203,30 @@ func TestApproveEgress(t *testing.T) {
 	ask("denied")
 	publish("second")
 	ask("pending")
+
+	// The node's own token replaces the creator's, which a login or workload lets expire.
+	text, err := registry.NewToken(rand.Reader, a.Tenant)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, digest, _ := registry.ParseToken(text)
+	reader := a.dial(0, a.ReadToken, false)
+	info, err := cretov1.NewSandboxServiceClient(reader).GetSandbox(t.Context(), &cretov1.GetSandboxRequest{Tenant: a.Tenant[:], Claim: claim})
+	if err != nil {
+		t.Fatal(err)
+	}
+	issue := a.event(a.Tenant, nhi.ID(info.GetSandbox().GetNode()), kind.Token, &kind.TokenBody{Claim: claim, Token: digest, Actions: true})
+	issue.Account = nhi.ID(info.GetSandbox().GetAccount())
+	a.submit(node, key, issue)
+	publish("third")
+	opened, err := cretov1.NewSandboxNodeServiceClient(node).ApproveEgress(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+text), connect)
+	if err != nil {
+		t.Fatal(err)
+	}
+	event, err := cretov1.NewEventServiceClient(reader).GetEvent(t.Context(), &cretov1.GetEventRequest{Tenant: a.Tenant[:], Index: opened.GetRequestId()})
+	if err != nil || !bytes.Contains(event.GetEvent().GetLeaf(), digest[:]) {
+		t.Errorf("got %v, %v, want a request with the node's token", event, err)
+	}
 
 	end := a.event(a.Tenant, a.Authority, kind.Kill, &kind.KillBody{Claim: claim})
 	a.submit(a.dial(0, a.ReadToken, false), a.AuthorityKey, end)

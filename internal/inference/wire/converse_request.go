@@ -269,7 +269,7 @@ func (p *parser) converseMedia(v value) {
 // remoteSource records content that Bedrock fetches. It does that with the gateway's credentials,
 // so a deployment that allows s3Location shares what those can read among its agents.
 func (p *parser) remoteSource(name string) {
-	p.features |= remoteContent
+	p.features |= remoteContent | urlSource
 	p.addUnbounded("", name)
 }
 

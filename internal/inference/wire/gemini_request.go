@@ -215,7 +215,7 @@ func (p *parser) geminiPartField(name string, v value) {
 	case "inlineData":
 		p.inlineData(v)
 	case "fileData": // Google reads the file with the gateway's credentials, which all agents share
-		p.features |= anyMedia | remoteContent
+		p.features |= anyMedia | remoteContent | urlSource
 		p.addUnbounded("", name)
 	case "functionResponse":
 		p.size += toolOverhead

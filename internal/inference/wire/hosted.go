@@ -31,10 +31,14 @@ var hostedTools = table(map[string]string{
 
 // HostedTools returns the sorted names of the tools that the provider can run during the call. A tool
 // that the gateway does not know has the name of its type.
-func (r *Request) HostedTools() (names []string) {
+func (r *Request) HostedTools() []string {
 	if r.API.Counts() {
 		return nil
 	}
+	return r.namedTools()
+}
+
+func (r *Request) namedTools() (names []string) {
 	for _, name := range r.unbounded {
 		name, isTool := strings.CutPrefix(unversioned(name), "tools.")
 		if common := hostedTools[name]; isTool || common != "" {
@@ -45,8 +49,18 @@ func (r *Request) HostedTools() (names []string) {
 	return slices.Compact(names)
 }
 
-// HasRemoteContent reports whether the provider must fetch a part of the prompt.
-func (r *Request) HasRemoteContent() bool { return r.features&remoteContent != 0 }
+// HostedInRun is HostedTools for a call from a run. It adds url_source if the provider downloads part
+// of the prompt. To count tokens, a provider does that too, and can ask MCP servers for their tools.
+func (r *Request) HostedInRun() []string {
+	names := r.HostedTools()
+	if r.API.Counts() && slices.Contains(r.namedTools(), "mcp") {
+		names = append(names, "mcp")
+	}
+	if r.has(urlSource) {
+		names = append(names, "url_source")
+	}
+	return names
+}
 
 // Unmetered returns the entries of Bounds.Unbounded that leave a call without a known cost.
 func (r *Request) Unmetered(unbounded []string) []string {

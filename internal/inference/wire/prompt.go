@@ -221,7 +221,10 @@ func (p *parser) media(name string, v value, rule partRule) {
 	if strings.HasSuffix(name, "_url") && v.kind() == '"' {
 		url = v
 	}
-	if !url.null() && !bytes.HasPrefix(url, []byte(`"data:`)) || !v.get("file_id").null() {
+	if !url.null() && !bytes.HasPrefix(url, []byte(`"data:`)) {
+		p.features |= remoteContent | urlSource
+	}
+	if !v.get("file_id").null() {
 		p.features |= remoteContent
 	}
 	if rule == textPart {

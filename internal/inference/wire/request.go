@@ -92,6 +92,7 @@ const (
 	changesContext // it can bring back earlier content that the provider did not count
 	truncates      // the provider can drop input without saying so
 	notStored
+	urlSource // the provider downloads content from a URL in the request
 )
 
 func (r *Request) has(f feature) bool { return r.features&f != 0 }

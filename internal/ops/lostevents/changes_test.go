@@ -46,7 +46,7 @@ system.approval.escalated system.approval.expired system.approval.granted system
 system.approval.unknown system.archived system.conflict system.erased system.genesis
 system.inference.resolved system.kek.rotated system.lease.expired system.message.expired
 system.pruned system.quota.threshold system.recovered system.restored system.sandbox.allocated
-system.sandbox.expired system.sandbox.gap system.sandbox.node_lost system.skipped
+system.sandbox.expired system.sandbox.gap system.sandbox.node_lost system.sandbox.run system.skipped
 system.skipped.signed system.tenant.restored system.time system.time.tainted system.update.accepted
 system.update.enrolled system.version time.anchor time.clear time.dissent token.create usage
 usage.external usage.import workload.bind workload.exchange

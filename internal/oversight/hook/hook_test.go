@@ -163,7 +163,7 @@ func FuzzReadEvent(f *testing.F) {
 		f.Add(eventText(preToolUse, input))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		e, err := readEvent(strings.NewReader(text))
+		e, err := readEvent(strings.NewReader(text), maxEvent)
 		if err != nil {
 			return
 		}

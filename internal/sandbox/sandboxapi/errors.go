@@ -13,9 +13,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -68,6 +71,21 @@ func errEnded(claim uint64, end kind.End, detail string) error {
 		text += ": " + detail
 	}
 	return failure(code, end, "%s", text)
+}
+
+// errCreatorExpired explains the reason "revoked" if an expiry caused it, and otherwise returns nil.
+func errCreatorExpired(st *state, i *sandbox.Info, end kind.End, now int64) error {
+	if end != kind.EndRevoked {
+		return nil
+	}
+	token, err := registry.ResolveToken(ledger.RegistryView(st), i.Session.Token, st.NextIndex())
+	if err != nil || token.Short || !errors.Is(token.Live(cmp.Or(i.Session.Ended, now)), registry.CodeExpired) {
+		return nil
+	}
+	expired := time.Unix(0, token.Until).UTC().Format(time.RFC3339)
+	return failureWithHint(codes.FailedPrecondition, end,
+		fmt.Sprintf("sandbox %d was stopped because the token that created it expired at %s", i.Claim, expired),
+		"create sandboxes with a token that outlasts them, a login or a workload's token")
 }
 
 // resultError returns nil for an accepted event, and otherwise the error that explains the result.

@@ -179,7 +179,7 @@ func (c *caller) running(st *state, claim uint64) (*sandbox.Info, error) {
 		return nil, err
 	}
 	if end := c.cfg.Sandbox.MustEnd(st, claim, c.cfg.Now()); end != "" {
-		return nil, errEnded(claim, end, i.Reason)
+		return nil, cmp.Or(errCreatorExpired(st, i, end, c.cfg.Now()), errEnded(claim, end, i.Reason))
 	}
 	return i, nil
 }
