@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -102,5 +103,23 @@ func TestSandboxAPI(t *testing.T) {
 	}
 	for range 2 {
 		a.want(admin, "DELETE /sandbox-templates/python", "", 200)
+	}
+}
+
+func TestSandboxNamesItsExpiredToken(t *testing.T) {
+	lane.Integration(t)
+	a := newApprovalTest(t, 1)
+	bot := a.holder(registry.Agent, nhi.ID{3}, []string{"sandbox.*"})
+	a.byAuthority(kind.SetTemplate, testTemplate)
+	node, key := a.offeringNode(testTemplate.ID())
+	brief := a.newToken(registry.TokenCreateBody{
+		Agent: bot.id, Link: bot.link, Account: bot.account, Actions: []string{"sandbox.*"}, Expires: a.Clock.Now().Add(5 * time.Minute).UnixNano(),
+	})
+	claim := a.boundSandbox(brief, node, key)
+	a.Clock.Advance(6 * time.Minute)
+	request := &cretov1.ListSandboxFilesRequest{Tenant: a.Tenant[:], Claim: claim}
+	_, err := cretov1.NewSandboxProcessServiceClient(a.dial(0, bot.token, false)).ListSandboxFiles(t.Context(), request)
+	if err == nil || !strings.Contains(err.Error(), "the token that created it expired") {
+		t.Errorf("got %v, want the expiry as the cause", err)
 	}
 }

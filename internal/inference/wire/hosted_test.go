@@ -142,15 +142,15 @@ func TestWaysOutOfARun(t *testing.T) {
 		{Messages, message(`{"type":"tool_result","tool_use_id":"a","content":[` + image + `]}`), "url_source"},
 		{Messages, message(`{"type":"document","source":{"type":"content","content":[` + image + `]}}`), "url_source"},
 		{CountTokens, message(image), "url_source"},
-		{CountTokens, `"mcp_servers":[]`, "mcp"},
-		{CountTokens, `"tools":[` + claudeSearch + `}]`, ""},
+		{CountTokens, `"messages":[],"mcp_servers":[]`, "mcp"},
+		{CountTokens, `"messages":[],"tools":[` + claudeSearch + `}]`, ""},
 		{Chat, message(`{"type":"image_url","image_url":{"url":"https://example.test/a"}}`), "url_source"},
 		{Chat, message(`{"type":"image_url","image_url":{"url":"data:image/png;base64,AA=="}}`), ""},
 		{Responses, `"input":[{"role":"user","content":[{"type":"input_file","file_url":"https://example.test/a"}]}]`, "url_source"},
 		{Responses, `"input":[{"type":"computer_call_output","output":{"type":"computer_screenshot","image_url":"https://example.test/a"}}]`, "url_source"},
 		{Responses, `"input":[{"type":"function_call_output","output":[{"type":"input_image","image_url":"https://example.test/a"}]}]`, "url_source"},
 	} {
-		if got := strings.Join(mustParse(t, c.api, with(c.api, c.fields)).HostedInRun(), " "); got != c.want {
+		if got := strings.Join(mustParse(t, c.api, `{"model":"m",`+c.fields+`}`).HostedInRun(), " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.fields, got, c.want)
 		}
 	}

@@ -37,6 +37,7 @@ type testLog struct {
 	agent     *verifytest.Agent
 	human     nhi.ID
 	account   nhi.ID
+	token     nhi.Digest // of the next events
 	epoch     uint64
 	policy    *kind.PublishBody
 	engine    *authz.Engine
@@ -60,7 +61,13 @@ func (l *testLog) event(name string, body any, edit func(*verify.Leaf)) (index u
 	if b, ok := body.(*kind.RequestBody); ok {
 		ev.Addenda = []nhi.Digest{b.Action.Arguments}
 	}
+	if l.token != (nhi.Digest{}) {
+		ev.Gateway = &nhi.Gateway{Token: l.token, Intent: nhi.Digest{1}}
+	}
 	err := l.Append(l.tenant, l.agent, &nhi.Envelope{Payloads: [][]byte{must(ev.Encode())}}, nil, func(leaf *verify.Leaf) {
+		if ev.Gateway != nil {
+			leaf.Token, leaf.Assurance = l.token, verify.AssuranceGateway
+		}
 		if index, leaf.Epochs.Policy = leaf.Index, l.epoch; edit != nil {
 			edit(leaf)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 const (
@@ -55,6 +56,20 @@ func want(t *testing.T, r *Report, total int, changes, reasons Counts) {
 
 // asDate makes the server decide a call as if it ran date.
 func asDate(r *authz.Request) { r.Arguments.JSON = []byte(`{"command":"date"}`) }
+
+func TestCallsOfARunKeepTheirGroup(t *testing.T) {
+	l := newTestLog()
+	l.publish(&kind.PublishBody{Hard: permit + `@id("no-runs") forbid (principal in Group::"supervision/sandbox", action, resource);`})
+	run := l.event(sandboxkind.Create, sandboxkind.CreateBody{Secrets: []string{sandboxkind.RunSecret}}, nil)
+	other := l.event(sandboxkind.Create, sandboxkind.CreateBody{}, nil)
+	l.event(sandboxkind.Token, sandboxkind.TokenBody{Claim: run, Token: nhi.Digest{1}}, nil)
+	l.event(sandboxkind.Token, sandboxkind.TokenBody{Claim: other, Token: nhi.Digest{2}}, nil)
+	l.token = nhi.Digest{1}
+	l.bash("ls", func(r *authz.Request) { r.Groups = []string{authz.GroupSandbox} })
+	l.token = nhi.Digest{2}
+	l.bash("ls", nil)
+	want(t, l.replay(t, true, Options{}), 2, nil, nil)
+}
 
 func TestPlantedDecisionsAreFound(t *testing.T) {
 	l := newTestLog()
