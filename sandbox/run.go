@@ -85,8 +85,10 @@ func CountInRun(v ledger.View, claim uint64, more kind.RunCounts) (write ledger.
 func (c *change) closeRun(claim uint64, row *claimRow) {
 	counts := readRun(c.v, claim).Counts
 	c.set(TableRun, indexKey(claim), runRow{Counts: counts, Closed: true})
+	restore, _ := ledger.LastRestore(c.v)
+	body := kind.RunEndBody{Claim: claim, Counts: counts, Tokens: runTokens(c.v, claim), Restored: restore.Index > claim}
 	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
 		Kind: kind.RunEnd, Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(claim),
-		Body: canon.MustMarshal(kind.RunEndBody{Claim: claim, Counts: counts, Tokens: runTokens(c.v, claim)}),
+		Body: canon.MustMarshal(body),
 	})
 }

@@ -42,4 +42,7 @@ type RunEndBody struct {
 	Claim  uint64       `cbor:"1,keyasint"`
 	Counts RunCounts    `cbor:"2,keyasint"`
 	Tokens []nhi.Digest `cbor:"3,keyasint,omitempty"` // every token of the run, ascending
+	// Restored is true if the ledger was restored or recovered during the run. The counts then lack
+	// whatever it lost.
+	Restored bool `cbor:"4,keyasint,omitempty"`
 }

@@ -64,6 +64,15 @@ func (h runCounter) Tables() []ledger.Table {
 	return append(slices.Clone(h.Handler.Tables()), sandbox.TableRun)
 }
 
+// Restored passes a restore on to the wrapped handler.
+func (h runCounter) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
+	restorer, ok := h.Handler.(ledger.Restorer)
+	if !ok {
+		return ledger.Decision{}
+	}
+	return restorer.Restored(v, r)
+}
+
 func (h runCounter) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	if v.Active() >= level.Runs && ev.Token != nil && slices.Contains(ev.Token.Actions, sandboxkind.ActionsMark) && !aboutSandbox(v, ev) {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}

@@ -73,10 +73,21 @@ func TestRunIsCountedHoweverItEnds(t *testing.T) {
 			end(s, claim)
 			s.Want(verify.OutcomeExpired, s.requestWith(tokens[1], "tool.Bash"))
 			ends := s.runEnds()
-			if len(ends) != 1 || ends[0].Claim != claim || ends[0].Counts != (sandboxkind.RunCounts{Requests: 2}) || !slices.Equal(ends[0].Tokens, tokens) {
+			if len(ends) != 1 || ends[0].Restored || ends[0].Claim != claim || ends[0].Counts != (sandboxkind.RunCounts{Requests: 2}) || !slices.Equal(ends[0].Tokens, tokens) {
 				t.Errorf("got %+v, want one leaf with two requests and both tokens", ends)
 			}
 		})
+	}
+}
+
+func TestRunRecordsARestore(t *testing.T) {
+	s := newSessionShopAt(t, level.Runs)
+	s.bind(s.createWithToken(sandboxkind.RunSecret))
+	s.Restore(s.Backup())
+	s.Advance(2 * time.Minute)
+	s.Tick()
+	if ends := s.runEnds(); len(ends) != 1 || !ends[0].Restored {
+		t.Errorf("got %+v, want a closing leaf that admits the restore", ends)
 	}
 }
 
