@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -20,7 +22,7 @@ const maxSampleEgress = 1 << 30
 // decideSample charges what a session used since its previous sample. It renews the lease of a
 // session that may go on, and ends a session with its final sample.
 func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	b, err := kind.DecodeSampleBodyAt(ev.Body, v.Active())
+	b, err := decodeSample(v, ev.Body)
 	if err != nil {
 		return refuseBody(err)
 	}
@@ -57,9 +59,21 @@ func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	return c.decision()
 }
 
+var level5Sample = reflect.StructOf(reflect.VisibleFields(reflect.TypeFor[kind.SampleBody]())[:8])
+
+// decodeSample fails below level.Runs exactly as in a binary that does not know transfers.
+func decodeSample(v ledger.View, body []byte) (*kind.SampleBody, error) {
+	if v.Active() < level.Runs {
+		if err := canon.UnmarshalMax(body, reflect.New(level5Sample).Interface(), nhi.MaxPayloadBytes); err != nil {
+			return nil, fmt.Errorf("decode sample: %w", err)
+		}
+	}
+	return kind.DecodeSampleBody(body)
+}
+
 // holdSample refuses at the edge what a binary of the active level would refuse there.
 func holdSample(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
-	_, err := kind.DecodeSampleBodyAt(ev.Body, v.Active())
+	_, err := decodeSample(v, ev.Body)
 	return err
 }
 

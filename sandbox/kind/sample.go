@@ -2,15 +2,12 @@ package kind
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // Meters of a session, besides MeterCPU and MeterWall.
@@ -182,16 +179,3 @@ func (b *SampleBody) Encode() ([]byte, error) { return encode("sample", b) }
 
 // DecodeSampleBody parses and validates the body of sandbox.sample.
 func DecodeSampleBody(body []byte) (*SampleBody, error) { return decode[SampleBody]("sample", body) }
-
-// DecodeSampleBodyAt is DecodeSampleBody for a feature level. Below level.Runs, it fails exactly as a
-// binary that does not know Transfers.
-func DecodeSampleBodyAt(body []byte, active uint32) (*SampleBody, error) {
-	if active < level.Runs {
-		if err := canon.UnmarshalMax(body, reflect.New(level5Sample).Interface(), nhi.MaxPayloadBytes); err != nil {
-			return nil, fmt.Errorf("decode sample: %w", err)
-		}
-	}
-	return DecodeSampleBody(body)
-}
-
-var level5Sample = reflect.StructOf(reflect.VisibleFields(reflect.TypeFor[SampleBody]())[:8])

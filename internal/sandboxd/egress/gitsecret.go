@@ -1,10 +1,12 @@
 package egress
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 )
@@ -30,4 +32,16 @@ func (p *proxy) authenticateGit(out *http.Request, q question) *lease {
 	}
 	out.SetBasicAuth(p.secrets[i].Username, p.secrets[i].placeholder)
 	return p.secrets[i]
+}
+
+// hasForeignCredential reports whether a request authenticates with anything but a placeholder.
+func (p *proxy) hasForeignCredential(h http.Header) bool {
+	return slices.ContainsFunc(h["Authorization"], func(value string) bool {
+		_, credential, _ := strings.Cut(value, " ")
+		if _, text, ok := basicCredentials(value); ok {
+			user, password, _ := strings.Cut(text, ":")
+			credential = cmp.Or(password, user)
+		}
+		return !slices.ContainsFunc(p.secrets, func(l *lease) bool { return l.placeholder == credential })
+	})
 }

@@ -31,6 +31,8 @@ type push struct {
 	gitwire.Reply
 	repository string
 	unreadable error
+	// foreign is set if the sandbox brought its own credential, so the repository can be anybody's.
+	foreign bool
 }
 
 // A branch is a key of Session.created.
@@ -53,7 +55,7 @@ func (p *proxy) servePush(w http.ResponseWriter, req *http.Request, q question) 
 		}
 		return p.forward(w, req, q)
 	}
-	q.push = &push{gitwire.Reply{ResponseWriter: w, Push: head}, repository, err}
+	q.push = &push{Reply: gitwire.Reply{ResponseWriter: w, Push: head}, repository: repository, unreadable: err}
 	if err != nil && r.run {
 		no = deny(rulePush, "cannot check this push: %v", err)
 		p.session.refuse(r, q, no)
@@ -86,7 +88,7 @@ func (p *push) describe(parameters map[string]any) {
 func (s *Session) pushArguments(q question) []byte {
 	a := runspec.Push{
 		Sandbox: s.assignment.Claim, Template: s.assignment.Template, Host: q.host, Port: q.port, Repository: q.push.repository,
-		Updates: q.push.Updates, Options: q.push.Options, OwnBranches: len(q.push.Options) == 0,
+		Updates: q.push.Updates, Options: q.push.Options, OwnBranches: len(q.push.Options) == 0 && !q.push.foreign,
 	}
 	for _, u := range a.Updates {
 		_, created := s.created.Load(branch{q.endpoint, a.Repository, u.Ref})

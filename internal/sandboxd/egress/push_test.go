@@ -223,8 +223,10 @@ func TestPushWithAnotherCredentialIsDecided(t *testing.T) {
 		f := newGitFixture(t, false)
 		f.url, f.assignment.Secrets, f.soft = strings.Replace(f.url, "//", "//bot:"+password+"@", 1), names, nil
 		f.clone("").sh(commit+"git push", false, "(needs approval)")
-		f.sh(bigCommit+"git push origin HEAD:agent/a", true)
-		f.ledger.want(t, "pending executed")
+		// With a credential of its own, the agent could copy the code to a stranger's repository.
+		ofRun := names != nil
+		f.sh(bigCommit+"git push origin HEAD:agent/a", ofRun)
+		f.ledger.want(t, map[bool]string{true: "pending executed", false: "pending pending"}[ofRun])
 	}
 }
 

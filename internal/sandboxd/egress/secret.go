@@ -93,6 +93,9 @@ func (p *proxy) inject(out *http.Request, r *rules, q question) (used []*lease, 
 	s, ctx := p.session, out.Context()
 	_, mapped := s.gateway.mapping(p.endpoint)
 	git := p.authenticateGit(out, q)
+	if q.push != nil {
+		q.push.foreign = p.hasForeignCredential(out.Header)
+	}
 	for _, l := range s.secrets {
 		present := false
 		if l.placeholder != "" && (!l.Git || l == git) {
