@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/fakes/provider"
 )
 
 const (
@@ -40,12 +41,23 @@ type sandboxBench struct {
 
 	total, create, bind, exec latencies
 	coldRun, coldByte         latencies
+	runByte                   latencies
 }
 
 // sandboxes measures the time from a claim to the first byte of a command, against cold runs.
 func (b *bench) sandboxes(ctx context.Context) (err error) {
+	upstream, err := provider.Start(provider.Options{}) // a run gets a token for model calls
+	if err != nil {
+		return err
+	}
+	defer upstream.Close()
+	prices := filepath.Join(b.dir, "sandbox-prices.json")
+	if err := os.WriteFile(prices, provider.CodingPriceList(), 0o600); err != nil {
+		return err
+	}
+	defer os.Remove(prices)
 	s := new(sandboxBench)
-	if s.dev, err = startDev(ctx, b.bin, b.dir, "--sandbox"); err != nil {
+	if s.dev, err = startDev(ctx, b.bin, b.dir, "--sandbox", "--upstream", upstream.URL, "--prices", prices); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.dev.stop()) }()
@@ -68,6 +80,11 @@ func (b *bench) sandboxes(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	for range max(1, b.claims/claimsPerColdRun) {
+		if err := errors.Join(s.run(ctx), s.awaitPool(ctx)); err != nil {
+			return err
+		}
+	}
 
 	for _, part := range []struct {
 		name string
@@ -75,6 +92,7 @@ func (b *bench) sandboxes(ctx context.Context) (err error) {
 	}{
 		{"cold runsc run", s.coldRun}, {"  until its first byte", s.coldByte}, {"claim to first byte", s.total},
 		{"  CreateSandbox", s.create}, {"    between its two commits", s.bind}, {"  StartProcess", s.exec},
+		{"creto run --sandbox to first byte", s.runByte},
 	} {
 		all := part.l.summary()
 		b.add(Figure{Name: part.name, Value: all["p50_ms"], Unit: "ms", More: map[string]float64{"p90_ms": all["p90_ms"], "p99_ms": all["p99_ms"]}})
@@ -159,6 +177,14 @@ func (s *sandboxBench) claim(ctx context.Context) error {
 	return err
 }
 
+// run times "creto run --sandbox", including the start of creto and the files for Claude Code.
+func (s *sandboxBench) run(ctx context.Context) error {
+	args := append([]string{"run", "--agent", "bot", "--sandbox", s.template.Name, "--client", "claude", "--"}, echo...)
+	first, _, err := timeOutput(s.dev.command(ctx, args...))
+	s.runByte = append(s.runByte, first)
+	return err
+}
+
 // runCold times "runsc run" of echo with the template's image and limits. Creating and removing the
 // bundle and the cgroup is not included.
 func (s *sandboxBench) runCold(ctx context.Context) (err error) {
@@ -177,23 +203,29 @@ func (s *sandboxBench) runCold(ctx context.Context) (err error) {
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "tools", "runsc"), "--platform=systrap", "--network=none", "--overlay2=none",
 		"--gofer-network-namespace=new", "--file-access-mounts=exclusive", "--root="+bundle.Dir, "run", "--bundle="+bundle.Dir, "c")
+	first, total, err := timeOutput(cmd)
+	s.coldByte, s.coldRun = append(s.coldByte, first), append(s.coldRun, total)
+	return err
+}
+
+// timeOutput runs a command, and returns the times until its first byte and its exit.
+func timeOutput(cmd *exec.Cmd) (first, total time.Duration, err error) {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
 	start := time.Now()
 	if err := cmd.Start(); err != nil {
-		return err
+		return 0, 0, err
 	}
 	_, err = io.ReadFull(stdout, make([]byte, 1))
-	s.coldByte = append(s.coldByte, time.Since(start))
+	first = time.Since(start)
 	if err = errors.Join(err, cmd.Wait()); err != nil {
-		return fmt.Errorf("runsc run: %w\n%s", err, &stderr)
+		return 0, 0, fmt.Errorf("%s: %w\n%s", cmd.Path, err, &stderr)
 	}
-	s.coldRun = append(s.coldRun, time.Since(start))
-	return nil
+	return first, time.Since(start), nil
 }
 
 // descendantsPSS returns the proportional set size of all processes below one, in MiB.
