@@ -17,7 +17,7 @@ def main() -> None:
         "tools": [{"name": "Bash", "input_schema": {"type": "object"}}],
     }
     headers = {
-        "X-Api-Key": os.environ.get("ANTHROPIC_API_KEY", ""),
+        "X-Api-Key": os.environ["OPENAI_API_KEY"],
         "Anthropic-Version": "2023-06-01",
         "Content-Type": "application/json",
     }
