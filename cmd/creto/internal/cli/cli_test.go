@@ -59,7 +59,7 @@ func TestSecretsAreNoFlags(t *testing.T) {
 					if !ok || slices.Contains(allowed, name) {
 						continue
 					}
-					if name == "secret" && strings.HasPrefix(c.CommandPath(), "creto sandbox ") {
+					if name == "secret" && (strings.HasPrefix(c.CommandPath(), "creto sandbox ") || c.CommandPath() == "creto run") {
 						continue // it takes the name of a node's secret, not a value
 					}
 					if name == "seed" && c.CommandPath() == "creto audit sample" {
