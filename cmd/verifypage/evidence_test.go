@@ -129,11 +129,12 @@ func testSummaries(t *testing.T, c *chromium) {
 	for _, tt := range []struct{ file, trust string }{
 		{recorded + "valid.creto-call", recorded + "call-trust.txt"},
 		{recorded + "valid.creto-sandbox", recorded + "cluster-trust.txt"},
+		{recorded + "valid.creto-run", recorded + "run-trust.txt"},
 		{"testdata/hello.creto-message", "testdata/trust.txt"},
 		{recorded + "valid.creto-approval", recorded + "cluster-trust.txt"},
 	} {
 		res := must(evidence.VerifyFile(t.Context(), tt.file, must(evidence.ReadTrust(tt.trust)).Trust, evidence.Options{}))
-		v := evidence.Verified{Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message}
+		v := evidence.Verified{Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Run: res.Run, Message: res.Message}
 		_, want := v.Summary()
 		if verdict := c.verify(tt.trust, tt.file); !strings.HasPrefix(verdict, "PASS") || len(want) == 0 {
 			t.Errorf("%s: got %q and %d lines from the CLI, want PASS and a summary", tt.file, verdict, len(want))

@@ -3,12 +3,14 @@ package console
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/internal/timeline"
@@ -63,6 +65,17 @@ func (c *Console) eventEvidence(r *request) error {
 		return c.eventProof(r)
 	}
 	return err
+}
+
+func (c *Console) downloadRun(r *request, id uint64) error {
+	file, err := run.Download(r.Context(), c.cfg.Conn, r.Tenant, id, run.FetchOptions{NoWait: true})
+	switch {
+	case errors.Is(err, run.ErrNotRun), errors.Is(err, run.ErrRunning), errors.Is(err, run.ErrIncomplete), errors.Is(err, sandbox.ErrNotBound):
+		return failure(http.StatusConflict, "There is no evidence file: %s.", err)
+	case err != nil:
+		return err
+	}
+	return download(r, fmt.Sprint("run-", id, run.Extension), "application/octet-stream", file)
 }
 
 func (c *Console) downloadSandbox(r *request, id uint64) error {

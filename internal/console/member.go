@@ -16,7 +16,7 @@ import (
 // OwnOnly reports whether the person can do an action only as a member, and so only with their own data.
 func (s *session) OwnOnly(action roles.Action) bool {
 	switch action {
-	case roles.ApprovalRead, roles.MeterRead, roles.MeterSplit, roles.EventRead, roles.LedgerProof, roles.IdentityRead:
+	case roles.ApprovalRead, roles.MeterRead, roles.MeterSplit, roles.EventRead, roles.LedgerProof, roles.IdentityRead, roles.SandboxRead:
 		return s.Roles.Has(roles.Member) && !s.Can(action)
 	}
 	return false

@@ -21,21 +21,25 @@ var (
 	// signedIn is for pages about the person themselves, or about nobody.
 	signedIn = permission{allows: func(*session) bool { return true }}
 
-	readAgents    = reading("agents", roles.IdentityRead)
-	readBudgets   = reading("budgets", roles.MeterRead)
-	readCall      = reading("model calls", roles.EventRead, roles.MeterSplit)
-	readEvents    = reading("events", roles.EventRead)
-	readInvoices  = reading("invoices", roles.InvoiceRead)
-	readPeople    = reading("about other people", roles.ApproverRead)
-	readPolicy    = reading("the policy", roles.PolicyRead)
-	readProofs    = reading("proofs", roles.LedgerProof)
-	readRequests  = reading("approval requests", roles.ApprovalRead)
-	readSandboxes = reading("sandboxes", roles.SandboxRead)
-	readSpend     = reading("spend", roles.MeterSplit)
+	readAgents   = reading("agents", roles.IdentityRead)
+	readBudgets  = reading("budgets", roles.MeterRead)
+	readCall     = reading("model calls", roles.EventRead, roles.MeterSplit)
+	readEvents   = reading("events", roles.EventRead)
+	readInvoices = reading("invoices", roles.InvoiceRead)
+	readPeople   = reading("about other people", roles.ApproverRead)
+	readPolicy   = reading("the policy", roles.PolicyRead)
+	readProofs   = reading("proofs", roles.LedgerProof)
+	readRequests = reading("approval requests", roles.ApprovalRead)
+	readSandbox  = reading("sandboxes", roles.SandboxRead)
+	readSpend    = reading("spend", roles.MeterSplit)
 
 	// A denial names its rule.
 	readDenials = permission{task: "reading denials", allows: func(s *session) bool {
 		return s.Can(roles.PolicyRead) || s.Roles.Has(roles.Member)
+	}}
+	// A member reaches their own sandboxes from the timeline.
+	readSandboxes = permission{task: "listing sandboxes", allows: func(s *session) bool {
+		return s.Can(roles.SandboxRead)
 	}}
 	readModels = permission{task: "reading prices", allows: func(s *session) bool {
 		return s.Can(roles.MeterRead)

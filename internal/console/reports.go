@@ -148,6 +148,9 @@ func (c *Console) sandboxPage(r *request) error {
 	if err != nil {
 		return errNotFound
 	}
+	if r.Form.Has("evidence") {
+		return c.downloadRun(r, id)
+	}
 	p := page{Title: fmt.Sprintf("Sandbox %d", id), Section: "sandboxes"}
 	return renderReport(c, r, "sandbox", p, func(reader *report.Reader) (*report.Sandbox, error) {
 		return reader.Sandbox(r.Context(), id)

@@ -64,7 +64,7 @@ func (c *Console) privateRoutes() {
 	c.private("GET /events/{index}/evidence", readProofs, c.eventEvidence)
 	c.private("GET /denials", readDenials, c.showDenials)
 	c.private("GET /sandboxes", readSandboxes, c.sandboxesPage)
-	c.private("GET /sandboxes/{id}", readSandboxes, c.sandboxPage)
+	c.private("GET /sandboxes/{id}", readSandbox, c.sandboxPage)
 
 	c.private("GET /spend", readSpend, c.spendPage)
 	c.private("GET /calls", readSpend, c.callsPage)

@@ -94,7 +94,8 @@ func (v Verified) Headlines() (lines []string) {
 	return lines
 }
 
-// Summary describes the call, approval, sandbox, run or message of a valid file. Other files have no lines.
+// Summary describes the call, approval, sandbox, run or message of a valid file.
+// Other files have no lines.
 func (v Verified) Summary() (subject string, lines []string) {
 	switch {
 	case !v.OK:

@@ -33,5 +33,12 @@ func TestSandboxesInBrowser(t *testing.T) {
 	if got := proofs(t, d, v, "timeline?agent=bot"); strings.Count(strings.Join(got, " "), "sandbox") != 2 {
 		t.Errorf("the timeline has files of the kinds %v, want two of sandboxes", got)
 	}
-	d.runScript(t, "sandboxes.mjs", "SANDBOX="+ended)
+
+	d.creto(t, "run", "--agent", "bot", "--sandbox", "python", "--", "echo", markupName)
+	id := find(`/sandboxes/(\d+)"`, v.get("sandboxes", 200))[0]
+	file := d.creto(t, "sandbox", "evidence", "--run", id, "--out", d.dir+"/run.creto-run", "-q")
+	if text := d.creto(t, "verify", file); !strings.Contains(text, "command   echo") {
+		t.Errorf("the run's evidence lacks its command:\n%s", text)
+	}
+	d.runScript(t, "sandboxes.mjs", "SANDBOX="+ended, "RUN="+id)
 }

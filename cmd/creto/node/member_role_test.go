@@ -131,7 +131,7 @@ func TestMemberRole(t *testing.T) {
 // A method that is opened to the role fails here until it has a request for another person's data,
 // or is listed as having no such request.
 func (s *memberTenant) testEveryRPC(t *testing.T) {
-	tenant := s.Tenant[:]
+	tenant, runs := s.Tenant[:], newRunNode(s.calls)
 	requests := func(p *person) map[protoreflect.Name]proto.Message {
 		r := s.requestsFor(p.agent)
 		r["GetQuota"] = &cretov1.GetQuotaRequest{Tenant: tenant, Account: p.agent.account[:], LinkId: s.me.link[:]}
@@ -141,6 +141,7 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r["ListApprovals"] = &cretov1.ListApprovalsRequest{Tenant: tenant, Involving: p.id[:]}
 		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
 		r["GetApprovalEvidence"] = &cretov1.GetApprovalEvidenceRequest{Tenant: tenant, RequestId: p.agent.approval}
+		r["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: tenant, Claim: runs.start(p.agent).id}
 		return r
 	}
 	own, foreign := requests(s.ada), requests(s.bob)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -11,6 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -52,6 +57,7 @@ type Sandbox struct {
 	Receipt                         *kind.Receipt // not verified; nil if there is none or the viewer cannot read it
 	Egress                          []*EgressRow
 	EgressTruncated                 bool
+	Activity                        *run.Activity // of a run; nil unless the viewer can read all of it
 }
 
 // SandboxUsage is one meter of a sandbox.
@@ -182,6 +188,12 @@ func (r *Reader) Sandbox(ctx context.Context, id uint64) (*Sandbox, error) {
 		return &s, nil
 	}
 	s.Limits, s.Receipt = limitsText(s.GetSession().GetResources()), readReceipt(s.GetStatement())
+	if s.GetSession().GetRun() != nil && s.GetSession().GetReceiptIndex() != 0 {
+		s.Activity, err = run.ReadActivity(ctx, r.conn, r.tenant, s.Sandbox)
+		if err != nil && status.Code(err) != codes.PermissionDenied && !errors.Is(err, run.ErrIncomplete) {
+			return nil, err
+		}
+	}
 	return &s, r.readEgress(ctx, &s)
 }
 
@@ -196,8 +208,11 @@ func readReceipt(envelope []byte) *kind.Receipt {
 }
 
 // readEgress sums the decisions in a sandbox's samples, in the order of their first occurrence.
+// Allowed ones come last and have their own limit, so that they cannot hide a denial.
 func (r *Reader) readEgress(ctx context.Context, s *Sandbox) error {
 	rows := make(map[EgressRow]*EgressRow)
+	var allowed, others []*EgressRow
+	defer func() { s.Egress = append(others, allowed...) }()
 	req := &cretov1.ListSandboxSamplesRequest{Tenant: r.tenant[:], Claim: s.GetClaim()}
 	for range maxSamplePages {
 		res, err := cretov1.NewSandboxSessionServiceClient(r.conn).ListSandboxSamples(ctx, req)
@@ -208,12 +223,16 @@ func (r *Reader) readEgress(ctx context.Context, s *Sandbox) error {
 			for _, f := range sample.GetFlows() {
 				key := egressKey(f)
 				if rows[key] == nil {
-					if len(rows) == maxEgressRows {
+					list := &others
+					if f.GetOutcome() == kind.FlowAllowed {
+						list = &allowed
+					}
+					if len(*list) == maxEgressRows {
 						s.EgressTruncated = true
 						continue
 					}
 					rows[key] = new(key)
-					s.Egress = append(s.Egress, rows[key])
+					*list = append(*list, rows[key])
 				}
 				row := rows[key]
 				row.Count += f.GetCount()

@@ -35,13 +35,13 @@ func (v *verifier) conclude() {
 		"what actions with absent arguments (%d) did, or whether the arguments were erased or left out")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Decision != Allowed && a.Approval == nil }),
 		"who decided the requests without votes (%d): a download with the owner's login or by an auditor has them")
-	doesNotProve(len(v.withVotes), "more about the requests with votes (%d) than their own evidence proves: see `creto approval evidence`")
+	doesNotProve(len(v.withVotes), "the voters' identity beyond each vote's assurance (requests: %d): see `creto approval evidence`")
 	r.NotProved = append(r.NotProved, aboutSandbox(v.sandbox.NotProved)...)
 }
 
 func aboutSandbox(statements []string) (labeled []string) {
 	for _, s := range statements {
-		labeled = append(labeled, "by the sandbox's record: "+s)
+		labeled = append(labeled, "(sandbox) "+s)
 	}
 	return labeled
 }

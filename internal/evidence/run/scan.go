@@ -66,7 +66,7 @@ func (s *scanner) scan(ctx context.Context, wait time.Duration) error {
 	}
 	s.record, s.next = newRecord(tokens), s.sandbox.GetClaim()
 	if session.GetEndedNs() == 0 {
-		return s.read(ctx, &cretov1.EventFilter{FromIndex: s.next})
+		return s.scanRunning(ctx)
 	}
 	for deadline := time.Now().Add(wait); ; {
 		err := s.read(ctx, &cretov1.EventFilter{FromIndex: s.next, ToTimeNs: session.GetEndedNs() + int64(lateReports)})
@@ -95,6 +95,18 @@ func (s *scanner) scan(ctx context.Context, wait time.Duration) error {
 		if err := s.read(ctx, &cretov1.EventFilter{Kind: name, FromIndex: from}); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// scanRunning reads a run that may have done more since it was counted.
+func (s *scanner) scanRunning(ctx context.Context) error {
+	if err := s.read(ctx, &cretov1.EventFilter{FromIndex: s.next}); err != nil {
+		return err
+	}
+	got, counted := s.record.counts, s.sandbox.GetSession().GetRun()
+	if got.Calls < counted.GetModelCalls() || got.Requests < counted.GetRequests() || got.Claims < counted.GetClaims() {
+		return ErrIncomplete
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	lines = append(lines, box.DenialLines()...)
 
-	add("calls", "%d%s", len(s.ModelCalls), breakdown(s.Models))
+	add("calls", "%d accepted%s", len(s.ModelCalls), breakdown(s.Models))
 	tools, outcomes := map[string]int{}, map[string]int{}
 	for _, a := range s.ToolCalls {
 		tools[a.Operation]++

@@ -1,4 +1,5 @@
-// Checks the sandbox pages. SANDBOX is the ID of a sandbox that was denied egress.
+// Checks the sandbox pages. SANDBOX is the ID of a sandbox that was denied egress, and RUN
+// that of a run that has ended.
 
 import { browse, checkPage, signIn } from "./harness.mjs";
 
@@ -10,4 +11,8 @@ await browse(async (newPage) => {
   await page.getByRole("link", { name: `#${process.env.SANDBOX} python` }).press("Enter");
   await page.getByRole("rowheader", { name: "denied.test" }).first().waitFor();
   await checkPage(page, "sandbox");
+  await page.goBack();
+  await page.getByRole("link", { name: `#${process.env.RUN} python` }).press("Enter");
+  await page.getByRole("link", { name: "Download evidence" }).waitFor();
+  await checkPage(page, "run");
 });

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/oversight"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
 )
 
 // Member is a person with the member role. A record is theirs if its delegation chain starts at
@@ -78,6 +79,9 @@ var memberRules = map[string]rule[*Member]{
 	cretov1.ToolService_PrepareApproval_FullMethodName:      typed((*Member).prepareApproval),
 
 	cretov1.EvidenceService_GetApprovalEvidence_FullMethodName: typed((*Member).getApprovalEvidence),
+
+	cretov1.SandboxService_GetSandbox_FullMethodName:                typed((*Member).getSandbox),
+	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName: typed((*Member).getSandbox),
 }
 
 // Authorize implements [Viewer].
@@ -102,8 +106,12 @@ func (m *Member) hasIdentity(s State, id nhi.ID) bool { return id == m.ID || m.l
 
 // ReadsEvent implements [Viewer]. A member reads the events under their delegations, those that the
 // log lists under their name, and the approval requests that involve them, with the agent's comments.
+// They also read the templates, and what nodes report about their sandboxes.
 func (m *Member) ReadsEvent(s State, e *ledger.StoredEvent) (bool, error) {
 	if m.hasLink(s, e.Leaf.Link[:]) || (e.Leaf.Kind == approvalkind.Request || e.Leaf.Kind == approvalkind.BudgetRequest) && m.isInvolved(s, e.Index) || m.isAgentComment(s, e) || m.isOwnAct(e.Leaf, e.Payload) {
+		return true, nil
+	}
+	if isSandboxEvent(e, func(claim uint64) bool { return m.hasSandbox(s, claim) }) {
 		return true, nil
 	}
 	page, err := s.Snapshot.List(s.Tenant().Slot, ledger.Query{Human: m.ID, FromIndex: e.Index, ToIndex: e.Index + 1})
@@ -123,6 +131,15 @@ func (m *Member) getEvent(s State, req any) (bool, error) {
 		return false, err
 	}
 	return m.ReadsEvent(s, e)
+}
+
+func (m *Member) hasSandbox(s State, claim uint64) bool {
+	i, ok := sandbox.Get(s.View, claim)
+	return ok && m.hasLink(s, i.Link[:])
+}
+
+func (m *Member) getSandbox(s State, r interface{ GetClaim() uint64 }) bool {
+	return m.hasSandbox(s, r.GetClaim())
 }
 
 func (m *Member) prepareApproval(_ State, r *cretov1.PrepareApprovalRequest) bool {

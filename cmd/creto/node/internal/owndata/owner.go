@@ -53,15 +53,21 @@ func (o Owner) OwnsEvent(v ledger.View, e *ledger.StoredEvent) bool {
 	if o.owns(e.Leaf.Agent, e.Leaf.Account) {
 		return true
 	}
-	if e.Leaf.Outcome.Code != verify.OutcomeAccepted {
-		return false
-	}
-	switch e.Leaf.Kind {
-	case approvalkind.Request:
+	if e.Leaf.Kind == approvalkind.Request && e.Leaf.Outcome.Code == verify.OutcomeAccepted {
 		a, ok := oversight.GetApproval(v, e.Index)
 		return ok && slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool {
 			return approvalkind.HasID(c.Asked(len(c.Steps)-1), o.ID)
 		})
+	}
+	return isSandboxEvent(e, func(claim uint64) bool { return o.ownsSandbox(v, claim) })
+}
+
+// isSandboxEvent reports whether an event sets a template, or is about a sandbox that the viewer owns.
+func isSandboxEvent(e *ledger.StoredEvent, owns func(claim uint64) bool) bool {
+	if e.Leaf.Outcome.Code != verify.OutcomeAccepted {
+		return false
+	}
+	switch e.Leaf.Kind {
 	case sandboxkind.SetTemplate: // every agent can list templates
 		return true
 	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill, sandboxkind.Token:
@@ -75,7 +81,7 @@ func (o Owner) OwnsEvent(v ledger.View, e *ledger.StoredEvent) bool {
 			return false
 		}
 		claim, ok := fields[1].(uint64)
-		return ok && o.ownsSandbox(v, claim)
+		return ok && owns(claim)
 	}
 	return false
 }
