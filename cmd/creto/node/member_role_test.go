@@ -119,7 +119,7 @@ func (s *memberTenant) console(t *testing.T, p *person) func(status int, page st
 func TestMemberRole(t *testing.T) {
 	lane.Integration(t)
 	s := startMemberTenant(t)
-	t.Run("EveryRPC", s.testEveryRPC)
+	t.Run("EveryRPC", func(t *testing.T) { startMemberTenant(t).testEveryRPC(t) }) // it adds a sandbox node
 	t.Run("OthersEvidence", s.testOthersEvidence)
 	t.Run("Agents", s.testAgents)
 	t.Run("Lists", s.testLists)

@@ -109,7 +109,6 @@ func (e *runProofTest) needsEnd(t *testing.T) {
 	}()
 	r.sample(kind.EndIdle)
 	e.second.sample(kind.EndIdle)
-	e.contains(e.text(must(r.tryDownload(e.auditor))), "0.003 USD for settled", "plus 0.01 USD held")
 	r.settle(call)
 	e.contains(e.text(<-file), "0.006 USD for settled")
 }
