@@ -72,6 +72,8 @@ func (c *Console) downloadRun(r *request, id uint64) error {
 	switch {
 	case errors.Is(err, run.ErrNotRun), errors.Is(err, run.ErrRunning), errors.Is(err, run.ErrIncomplete), errors.Is(err, sandbox.ErrNotBound):
 		return failure(http.StatusConflict, "There is no evidence file: %s.", err)
+	case err != nil && r.Context().Err() != nil:
+		return failure(http.StatusGatewayTimeout, "The download took too long. Use creto sandbox evidence --run %d --timeout 10m.", id)
 	case err != nil:
 		return err
 	}
