@@ -10,6 +10,9 @@ import (
 // ReportInterval is how often a sandbox node reports its roots to each voter.
 const ReportInterval = 5 * time.Second
 
+// NoReport is the problem of a sandbox node whose state is unknown.
+const NoReport = "has not reported in the last minute"
+
 // reportLife is how long a report counts as the node's state.
 const reportLife = time.Minute
 
@@ -39,5 +42,5 @@ func (r *Reports) Get(node string, now time.Time) *cretov1.MemberTrust {
 	if m := r.byNode[node]; m != nil && now.Sub(time.Unix(0, m.GetReportedNs())) < reportLife {
 		return m
 	}
-	return &cretov1.MemberTrust{NodeId: node, Sandbox: true, Problem: "has not reported in the last minute"}
+	return &cretov1.MemberTrust{NodeId: node, Sandbox: true, Problem: NoReport}
 }

@@ -114,6 +114,9 @@ func (s *Setup) changeCA(ctx context.Context, step certs.Step) error {
 				req.CaKey = r.CAKey
 			}
 			answer, err := rpc.ChangeCA(ctx, req)
+			if message := status.Convert(err).Message(); strings.Contains(message, certs.NoReport) { // as after a restart of the servers
+				return status.Error(codes.Unavailable, message)
+			}
 			if err != nil {
 				return err
 			}

@@ -9,9 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -84,6 +87,27 @@ func (h *sandboxHosts) read(ctx context.Context) (err error) {
 	fmt.Fprintf(sum, "creto/setup/sandbox/v1 %q %q", h.state.Restore, h.files) // a restore replaces the CA
 	h.revision = fmt.Sprintf("%.8x", sum.Sum(nil))
 
+	// A server that has just started has no reports yet.
+	for start := time.Now(); ; {
+		if err := h.readReports(ctx); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(h.File.Sandboxes.Hosts, h.isDown) || time.Since(start) > 2*certs.ReportInterval {
+			return nil
+		}
+		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+// isDown reports whether a host has got its directory, and does not report.
+func (h *sandboxHosts) isDown(host string) bool {
+	id := h.current(host)
+	return !id.IsZero() && !h.running[id] && !exists(h.sandboxDir(host))
+}
+
+func (h *sandboxHosts) readReports(ctx context.Context) error {
 	return h.atLeader(ctx, "a leader", func(l *leaderConn) error {
 		r, err := cretov1.NewCertificateServiceClient(l.client).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{})
 		for _, m := range r.GetMembers() {
@@ -163,7 +187,7 @@ func (h *sandboxHosts) report(o *outcome) error {
 			h.Log("That directory expires a day after it was written. For a new one, run setup with --replace %s.", host)
 		default:
 			o.sandboxesDown = append(o.sandboxesDown, host)
-			h.Log("The sandbox host %s has not reported for a minute. If it lost its disk or its certificate expired, run setup with --replace %[1]s.", host)
+			h.Log("The sandbox host %s does not report. If it lost its disk or its certificate expired, run setup with --replace %[1]s.", host)
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 // sandboxFilesDir has the files that sandbox.yaml names.
@@ -34,6 +35,7 @@ func (f *File) validateSandboxConfig() error {
 	_, err := egress.New(egress.Config{Settings: s.Egress})
 	errs := []error{
 		f.require(err == nil, "sandboxes.egress", "%v", err),
+		f.require(s.Node.Capacity >= 0 && s.Node.Capacity <= kind.MaxCapacity, "sandboxes.node.capacity", "write a number from 1 to %d", kind.MaxCapacity),
 		f.require(noEgress(s.Node.Egress) && s.Node.Secrets.Items == nil, "sandboxes.node", "use sandboxes.egress and sandboxes.secrets for these settings"),
 	}
 	vault := s.Node.Secrets.Vault
